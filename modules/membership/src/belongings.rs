@@ -1,5 +1,6 @@
-//! Accounts for everything in a node's /etc/pve before it joins. Proxmox VE replaces all of it with the cluster's, so each file is
-//! kept (`own_files`), carried over with the guests, regenerated (`REGENERATED`), identical in the cluster, or listed as lost.
+//! Accounts for every file in a node's /etc/pve before the node joins a cluster. Proxmox VE replaces the whole
+//! directory with the cluster's, so each file is either kept (`own_files`), imported with the guests, regenerated
+//! (`REGENERATED`), identical in the cluster, or reported as lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +9,13 @@ use host::Node;
 
 use crate::guests::firewall;
 
-/// Where the database is copied to before it is replaced.
-pub const COPIES: &str = "/var/lib/pve-cluster/backup";
-/// Files of a node's folder that concern no other node.
-const OWN: [&str; 4] = ["pveproxy-ssl.key", "pveproxy-ssl.pem", "host.fw", "config"];
-/// Files whose entries are listed one by one.
-const LISTS: [&str; 5] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg", "vzdump.cron"];
-/// Files and folders that hold nothing of the user's. docs/joining.md has the same list.
+/// Directory to which the pmxcfs database is copied before a join replaces it.
+pub const BACKUP_DIR: &str = "/var/lib/pve-cluster/backup";
+/// Files in a node's directory that concern only that node.
+const OWN_FILES: [&str; 4] = ["pveproxy-ssl.key", "pveproxy-ssl.pem", "host.fw", "config"];
+/// Files whose entries are compared and reported individually.
+const ITEMISED_FILES: [&str; 5] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg", "vzdump.cron"];
+/// Files and directories that contain no user data. docs/joining.md has the same list.
 const REGENERATED: [&str; 21] = [
     // pmxcfs generates these on each read.
     ".clusterlog",
@@ -42,13 +43,13 @@ const REGENERATED: [&str; 21] = [
     "priv/sddc-pve-seen",
     "sdn/.lock",
 ];
-/// The same within a node's folder.
+/// Files in a node's directory that contain no user data.
 const REGENERATED_PER_NODE: [&str; 4] = ["pve-ssl.key", "pve-ssl.pem", "ssh_known_hosts", "lrm_status"];
-/// How the lines begin that Proxmox VE writes into every `vzdump.cron`.
+/// Prefixes of the lines that Proxmox VE writes into every `vzdump.cron`.
 const CRON_HEADER: [&str; 4] =
     ["# cluster wide vzdump cron schedule", "# Automatically generated", "# Atomatically generated", "PATH="];
-/// What the installer sets.
-const INSTALLED: [&str; 6] = [
+/// The settings that the installer creates.
+const INSTALLER_SETTINGS: [&str; 6] = [
     "storage local",
     "storage local-lvm",
     "storage local-zfs",
@@ -56,52 +57,55 @@ const INSTALLED: [&str; 6] = [
     "setting root's mail address",
     "setting keyboard",
 ];
-/// So many of a kind are named. Files are always named.
-const NAMED: usize = 8;
+/// Maximum number of settings of one kind that a summary lists by name. Files are exempt from this limit.
+const MAX_LISTED: usize = 8;
 const ACME: &str = "/etc/pve/priv/acme";
 
-/// Settings, as in `storage tank` or `file /etc/pve/domains.cfg`, each with a digest if it may be compared.
+/// Maps the name of a setting, such as `storage tank` or `file /etc/pve/domains.cfg`, to its digest. A setting that
+/// must not be compared has no digest.
 pub type Settings = BTreeMap<String, Option<String>>;
 
-/// What the files that a node keeps refer to, by the path of the file that defines it.
+/// The objects to which a node's own files refer, keyed by the path of the file that defines them.
 pub type References = BTreeMap<String, BTreeSet<String>>;
 
-/// The files that a node keeps.
+/// Returns the paths of the files that the node `name` keeps when it joins.
 pub fn own_files(name: &str) -> [String; 4] {
-    OWN.map(|file| format!("/etc/pve/nodes/{name}/{file}"))
+    OWN_FILES.map(|file| format!("/etc/pve/nodes/{name}/{file}"))
 }
 
-/// All settings in /etc/pve, for a plan. Files may hold secrets, so they have no digest, and always count as different.
+/// Returns all settings in /etc/pve, for use in a plan. Files may contain secrets, so they have no digest and always
+/// count as different.
 pub fn settings(node: &Node) -> anyhow::Result<Settings> {
     let mut found = settings_with_digests(node)?;
     found.iter_mut().filter(|(name, _)| name.starts_with("file ")).for_each(|(_, digest)| *digest = None);
     Ok(found)
 }
 
-/// The same with digests of the files. They must not leave the node.
+/// Like [`settings`], but includes the digests of files. These digests must not leave the node.
 pub fn settings_with_digests(node: &Node) -> anyhow::Result<Settings> {
-    let mut found = listed(node)?;
-    files(node, "", &own_files(&tools::names::own_name(node)?), &mut found)?;
+    let mut found = itemised_settings(node)?;
+    collect_files(node, "", &own_files(&tools::names::own_name(node)?), &mut found)?;
     Ok(found)
 }
 
-/// Those of a cluster's settings that a new node is likely to have, too. All of them may be thousands.
+/// Returns the cluster settings that a new node is likely to have as well. The full set can run to thousands of
+/// entries.
 pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
-    let mut found = listed(node)?;
-    found.retain(|name, _| name.starts_with("storage ") || INSTALLED.contains(&name.as_str()));
+    let mut found = itemised_settings(node)?;
+    found.retain(|name, _| name.starts_with("storage ") || INSTALLER_SETTINGS.contains(&name.as_str()));
     Ok(found)
 }
 
-/// The ACME account and plugins that the node's `config` names (PVE/NodeConfig.pm, `get_acme_conf`), and the datacenter's firewall
-/// objects in its `host.fw`.
+/// Returns the ACME account and plugins that the node's `config` uses (PVE/NodeConfig.pm, `get_acme_conf`), and the
+/// datacenter firewall objects that its `host.fw` uses.
 pub fn references(node: &Node) -> anyhow::Result<References> {
     let [_, _, rules, config] = own_files(&tools::names::own_name(node)?);
     let mut found = References::new();
     let mut add = |path: &str, what: String| _ = found.entry(path.to_owned()).or_default().insert(what);
-    for object in firewall::references(&text_of(node, &rules)?) {
+    for object in firewall::references(&read_text(node, &rules)?) {
         add(tools::pve_firewall::PATH, object);
     }
-    let config = text_of(node, &config)?;
+    let config = read_text(node, &config)?;
     let acme = Vec::from_iter(config.lines().filter(|line| line.starts_with("acme")));
     let values = |option: &'static str| {
         let parts = acme.iter().flat_map(|line| line.split([':', ',']));
@@ -117,23 +121,24 @@ pub fn references(node: &Node) -> anyhow::Result<References> {
     Ok(found)
 }
 
-/// A summary of what the cluster lacks or defines differently. Without the cluster's settings: of all that the installer has not made.
+/// Summarises the node's settings that the cluster lacks or defines differently. If the cluster's settings are unknown,
+/// the summary covers everything that the installer did not create.
 pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
     let mut kinds: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for name in lost_names(own, cluster) {
         let (kind, name) = name.split_once(' ').unwrap_or_default();
         kinds.entry(kind).or_default().push(name);
     }
-    let words = |(kind, names): (&&str, &Vec<&str>)| match names.split_at_checked(NAMED) {
+    let describe = |(kind, names): (&&str, &Vec<&str>)| match names.split_at_checked(MAX_LISTED) {
         Some((first, rest @ [_, ..])) if *kind != "file" => {
             format!("{kind} {} and {} more", first.join(", "), rest.len())
         }
         _ => format!("{kind} {}", names.join(", ")),
     };
-    (!kinds.is_empty()).then(|| Vec::from_iter(kinds.iter().map(words)).join("; "))
+    (!kinds.is_empty()).then(|| Vec::from_iter(kinds.iter().map(describe)).join("; "))
 }
 
-/// What stops working because files are lost, where their names don't show it.
+/// Describes what stops working because of lost files, in the cases where the file names do not make that obvious.
 pub fn consequences(own: &Settings, cluster: Option<&Settings>, references: &References) -> Vec<String> {
     let (mut found, mut acme) = (Vec::new(), Vec::new());
     for path in lost_names(own, cluster).filter_map(|name| name.strip_prefix("file ")) {
@@ -148,24 +153,24 @@ pub fn consequences(own: &Settings, cluster: Option<&Settings>, references: &Ref
             ));
         } else if path.starts_with("/etc/pve/priv/storage/") && path.ends_with(".enc") {
             found.push(format!(
-                "backups encrypted with {path} can't be restored without that key: keep a copy of it"
+                "backups encrypted with {path} cannot be restored without that key: keep a copy of it"
             ));
         }
     }
     found.extend((!acme.is_empty()).then(|| {
         format!(
-            "it keeps its ACME settings but not {}, so certificate renewal will fail unless the cluster has them under these \
-             names: add them under Datacenter, ACME",
+            "it keeps its ACME settings but not {}, so certificate renewal will fail unless the cluster defines the \
+             same names: add what is missing under Datacenter, ACME",
             acme.join(" and ")
         )
     }));
     found
 }
 
-/// The warnings after a join, for a node that had the settings `own`.
+/// Returns the warnings to show after a join. `own` holds the settings that the node had before.
 pub fn report(node: &Node, name: &str, own: &Settings, references: &References) -> Vec<String> {
-    // The node is a member, whether or not the cluster's settings can be read at this moment.
-    let cluster = listed(node).ok().map(|mut cluster| {
+    // The join has succeeded even if the cluster's settings cannot be read right now.
+    let cluster = itemised_settings(node).ok().map(|mut cluster| {
         for path in own.keys().filter_map(|name| name.strip_prefix("file ")) {
             let content = node.read_bytes(path).ok().flatten();
             cluster.insert(format!("file {path}"), content.map(|content| certificate::digest(&content)));
@@ -173,55 +178,57 @@ pub fn report(node: &Node, name: &str, own: &Settings, references: &References) 
         cluster
     });
     let lost = lost(own, cluster.as_ref());
-    let lost = lost.map(|lost| format!("{name} has lost by joining: {lost}. A copy is in {COPIES} on it"));
+    let lost = lost.map(|lost| format!("{name} lost these settings when it joined: {lost}. A copy is kept in {BACKUP_DIR} on that node"));
     let consequences = consequences(own, cluster.as_ref(), references).into_iter();
     lost.into_iter().chain(consequences.map(|consequence| format!("{name}: {consequence}"))).collect()
 }
 
-/// What is to be done about storages after a join: a node gets the cluster's list, in which each is for all nodes unless it says otherwise
-/// (pvecm(1), "Adding Nodes to the Cluster").
+/// Returns advice on storages for a joining node. The node adopts the cluster's storage list, in which a storage
+/// applies to all nodes unless it is restricted (pvecm(1), "Adding Nodes to the Cluster").
 pub fn storage_advice(name: &str, own: &Settings, cluster: &Settings) -> Vec<String> {
     let only_in = |one: &Settings, other: &Settings| {
-        let names = one.keys().filter(|key| *key != INSTALLED[0] && !other.contains_key(*key));
+        let names = one.keys().filter(|key| *key != INSTALLER_SETTINGS[0] && !other.contains_key(*key));
         Vec::from_iter(names.filter_map(|key| key.strip_prefix("storage "))).join(", ")
     };
     let (lost, new) = (only_in(own, cluster), only_in(cluster, own));
     let lost = (!lost.is_empty()).then(|| {
-        format!("The data on {lost} stays. Add each again under Datacenter, Storage, restricted to {name}.")
+        format!("The data on {lost} is preserved. Add each storage again under Datacenter, Storage, restricted to \
+             {name}.")
     });
     let new = (!new.is_empty()).then(|| {
         format!(
-            "{name} gets the cluster's storages {new}. If it lacks the disks for one, restrict that to the nodes that have them: \
-             \"pvesm set STORAGE --nodes NODES\"."
+            "{name} gets the cluster's storages {new}. If it lacks the disks for one of them, restrict that storage \
+             to the nodes that have the disks: \"pvesm set STORAGE --nodes NODES\"."
         )
     });
     lost.into_iter().chain(new).collect()
 }
 
-/// The name among the settings of the job in this line of `vzdump.cron`.
+/// Returns the setting name for the job on the given line of `vzdump.cron`.
 pub(crate) fn cron_job(line_number: usize) -> String {
     format!("job vzdump.cron:{line_number}")
 }
 
 fn lost_names<'s>(own: &'s Settings, cluster: Option<&'s Settings>) -> impl Iterator<Item = &'s String> {
     let is_kept = move |name: &String, digest: &Option<String>| match cluster {
-        // Proxmox VE has it also where the file does not (PVE/Storage/Plugin.pm, `parse_config`).
-        Some(cluster) if name == INSTALLED[0] && !cluster.contains_key(name) => true,
+        // Proxmox VE defines the storage `local` even if the file does not (PVE/Storage/Plugin.pm, `parse_config`).
+        Some(cluster) if name == INSTALLER_SETTINGS[0] && !cluster.contains_key(name) => true,
         Some(cluster) => digest.is_some() && cluster.get(name) == Some(digest),
-        None => INSTALLED.contains(&name.as_str()),
+        None => INSTALLER_SETTINGS.contains(&name.as_str()),
     };
     own.iter().filter(move |(name, digest)| !is_kept(name, digest)).map(|(name, _)| name)
 }
 
-/// The entries of [`LISTS`]. Comments and lines that are not understood count as the entry `text in PATH`.
-fn listed(node: &Node) -> anyhow::Result<Settings> {
+/// Reads the entries of [`ITEMISED_FILES`]. Comments and unrecognised lines are collected in the entry `text in PATH`.
+fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
     let mut texts = BTreeMap::<String, String>::new();
-    // The digest of a storage with a password among its properties would allow guessing it.
+    // A storage with a password among its properties gets no digest, because the digest would allow guessing the
+    // password.
     let mut secret = BTreeSet::new();
     let mut add = |name: String, text: &str| texts.entry(name).or_default().push_str(text);
-    for file in LISTS {
+    for file in ITEMISED_FILES {
         let path = format!("/etc/pve/{file}");
-        let (text, other) = (text_of(node, &path)?, format!("text in {path}"));
+        let (text, other) = (read_text(node, &path)?, format!("text in {path}"));
         let mut is_in_section = false;
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let is_comment = line.trim_start().starts_with('#');
@@ -233,7 +240,7 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
                 ("datacenter.cfg", [key, value @ ..]) if !value.is_empty() => {
                     add(format!("setting {}", key.trim()), value.join(":").trim());
                 }
-                // Every cluster has that user.
+                // This user exists in every cluster, so only its details can be lost.
                 ("user.cfg", ["user", "root@pam", _, _, first, last, mail, rest @ ..]) => {
                     let details = [*first, *last, &rest.concat()].concat();
                     let parts = [("setting root's mail address", *mail), ("user root@pam", &details)];
@@ -263,7 +270,7 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
             {
                 secret.insert(format!("{kind} {}", section.id));
             }
-            // Proxmox VE writes a list in any order.
+            // Proxmox VE writes list values in arbitrary order.
             for value in section.values.values_mut() {
                 let mut parts: Vec<&str> = value.split(',').collect();
                 parts.sort_unstable();
@@ -277,18 +284,18 @@ fn listed(node: &Node) -> anyhow::Result<Settings> {
     Ok(texts.into_iter().map(|(name, text)| (name.clone(), digest(&name, text))).collect())
 }
 
-fn files(node: &Node, folder: &str, own: &[String], found: &mut Settings) -> anyhow::Result<()> {
-    for name in node.pmxcfs().list(&format!("/etc/pve/{folder}"))? {
-        let (below, path) = (format!("{folder}{name}"), format!("/etc/pve/{folder}{name}"));
-        if LISTS.contains(&below.as_str()) || own.contains(&path) || is_regenerated(&below) {
+fn collect_files(node: &Node, dir: &str, own: &[String], found: &mut Settings) -> anyhow::Result<()> {
+    for name in node.pmxcfs().list(&format!("/etc/pve/{dir}"))? {
+        let (relative, path) = (format!("{dir}{name}"), format!("/etc/pve/{dir}{name}"));
+        if ITEMISED_FILES.contains(&relative.as_str()) || own.contains(&path) || is_regenerated(&relative) {
             continue;
         }
-        // The only links are those that pmxcfs generates.
+        // The only symbolic links are those that pmxcfs generates.
         match std::fs::symlink_metadata(node.path(&path)) {
-            Ok(meta) if meta.is_dir() => files(node, &format!("{below}/"), own, found)?,
+            Ok(meta) if meta.is_dir() => collect_files(node, &format!("{relative}/"), own, found)?,
             Ok(meta) if meta.is_symlink() => {}
             _ => {
-                let content = node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&below, content));
+                let content = node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&relative, content));
                 found.extend(
                     content.map(|content| (format!("file {path}"), Some(certificate::digest(&content)))),
                 );
@@ -306,12 +313,12 @@ fn is_regenerated(file: &str) -> bool {
     }
 }
 
-/// Whether a file of Proxmox VE is the same as none.
+/// Whether a Proxmox VE file with this content is equivalent to a missing file.
 fn is_blank(file: &str, content: &[u8]) -> bool {
     let text = String::from_utf8_lossy(content);
     match file {
         "sdn/pve-ipam-state.json" | "sdn/mac-cache.json" => ["", "{}"].contains(&text.trim()),
-        // Older releases put the node's own host key there, under its name and its address.
+        // Older releases store the node's own host key in this file, under both its name and its address.
         "priv/known_hosts" => {
             let keys = text.lines().filter(|line| !line.trim().is_empty()).map(|line| line.split(' ').nth(2));
             BTreeSet::from_iter(keys).len() <= 1
@@ -320,7 +327,7 @@ fn is_blank(file: &str, content: &[u8]) -> bool {
     }
 }
 
-fn text_of(node: &Node, path: &str) -> anyhow::Result<String> {
+fn read_text(node: &Node, path: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()).into_owned())
 }
 
@@ -339,11 +346,11 @@ mod tests {
     }
 
     #[test]
-    fn storages_that_only_one_side_has_get_their_remedy() {
+    fn advice_is_given_for_storages_that_exist_on_only_one_side() {
         let with = |ids: [&str; 2]| Settings::from(ids.map(|id| (format!("storage {id}"), None)));
         let advice = storage_advice("pve3", &with(["local", "fast"]), &with(["nas", "tank"]));
         assert!(
-            advice[0].starts_with("The data on fast stays.") && advice[0].ends_with("restricted to pve3.")
+            advice[0].starts_with("The data on fast is preserved.") && advice[0].ends_with("restricted to pve3.")
         );
         assert!(advice[1].starts_with("pve3 gets the cluster's storages nas, tank."), "{advice:?}");
         assert!(storage_advice("pve3", &with(["local", "nas"]), &with(["local", "nas"])).is_empty());
@@ -362,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cluster_lacks_or_has_otherwise_is_named() {
+    fn settings_that_the_cluster_lacks_or_defines_differently_are_listed() {
         let groups: String = (0..10).map(|number| format!("group:g{number}:::\n")).collect();
         let own = node(&[
             ("storage.cfg", "dir: local\n\tcontent iso\n\nlvmthin: local-lvm\n\tvgname pve\n"),

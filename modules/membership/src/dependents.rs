@@ -1,5 +1,5 @@
-//! What depends on a node that leaves its cluster, and would be lost, or harmed, without anybody having been warned: guests whose
-//! configuration no other node keeps, Ceph's daemons, shared storages. Reads only.
+//! Finds what depends on a node that leaves its cluster and could be lost or damaged without warning: guests whose
+//! configuration no other node keeps, Ceph daemons, and shared storages. Read-only.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +11,28 @@ use tools::ceph;
 
 use crate::leave::removal;
 
-/// What depends on this node.
+/// The guests, Ceph daemons and storages that are affected when this node leaves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Dependents {
-    /// Guests below other names of /etc/pve/nodes whose nodes don't keep them, by these names.
+    /// Guests in other directories of /etc/pve/nodes whose own nodes do not keep their configuration, keyed by
+    /// directory name.
     pub orphans: BTreeMap<String, Vec<u32>>,
-    /// The name by which the cluster lists it, where it has another one now, and its guests below that name.
+    /// If the node has been renamed: its name in corosync.conf, and the guests stored under that name.
     pub listed_as: Option<(String, Vec<u32>)>,
-    /// Ceph's daemons on it.
+    /// The Ceph daemons on this node.
     pub ceph: Vec<String>,
-    /// Storages that it shares with the other nodes.
+    /// The storages that this node shares with the other nodes.
     pub storages: Vec<String>,
-    /// Guests of this node with disks on them, and on which.
+    /// For each guest of this node that has disks on shared storages, the IDs of those storages.
     pub disks: BTreeMap<u32, Vec<String>>,
-    /// Storages on the cluster's Ceph, of which nothing is on this node, and which no guest of it needs: its access to them goes as it
-    /// leaves the others.
+    /// The storages on the cluster's Ceph, to which this node loses access when it leaves. Only set if the node has
+    /// neither Ceph daemons nor guests, and the other nodes stay in the cluster.
     pub ceph_access: Option<Vec<String>>,
 }
 
-/// Looks at a member. `others_stay`: other members go on with the cluster and all of its files.
-pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result<Dependents> {
+/// Finds the dependents of a member. `others_stay` means that other members remain in the cluster and keep all of its
+/// files.
+pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result<Dependents> {
     let Some(cluster) = &facts.cluster else { return Ok(Dependents::default()) };
     let mut found = Dependents::default();
     let listed = |name: &str| cluster.nodes.iter().find(|listed| listed.name == name);
@@ -49,7 +51,7 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
     if cluster.nodes.iter().any(|listed| listed.name != facts.node) {
         found.ceph = ceph::local_daemons(node)?;
         let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-        // Guests that stay on it may have their disks there.
+        // A node with guests keeps its access to Ceph, because their disks may be stored there.
         if others_stay && found.ceph.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {
             let own = LocalCeph { monitors: &ceph::monitors(node)? };
             found.ceph_access = Some(own.storages(&storages));
@@ -68,7 +70,7 @@ pub fn look(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result
     Ok(found)
 }
 
-/// Of a guest, below whatever name of its node.
+/// Reads the configuration of a guest, whichever node directory it is stored in.
 fn configuration(node: &Node, vmid: u32) -> anyhow::Result<String> {
     for name in node.pmxcfs().list("/etc/pve/nodes")? {
         for kind in ["qemu-server", "lxc"] {
@@ -80,8 +82,9 @@ fn configuration(node: &Node, vmid: u32) -> anyhow::Result<String> {
     Ok(String::new())
 }
 
-/// A node that is being taken out at the same time is no member any more, and keeps its own guests.
+/// Whether a configured node is running. A node that is being separated at the same time is no longer a member, but
+/// keeps its own guests.
 fn is_up(node: &Node, listed: &ClusterNode) -> bool {
     let addresses: Vec<String> = listed.links.values().cloned().collect();
-    listed.online == Some(true) || !removal::answers(node, &addresses).is_empty()
+    listed.online == Some(true) || !removal::responding_addresses(node, &addresses).is_empty()
 }

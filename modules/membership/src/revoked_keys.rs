@@ -1,5 +1,6 @@
-//! The cluster's record of the root keys that were revoked with their nodes. It identifies such a key after the shared
-//! authorized_keys has lost it: in a member's own files, on a member that was offline, or after `pvecm updatecerts` has merged it back.
+//! The cluster's record of the root keys that were revoked when their nodes were removed. The record identifies such a
+//! key after it has been deleted from the shared authorized_keys: in a member's own files, on a member that was
+//! offline, or after `pvecm updatecerts` has merged it back.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +9,20 @@ use host::{FileMode, Node};
 use tools::root_access::{self, Entry};
 use tools::{names, ssh_keys};
 
-/// One line for each key: its fingerprint, and the name of its node.
+/// Path of the record. Each line holds the fingerprint of a key and the name of its node.
 pub const RECORD: &str = "/etc/pve/priv/sddc-pve/revoked-keys";
 
 /// A key of a former member that this node still accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerKey {
-    /// The former member.
+    /// Name of the former member.
     pub node: String,
-    /// Where the key is authorised.
+    /// The authorized_keys entry that grants the access.
     pub entry: Entry,
 }
 
-/// Adds keys (base64) of the node `name` to the record. Call it before they are revoked, from one member at a time.
+/// Adds the base64-encoded keys of the node `name` to the record. Call this before revoking the keys, and on only one
+/// member at a time.
 pub fn record(node: &Node, name: &str, keys: &[String]) -> anyhow::Result<()> {
     let before = read(node)?;
     let after = with_keys(&before, name, keys);
@@ -31,8 +33,8 @@ pub fn record(node: &Node, name: &str, keys: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The keys of former members that this node accepts: recorded ones, and those whose comment names a node that was deleted by hand.
-/// `members` are the cluster's current nodes.
+/// Returns the keys of former members that this node still accepts: recorded keys, and keys whose comment refers to a
+/// node that was deleted manually. `members` are the cluster's current nodes.
 pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result<Vec<FormerKey>> {
     let record = read(node)?;
     let mut deleted = observe::known_node_names(node)?;
@@ -48,7 +50,8 @@ pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result
         if own_keys.contains(&fingerprint) {
             return None;
         }
-        // A node may join again with the same key. Only that node can distinguish it from the key of its former installation.
+        // A node may rejoin with the same key. Only that node can tell its current key from the key of its former
+        // installation.
         let is_shared = || entries.iter().any(|other| other.path == SHARED && other.key == entry.key);
         let has_rejoined = |name: &str| name != own_name && members.contains(name) && is_shared();
         let recorded = lines(&record).filter(|(known, _)| *known == fingerprint).last();
@@ -61,12 +64,12 @@ pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result
         .collect())
 }
 
-/// The text of the record.
+/// Reads the record. A missing record is treated as empty.
 pub(crate) fn read(node: &Node) -> anyhow::Result<String> {
     Ok(node.pmxcfs().read(RECORD)?.unwrap_or_default())
 }
 
-/// The fingerprint and the node of each line.
+/// Parses the record into pairs of fingerprint and node name.
 pub(crate) fn lines(record: &str) -> impl Iterator<Item = (&str, &str)> {
     record.lines().filter_map(|line| {
         let mut words = line.split_whitespace();
@@ -74,7 +77,7 @@ pub(crate) fn lines(record: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// The record with these keys of a node.
+/// Returns the record with the given keys of the node `name` added, unless it already has them.
 pub(crate) fn with_keys(record: &str, name: &str, keys: &[String]) -> String {
     let mut text = record.to_owned();
     for fingerprint in keys.iter().filter_map(|key| ssh_keys::fingerprint_of(key)) {

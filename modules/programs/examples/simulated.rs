@@ -17,7 +17,7 @@ use formats::facts::{HostKey, NodeFacts};
 use formats::finding::Finding;
 use health::modules::pve_cluster_validate;
 use health::validate::View;
-use membership::modules::pve_cluster_member::spec::Asked;
+use membership::modules::pve_cluster_member::spec::NodeArgs;
 use membership::modules::{pve_cluster_create, pve_cluster_join, pve_preflight};
 use observe::gather::gather;
 use preparation::link_probe::{Endpoint, ProbeCount, Listener, Path, RoundTrip, Row};
@@ -170,7 +170,7 @@ impl Host {
         Ok(Outcome::changed("simulated"))
     }
 
-    fn admit(&self, nodes: &[Asked]) -> Result<Outcome> {
+    fn admit(&self, nodes: &[NodeArgs]) -> Result<Outcome> {
         let mut conf = self.conf()?;
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         for name in &names {

@@ -7,7 +7,7 @@ use ansible_module::Failure;
 use formats::corosync_conf::LinkAddress;
 use membership::credential::Kind;
 use membership::modules::pve_cluster_member;
-use membership::modules::pve_cluster_member::spec::Asked;
+use membership::modules::pve_cluster_member::spec::NodeArgs;
 use membership::modules::{pve_cluster_join, pve_join_credential};
 use serde::{Deserialize, Serialize};
 
@@ -108,7 +108,7 @@ pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
         let introduced = match step.shared(&part.host)?.or_else(|| join.key.clone()).transpose() {
             Err(reason) => Err(Failure::new(reason)),
             Ok(public_key @ Some(_)) if method == Method::Brokered && join.has_member => {
-                newcomers.push((part, Asked { public_key, ..asked(part) }));
+                newcomers.push((part, NodeArgs { public_key, ..asked(part) }));
                 continue;
             }
             Ok(public_key) => introduce(step, part, public_key),
@@ -129,14 +129,14 @@ pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 /// Lists nodes all at once, so that each gets the one corosync.conf that has them all.
-fn list(step: &mut Step<'_>, newcomers: Vec<(&Part, Asked)>, admitted: &mut Admitted) -> Result<(), Failure> {
+fn list(step: &mut Step<'_>, newcomers: Vec<(&Part, NodeArgs)>, admitted: &mut Admitted) -> Result<(), Failure> {
     #[derive(Deserialize)]
     struct Listed {
         #[serde(default)]
         join_material: BTreeMap<String, String>,
     }
 
-    let (parts, nodes): (Vec<&Part>, Vec<Asked>) = newcomers.into_iter().unzip();
+    let (parts, nodes): (Vec<&Part>, Vec<NodeArgs>) = newcomers.into_iter().unzip();
     let Some(first) = parts.first() else { return Ok(()) };
     let (mut material, admission) =
         match step.apply(member(step, first, pve_cluster_member::spec::State::Present, nodes)?) {
@@ -225,7 +225,7 @@ pub(crate) fn member(
     step: &Step<'_>,
     part: &Part,
     state: pve_cluster_member::spec::State,
-    nodes: Vec<Asked>,
+    nodes: Vec<NodeArgs>,
 ) -> Result<pve_cluster_member::spec::Args, Failure> {
     let variables = part.variables()?;
     Ok(pve_cluster_member::spec::Args {
@@ -238,16 +238,16 @@ pub(crate) fn member(
     })
 }
 
-fn asked(part: &Part) -> Asked {
+fn asked(part: &Part) -> NodeArgs {
     let node = &part.node;
     let (address, links) = (Some(node.address.clone()), Some(part.links()));
-    Asked {
+    NodeArgs {
         name: node.name.clone(),
         address,
         links,
         nodeid: node.nodeid,
         votes: node.votes,
-        ..Asked::default()
+        ..NodeArgs::default()
     }
 }
 

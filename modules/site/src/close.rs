@@ -4,7 +4,7 @@
 use ansible_module::Failure;
 use membership::credential::Kind;
 use membership::modules::pve_cluster_member;
-use membership::modules::pve_cluster_member::spec::Asked;
+use membership::modules::pve_cluster_member::spec::NodeArgs;
 use membership::modules::pve_join_credential;
 use serde::{Deserialize, Serialize};
 
@@ -132,11 +132,11 @@ fn withdraw(step: &mut Step<'_>, failed: &[(&Part, Failed)]) -> Result<String, F
     let Some((first, _)) = failed.first().filter(|(part, _)| has_member(part)) else {
         return Ok("not tried".to_owned());
     };
-    let asked = |(part, Failed { left, .. }): &(&Part, Failed)| Asked {
+    let asked = |(part, Failed { left, .. }): &(&Part, Failed)| NodeArgs {
         name: part.node.name.clone(),
         proven_stopped: left.stopped,
         nodes_before: left.nodes_before,
-        ..Asked::default()
+        ..NodeArgs::default()
     };
     let args = admit::member(
         step,

@@ -13,7 +13,7 @@ use fake::{Fake, golden};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
 use health::validate::View;
-use membership::modules::pve_cluster_member::spec::Asked;
+use membership::modules::pve_cluster_member::spec::NodeArgs;
 use observe::gather::gather;
 use serde_json::{Value, json};
 
@@ -107,7 +107,7 @@ fn seen(call: Call) -> (&'static str, Value) {
         Call::JudgeLinks(args) => ("link_probe", json!({ "state": "compared", "rows": args.rows })),
         Call::Create(args) => ("cluster_create", json!({ "state": word(&args.state) })),
         Call::Member(args) => {
-            let node = |node: &Asked| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
+            let node = |node: &NodeArgs| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
             let state = word(&args.state).unwrap_or("present".to_owned());
             (
                 "cluster_member",

@@ -1,10 +1,10 @@
-//! Lists new nodes in the cluster's configuration. What a new node may be, and how many may be admitted without
-//! losing quorum, is decided here on plain facts, before `pvesh` is asked, since corosync and PVE accept
-//! what then breaks both sides.
+//! Admits new nodes by adding them to corosync.conf. This module decides, from plain facts and before `pvesh` is
+//! called, whether a new node is valid and how many nodes can be admitted without losing quorum. The checks are needed
+//! because corosync and Proxmox VE accept changes that then break both the cluster and the new node.
 
-mod list;
+mod apply;
 pub(crate) mod outgrown;
-pub mod turn;
+pub mod join_lock;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,60 +17,61 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use list::{sealed_material, sealed_material_among, was_asked_by};
+pub use apply::{encrypted_join_data, encrypted_join_data_in_batch, was_requested_by};
 
-/// The ring may have to form again meanwhile.
-const RELOAD_TIME: Duration = Duration::from_secs(30);
+/// Timeout for corosync to load a new configuration. It allows for the ring to form again.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Lock of whoever changes the list of nodes.
+/// Name of the cluster lock that must be held to change the node list.
 pub const LOCK: &str = "sddc-pve-nodelist";
 const NO_QUORUM: &str = "the cluster has no quorum: bring its nodes up first";
 
-/// Nodes to admit.
+/// A request to admit nodes.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster.
     pub cluster_name: String,
-    /// The nodes.
-    pub nodes: Vec<Newcomer>,
-    /// Public key of the node that asks for itself, which it may have this undone with.
+    /// The nodes to admit.
+    pub nodes: Vec<NewNode>,
+    /// Public key of a node that requests its own admission. The node can use this key to have the admission rolled
+    /// back.
     #[serde(default)]
     pub asked_by: Option<String>,
-    /// They are admitted by `pvecm add` on their side: only corosync.conf is made ready for them.
+    /// The nodes will join by running `pvecm add`, which admits them, so corosync.conf is only prepared for them.
     #[serde(default)]
     pub for_pvecm: bool,
 }
 
-/// A node that is to be listed.
+/// A node to be added to corosync.conf.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-pub struct Newcomer {
+pub struct NewNode {
     /// Node name.
     pub name: String,
-    /// Address of each link.
+    /// Address of each link, by link number.
     pub links: BTreeMap<u8, String>,
-    /// Node id; the lowest free one when none is given.
+    /// Node ID. Defaults to the lowest free ID.
     pub nodeid: Option<u32>,
-    /// Votes; 1 when none are given.
+    /// Number of votes. Defaults to 1.
     pub votes: Option<u32>,
 }
 
-/// What is to be done for the nodes of a request.
+/// The actions that an admission request requires.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
-    /// To be listed.
-    pub admit: Vec<Newcomer>,
-    /// Listed already with the same addresses, not online yet.
+    /// Nodes to add to corosync.conf.
+    pub admit: Vec<NewNode>,
+    /// Nodes that are already in corosync.conf with the same addresses, but are not online yet.
     pub pending: Vec<String>,
-    /// Members already.
+    /// Nodes that are already members.
     pub online: Vec<String>,
-    /// Members that are off while others are admitted: they come back with an older corosync.conf.
+    /// Members that are offline during the admission. They will come back with an outdated corosync.conf.
     pub absent: Vec<String>,
-    /// Options of `quorum { }` that go before the first of them is listed.
+    /// Options in `quorum { }` that must be removed before the first new node is added.
     pub outgrown: Vec<&'static str>,
 }
 
 impl Request {
-    /// Names of the nodes.
+    /// Returns the names of the nodes to admit.
     pub fn names(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.name.clone()).collect()
     }
@@ -90,162 +91,167 @@ impl Operation for Request {
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        list::run(run, &self)
+        apply::run(run, &self)
     }
 }
 
-/// Decides for each node; the error names every reason against the request.
-pub fn decide(standing: &MembershipState, newcomers: &[Newcomer]) -> Result<Decision, Vec<String>> {
+/// Decides what to do for each node. The error lists every reason for refusing the request.
+pub fn decide(membership: &MembershipState, new_nodes: &[NewNode]) -> Result<Decision, Vec<String>> {
     let mut decision = Decision::default();
-    let mut faults = Vec::new();
-    for newcomer in newcomers {
-        match standing.nodes.iter().find(|listed| listed.name == newcomer.name) {
-            Some(listed) if standing.online.contains(&newcomer.name) => {
-                faults.extend(difference(listed, newcomer).map(|what| {
-                    format!("node {:?} is a member already, with {what}: remove it first or correct the inventory", newcomer.name)
+    let mut problems = Vec::new();
+    for new_node in new_nodes {
+        match membership.nodes.iter().find(|listed| listed.name == new_node.name) {
+            Some(listed) if membership.online.contains(&new_node.name) => {
+                problems.extend(difference(listed, new_node).map(|what| {
+                    format!("node {:?} is already a member, with {what}: remove it first or correct the inventory", new_node.name)
                 }));
-                decision.online.push(newcomer.name.clone());
+                decision.online.push(new_node.name.clone());
             }
-            Some(listed) => match difference(listed, newcomer) {
-                None => decision.pending.push(newcomer.name.clone()),
-                Some(what) => faults.push(format!(
-                    "node {:?} is listed and not online, with {what}: it is another node of that name or an \
-                     unfinished admission; remove it from the cluster with pve_cluster_member state=absent, if it \
-                     never came up",
-                    newcomer.name
+            Some(listed) => match difference(listed, new_node) {
+                None => decision.pending.push(new_node.name.clone()),
+                Some(what) => problems.push(format!(
+                    "node {:?} is in corosync.conf and offline, with {what}. This is either another node with the \
+                     same name or an unfinished admission: if it never came online, remove it from the cluster with \
+                     pve_cluster_member state=absent",
+                    new_node.name
                 )),
             },
-            None => decision.admit.push(newcomer.clone()),
+            None => decision.admit.push(new_node.clone()),
         }
     }
-    for (index, newcomer) in decision.admit.iter().enumerate() {
+    for (index, new_node) in decision.admit.iter().enumerate() {
         let earlier = decision.admit[..index].iter().map(|other| ConfNode {
             name: other.name.clone(),
             nodeid: other.nodeid.unwrap_or(0),
             votes: other.votes.unwrap_or(1),
             links: other.links.clone(),
         });
-        let listed: Vec<ConfNode> = standing.nodes.iter().cloned().chain(earlier).collect();
-        faults.extend(newcomer_faults(&listed, &standing.nodes, newcomer));
+        let listed: Vec<ConfNode> = membership.nodes.iter().cloned().chain(earlier).collect();
+        problems.extend(new_node_problems(&listed, &membership.nodes, new_node));
     }
     if !decision.admit.is_empty() {
-        let wanted = decision.admit.iter().map(|newcomer| ConfNode {
-            name: newcomer.name.clone(),
-            votes: newcomer.votes.unwrap_or(1),
+        let wanted = decision.admit.iter().map(|new_node| ConfNode {
+            name: new_node.name.clone(),
+            votes: new_node.votes.unwrap_or(1),
             ..ConfNode::default()
         });
-        let wanted: Vec<ConfNode> = standing.nodes.iter().cloned().chain(wanted).collect();
-        decision.outgrown = standing.options.incompatible_options(&wanted);
-        decision.absent = standing.offline_members();
-        faults.extend(gate_faults(standing, &decision));
-        if !standing.has_qdevice {
-            faults.extend(standing.options.without(&decision.outgrown).problems(&wanted));
+        let wanted: Vec<ConfNode> = membership.nodes.iter().cloned().chain(wanted).collect();
+        decision.outgrown = membership.options.incompatible_options(&wanted);
+        decision.absent = membership.offline_members();
+        problems.extend(quorum_problems(membership, &decision));
+        if !membership.has_qdevice {
+            problems.extend(membership.options.without(&decision.outgrown).problems(&wanted));
         }
     }
-    if faults.is_empty() { Ok(decision) } else { Err(faults) }
+    if problems.is_empty() { Ok(decision) } else { Err(problems) }
 }
 
-/// What rules out a node that is not listed yet.
-pub fn newcomer_faults(taken: &[ConfNode], cluster: &[ConfNode], newcomer: &Newcomer) -> Vec<String> {
-    let mut faults = Vec::new();
-    let name = &newcomer.name;
+/// Returns the problems that rule out a node that is not in corosync.conf yet. It must not clash with any node in
+/// `taken`, and must have the same links as the nodes in `cluster`.
+pub fn new_node_problems(taken: &[ConfNode], cluster: &[ConfNode], new_node: &NewNode) -> Vec<String> {
+    let mut problems = Vec::new();
+    let name = &new_node.name;
     if let Some(other) = taken.iter().find(|other| other.name.eq_ignore_ascii_case(name)) {
-        faults.push(format!("node name {name:?} is taken by {:?}: node names must differ", other.name));
+        problems.push(format!("node name {name:?} is taken by {:?}: node names must be unique", other.name));
     }
-    if let Some(nodeid) = newcomer.nodeid
+    if let Some(nodeid) = new_node.nodeid
         && let Some(other) = taken.iter().find(|other| other.nodeid == nodeid)
     {
-        faults.push(format!(
-            "node id {nodeid} of {name:?} is taken by {:?} (corosync would start on neither): choose a free one or \
-             none",
+        problems.push(format!(
+            "node ID {nodeid} of {name:?} is taken by {:?}, so corosync would not start on either node: choose a \
+             free ID, or do not specify one",
             other.name
         ));
     }
-    for (link, address) in &newcomer.links {
+    for (link, address) in &new_node.links {
         let user = taken.iter().find_map(|other| {
             let number = other.links.iter().find(|(_, used)| network::addresses_equal(used, address))?.0;
             Some((&other.name, number))
         });
         if let Some((other, number)) = user {
-            faults.push(format!(
-                "address {address} of link {link} of {name:?} is that of link {number} of {other:?}"
+            problems.push(format!(
+                "address {address} of link {link} of {name:?} is already used by link {number} of {other:?}"
             ));
         }
     }
-    let distinct: BTreeSet<&String> = newcomer.links.values().collect();
-    if distinct.len() < newcomer.links.len() {
-        faults.push(format!("two links of {name:?} have the same address: give each its own"));
+    let distinct: BTreeSet<&String> = new_node.links.values().collect();
+    if distinct.len() < new_node.links.len() {
+        problems.push(format!("two links of {name:?} have the same address: give each link its own address"));
     }
-    let wanted: Vec<u8> = newcomer.links.keys().copied().collect();
+    let wanted: Vec<u8> = new_node.links.keys().copied().collect();
     let cluster_links: Vec<u8> =
         cluster.first().map(|node| node.links.keys().copied().collect()).unwrap_or_default();
     if wanted != cluster_links {
-        faults.push(format!(
-            "node {name:?} has links {wanted:?} and the cluster has {cluster_links:?}: all nodes need the same links"
+        problems.push(format!(
+            "node {name:?} has links {wanted:?}, but the cluster has {cluster_links:?}: all nodes need the same \
+             links"
         ));
     }
-    faults
+    problems
 }
 
-/// Whether the cluster keeps quorum while the new nodes are listed and not up yet.
-fn gate_faults(standing: &MembershipState, decision: &Decision) -> Vec<String> {
-    let mut faults = Vec::new();
-    if !standing.is_quorate {
-        faults.push(NO_QUORUM.to_owned());
+/// Checks that the cluster keeps quorum while the new nodes are admitted but not online yet, and returns the problems
+/// found.
+fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<String> {
+    let mut problems = Vec::new();
+    if !membership.is_quorate {
+        problems.push(NO_QUORUM.to_owned());
     }
-    if standing.has_qdevice {
-        faults.push("a quorum device is configured: sddc.pve.site takes it out while nodes join; else remove it first (sddc.pve.qdevice \
-             -e pve_qdevice_state=absent)"
+    if membership.has_qdevice {
+        problems.push("a quorum device is configured: use sddc.pve.site, which removes it temporarily while nodes join, or \
+             remove it first (sddc.pve.qdevice -e pve_qdevice_state=absent)"
                 .to_owned());
     }
-    for line in &standing.unparsable {
-        faults.push(format!("corosync.conf, {line}"));
+    for line in &membership.unparsable {
+        problems.push(format!("corosync.conf, {line}"));
     }
     let names =
         |names: &mut dyn Iterator<Item = &String>| names.map(String::as_str).collect::<Vec<_>>().join(", ");
-    if !standing.pending.is_empty() {
-        faults.push(format!(
-            "{} listed and never online: finish that join (sddc.pve.site) or remove the node (sddc.pve.remove) before \
-             another one is admitted, or it may start with an old corosync.conf and hang. To add several nodes, admit them in \
-             one call, or use tokens",
-            names(&mut standing.pending.iter())
+    if !membership.pending.is_empty() {
+        problems.push(format!(
+            "the join of {} is unfinished (admitted, but never online). If another node is admitted now, it may \
+             start with an outdated corosync.conf and hang: finish that join (sddc.pve.site) or remove the node \
+             (sddc.pve.remove) first. To add several nodes, admit them in one call, or use tokens",
+            names(&mut membership.pending.iter())
         ));
     }
     let absent = names(&mut decision.absent.iter());
     if !absent.is_empty() && !decision.outgrown.is_empty() {
-        faults.push(format!(
-            "{absent} not online, and would come back with {} in its corosync.conf, so with quorum of its own: bring it up first",
+        problems.push(format!(
+            "{absent} would come back online with {} still set in corosync.conf, and so have quorum independently of \
+             the cluster: bring all members online first",
             decision.outgrown.join(", ")
         ));
     }
-    let (expected, online) = standing.votes();
+    let (expected, online) = membership.votes();
     let admitted: u32 = decision.admit.iter().map(|node| node.votes.unwrap_or(1)).sum();
-    // Beside a single vote a heavier node would decide alone, whenever it is off.
+    // Next to a member with a single vote, a node with more votes would decide quorum alone: the cluster would lose it
+    // whenever that node is offline.
     let is_heavy = decision.admit.iter().any(|node| node.votes.is_some_and(|votes| votes > 1));
-    let room = if is_heavy { standing.majority_margin() } else { standing.admissible_votes() };
-    if i64::from(admitted) > room {
+    let capacity = if is_heavy { membership.majority_margin() } else { membership.admissible_votes() };
+    if i64::from(admitted) > capacity {
         let remedy = match absent.as_str() {
-            "" => "admit fewer at a time".to_owned(),
-            absent => format!("bring {absent} up first, or admit fewer at a time"),
+            "" => "admit fewer nodes at a time".to_owned(),
+            absent => format!("bring {absent} online first, or admit fewer nodes at a time"),
         };
-        faults.push(format!(
-            "adding {admitted} votes now would break quorum until the new nodes are up (online: {online} of {expected} votes): \
-             {remedy}"
+        problems.push(format!(
+            "adding {admitted} votes now would break quorum until the new nodes are online (currently online: \
+             {online} of {expected} votes): {remedy}"
         ));
     }
-    faults
+    problems
 }
 
-/// Why the first admission beside this node must not be while high availability is active here.
-pub fn ha_fault(is_ha_active: bool, standing: &MembershipState) -> Option<String> {
-    (is_ha_active && standing.nodes.len() == 1).then(|| {
+/// Returns the reason for refusing an admission to a single-node cluster while HA is active on that node.
+pub fn ha_problem(is_ha_active: bool, membership: &MembershipState) -> Option<String> {
+    (is_ha_active && membership.nodes.len() == 1).then(|| {
         "high availability is active on this node, which could be fenced when it loses quorum during the join: \
-         disarm it first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
+         disarm HA first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
             .to_owned()
     })
 }
 
-fn difference(listed: &ConfNode, wanted: &Newcomer) -> Option<String> {
+fn difference(listed: &ConfNode, wanted: &NewNode) -> Option<String> {
     let is_same = listed.links.len() == wanted.links.len()
         && listed.links.iter().all(|(link, address)| {
             wanted.links.get(link).is_some_and(|wanted| network::addresses_equal(wanted, address))
@@ -254,7 +260,7 @@ fn difference(listed: &ConfNode, wanted: &Newcomer) -> Option<String> {
         return Some(format!("links {:?}, not {:?}", listed.links, wanted.links));
     }
     if let Some(nodeid) = wanted.nodeid.filter(|nodeid| *nodeid != listed.nodeid) {
-        return Some(format!("node id {}, not {nodeid}", listed.nodeid));
+        return Some(format!("node ID {}, not {nodeid}", listed.nodeid));
     }
     let votes = wanted.votes.filter(|votes| *votes != listed.votes)?;
     Some(format!("{} votes, not {votes}", listed.votes))

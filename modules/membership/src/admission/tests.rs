@@ -1,4 +1,4 @@
-//! The decision on plain facts: the quorum gate by its numbers, and each clash by its name.
+//! Tests the admission decision on plain facts: the quorum limits, and each kind of conflict between nodes.
 
 use formats::votequorum::Options;
 
@@ -14,13 +14,13 @@ fn node(number: u8) -> ConfNode {
     }
 }
 
-fn newcomer(number: u8) -> Newcomer {
+fn new_node(number: u8) -> NewNode {
     let node = node(number);
-    Newcomer { name: node.name, links: node.links, nodeid: None, votes: None }
+    NewNode { name: node.name, links: node.links, nodeid: None, votes: None }
 }
 
-/// A cluster of so many nodes, so many of them online.
-fn standing(nodes: u8, online: u8) -> MembershipState {
+/// Returns a cluster of `nodes` nodes, of which the first `online` are online.
+fn cluster(nodes: u8, online: u8) -> MembershipState {
     MembershipState {
         nodes: (1..=nodes).map(node).collect(),
         online: (1..=online).map(|number| node(number).name).collect(),
@@ -30,114 +30,115 @@ fn standing(nodes: u8, online: u8) -> MembershipState {
 }
 
 #[test]
-fn a_wave_is_as_large_as_quorum_allows_and_no_larger() {
-    // Members, and the most that may be admitted together: 2, 2, 4, 8 in waves.
+fn batch_size_is_limited_to_what_quorum_allows() {
+    // Each pair is the number of members and the largest batch that they can admit.
     for (members, most) in [(1, 2), (2, 1), (3, 2), (4, 3), (5, 4), (8, 7), (16, 15)] {
-        for wave in 1..=most + 1 {
-            let nodes: Vec<Newcomer> = (members + 1..=members + wave).map(newcomer).collect();
-            let decision = decide(&standing(members, members), &nodes);
-            assert_eq!(decision.is_ok(), wave <= most, "{wave} nodes beside {members}: {decision:?}");
+        for batch in 1..=most + 1 {
+            let nodes: Vec<NewNode> = (members + 1..=members + batch).map(new_node).collect();
+            let decision = decide(&cluster(members, members), &nodes);
+            assert_eq!(decision.is_ok(), batch <= most, "{batch} nodes added to {members}: {decision:?}");
         }
     }
 }
 
 #[test]
-fn a_second_node_with_more_than_one_vote_would_never_let_the_first_be_quorate() {
-    let heavy = Newcomer { votes: Some(2), ..newcomer(2) };
-    assert!(decide(&standing(1, 1), &[heavy]).is_err());
-    assert!(decide(&standing(1, 1), &[Newcomer { votes: Some(1), ..newcomer(2) }]).is_ok());
+fn a_second_node_with_more_than_one_vote_is_refused() {
+    let heavy = NewNode { votes: Some(2), ..new_node(2) };
+    assert!(decide(&cluster(1, 1), &[heavy]).is_err());
+    assert!(decide(&cluster(1, 1), &[NewNode { votes: Some(1), ..new_node(2) }]).is_ok());
 }
 
 #[test]
-fn a_member_may_be_off_where_the_votes_of_the_others_suffice() {
-    let decision = decide(&standing(4, 3), &[newcomer(5)]).unwrap();
+fn a_member_may_be_offline_if_the_others_have_enough_votes() {
+    let decision = decide(&cluster(4, 3), &[new_node(5)]).unwrap();
     assert_eq!(decision.absent, ["pve4"]);
-    let faults = decide(&standing(3, 2), &[newcomer(4)]).unwrap_err();
+    let problems = decide(&cluster(3, 2), &[new_node(4)]).unwrap_err();
     assert_eq!(
-        faults,
+        problems,
         [
-            "adding 1 votes now would break quorum until the new nodes are up (online: 2 of 3 votes): bring pve3 up first, or \
-             admit fewer at a time"
+            "adding 1 votes now would break quorum until the new nodes are online (currently online: 2 of 3 votes): \
+             bring pve3 online first, or admit fewer nodes at a time"
         ]
     );
-    let faults = decide(&standing(5, 4), &[newcomer(6), newcomer(7), newcomer(8)]).unwrap_err();
-    assert!(faults[0].contains("online: 4 of 5 votes"), "{faults:?}");
+    let problems = decide(&cluster(5, 4), &[new_node(6), new_node(7), new_node(8)]).unwrap_err();
+    assert!(problems[0].contains("online: 4 of 5 votes"), "{problems:?}");
 }
 
 #[test]
-fn nobody_is_admitted_beside_an_admission_that_has_not_ended_or_a_device() {
-    let joining = MembershipState { pending: ["pve4".to_owned()].into(), ..standing(4, 3) };
-    let faults = decide(&joining, &[newcomer(5)]).unwrap_err();
-    assert!(faults[0].starts_with("pve4 listed and never online: finish that join"), "{faults:?}");
-    let device = MembershipState { has_qdevice: true, ..standing(3, 3) };
-    assert!(decide(&device, &[newcomer(4)]).unwrap_err().join("\n").contains("quorum device"));
+fn admission_is_refused_with_an_unfinished_admission_or_a_quorum_device() {
+    let joining = MembershipState { pending: ["pve4".to_owned()].into(), ..cluster(4, 3) };
+    let problems = decide(&joining, &[new_node(5)]).unwrap_err();
+    assert!(problems[0].starts_with("the join of pve4 is unfinished (admitted, but never online). If another node is admitted"), "{problems:?}");
+    let device = MembershipState { has_qdevice: true, ..cluster(3, 3) };
+    assert!(decide(&device, &[new_node(4)]).unwrap_err().join("\n").contains("quorum device"));
 }
 
 #[test]
-fn a_third_node_ends_two_node_and_nobody_may_come_back_with_it() {
+fn two_node_is_removed_for_a_third_node_unless_a_member_is_offline() {
     let with = |options: Options, of: MembershipState| MembershipState { options, ..of };
     let two_node = || Options { two_node: true, ..Options::default() };
-    assert_eq!(decide(&with(two_node(), standing(2, 2)), &[newcomer(3)]).unwrap().outgrown, ["two_node"]);
-    assert!(decide(&with(two_node(), standing(1, 1)), &[newcomer(2)]).unwrap().outgrown.is_empty());
-    let faults = decide(&with(two_node(), standing(4, 3)), &[newcomer(5)]).unwrap_err();
-    assert!(faults[0].starts_with("pve4 not online, and would come back with two_node"), "{faults:?}");
-    // With either of these and an odd number corosync starts nowhere, and nobody can tell which one is wanted.
+    assert_eq!(decide(&with(two_node(), cluster(2, 2)), &[new_node(3)]).unwrap().outgrown, ["two_node"]);
+    assert!(decide(&with(two_node(), cluster(1, 1)), &[new_node(2)]).unwrap().outgrown.is_empty());
+    let problems = decide(&with(two_node(), cluster(4, 3)), &[new_node(5)]).unwrap_err();
+    assert!(problems[0].starts_with("pve4 would come back online with two_node"), "{problems:?}");
+    // With these two options and an odd number of nodes, corosync does not start on any node, and there is no way to
+    // tell which option the administrator wants to keep.
     let tie =
         Options { auto_tie_breaker: Some("lowest".into()), last_man_standing: true, ..Options::default() };
     assert!(
-        decide(&with(tie.clone(), standing(2, 2)), &[newcomer(3)]).unwrap_err()[0]
+        decide(&with(tie.clone(), cluster(2, 2)), &[new_node(3)]).unwrap_err()[0]
             .contains("last_man_standing: 1")
     );
-    assert!(decide(&with(Options { wait_for_all: true, ..tie }, standing(2, 2)), &[newcomer(3)]).is_ok());
+    assert!(decide(&with(Options { wait_for_all: true, ..tie }, cluster(2, 2)), &[new_node(3)]).is_ok());
 }
 
 #[test]
-fn what_stops_pve_in_corosync_conf_stops_an_admission_before_it() {
-    let unread = MembershipState { unparsable: vec!["line 7, \"node{\"".to_owned()], ..standing(3, 3) };
-    assert_eq!(decide(&unread, &[newcomer(4)]).unwrap_err(), ["corosync.conf, line 7, \"node{\""]);
+fn admission_is_refused_if_proxmox_ve_cannot_parse_corosync_conf() {
+    let unread = MembershipState { unparsable: vec!["line 7, \"node{\"".to_owned()], ..cluster(3, 3) };
+    assert_eq!(decide(&unread, &[new_node(4)]).unwrap_err(), ["corosync.conf, line 7, \"node{\""]);
 }
 
 #[test]
-fn a_listed_node_that_is_down_is_pending_with_the_same_addresses_only() {
-    let decision = decide(&standing(2, 1), &[newcomer(2)]).unwrap();
+fn a_configured_offline_node_is_pending_only_if_its_addresses_and_id_match() {
+    let decision = decide(&cluster(2, 1), &[new_node(2)]).unwrap();
     assert_eq!((decision.pending, decision.admit), (vec!["pve2".to_owned()], vec![]));
-    let moved = Newcomer { links: BTreeMap::from([(0, "10.88.0.99".to_owned())]), ..newcomer(2) };
-    assert!(decide(&standing(2, 1), &[moved]).unwrap_err()[0].contains("an unfinished admission"));
-    let other_id = Newcomer { nodeid: Some(7), ..newcomer(2) };
-    assert!(decide(&standing(2, 1), &[other_id]).unwrap_err()[0].contains("node id 2, not 7"));
+    let moved = NewNode { links: BTreeMap::from([(0, "10.88.0.99".to_owned())]), ..new_node(2) };
+    assert!(decide(&cluster(2, 1), &[moved]).unwrap_err()[0].contains("an unfinished admission"));
+    let other_id = NewNode { nodeid: Some(7), ..new_node(2) };
+    assert!(decide(&cluster(2, 1), &[other_id]).unwrap_err()[0].contains("node ID 2, not 7"));
 }
 
 #[test]
-fn nodes_of_one_wave_must_not_clash_with_each_other() {
-    let same_address = Newcomer { name: "other".into(), ..newcomer(4) };
-    let faults = decide(&standing(4, 4), &[newcomer(4).clone(), same_address]).unwrap_err().join("\n");
-    assert!(faults.contains("address 10.88.0.14 of link 0 of \"other\""), "{faults}");
-    let ids = [newcomer(5), newcomer(6)].map(|node| Newcomer { nodeid: Some(9), ..node });
+fn nodes_in_one_batch_must_not_conflict_with_each_other() {
+    let same_address = NewNode { name: "other".into(), ..new_node(4) };
+    let problems = decide(&cluster(4, 4), &[new_node(4).clone(), same_address]).unwrap_err().join("\n");
+    assert!(problems.contains("address 10.88.0.14 of link 0 of \"other\""), "{problems}");
+    let ids = [new_node(5), new_node(6)].map(|node| NewNode { nodeid: Some(9), ..node });
     assert!(
-        decide(&standing(4, 4), &ids)
+        decide(&cluster(4, 4), &ids)
             .unwrap_err()
             .join("\n")
-            .contains("node id 9 of \"pve6\" is taken by \"pve5\"")
+            .contains("node ID 9 of \"pve6\" is taken by \"pve5\"")
     );
 }
 
 #[test]
-fn one_address_in_two_writings_is_one_address() {
-    let mut listed = standing(1, 1);
+fn different_spellings_of_an_address_count_as_the_same_address() {
+    let mut listed = cluster(1, 1);
     listed.nodes[0].links.insert(0, "fd00::11".into());
-    let same = Newcomer { links: BTreeMap::from([(0, "fd00:0:0::11".to_owned())]), ..newcomer(2) };
-    assert!(decide(&listed, &[same]).unwrap_err().join("\n").contains("is that of link 0 of \"pve1\""));
+    let same = NewNode { links: BTreeMap::from([(0, "fd00:0:0::11".to_owned())]), ..new_node(2) };
+    assert!(decide(&listed, &[same]).unwrap_err().join("\n").contains("is already used by link 0 of \"pve1\""));
 }
 
-/// Somebody else changes the list while it is waited for: a joiner with an older one hangs.
+/// Another process changes the node list during the wait. A joining node with the older list would hang.
 #[test]
-fn what_is_sealed_is_the_list_that_every_corosync_runs_with() {
+fn join_data_contains_the_node_list_that_every_member_has_loaded() {
     let text = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let member = fake::Fake::member("pve1", "10.88.0.11", &text);
-    let mut looks = 0;
+    let mut polls = 0;
     member.on(move |machine, cmd| {
-        looks += u32::from(cmd.program == "corosync-cmapctl");
-        if cmd.program == "corosync-cmapctl" && looks == 1 {
+        polls += u32::from(cmd.program == "corosync-cmapctl");
+        if cmd.program == "corosync-cmapctl" && polls == 1 {
             let newer =
                 machine.read("/etc/pve/corosync.conf").replace("config_version: 3", "config_version: 4");
             machine.write("/etc/pve/corosync.conf", &newer);
@@ -146,22 +147,22 @@ fn what_is_sealed_is_the_list_that_every_corosync_runs_with() {
         None
     });
     let joiner = fake::Fake::standalone("pve3", "10.88.0.13");
-    let asked = crate::credential::seal::request(&joiner.node(), "pve3").unwrap();
-    let sealed = sealed_material(&member.node(), "pve3", &asked.public_key).unwrap();
+    let requested = crate::credential::seal::request(&joiner.node(), "pve3").unwrap();
+    let sealed = encrypted_join_data(&member.node(), "pve3", &requested.public_key).unwrap();
     let opened = JoinData::open(&joiner.node(), "pve3", &sealed).unwrap();
     assert_eq!(opened.config_version, 4);
 }
 
 #[test]
-fn a_write_that_pmxcfs_refuses_is_tried_again_for_a_while_and_no_other() {
+fn only_writes_that_pmxcfs_refuses_are_retried_and_only_for_a_limited_time() {
     use nix::errno::Errno;
     for (errno, until, is_written, seconds) in
         [(Errno::EACCES, 5, true, 5), (Errno::EACCES, 99, false, 20), (Errno::EIO, 5, false, 0)]
     {
         let fake = fake::Fake::standalone("pve1", "10.88.0.11");
         let now = || fake.machine().clock.as_secs();
-        let written = turn::once_settled(&fake.node(), || match now() < until {
-            true => Err(anyhow::Error::new(std::io::Error::from(errno)).context("the token can't be spent")),
+        let written = join_lock::retry_until_quorate(&fake.node(), || match now() < until {
+            true => Err(anyhow::Error::new(std::io::Error::from(errno)).context("cannot consume the token")),
             false => Ok(()),
         });
         assert_eq!((written.is_ok(), now()), (is_written, seconds), "{errno}");

@@ -16,8 +16,8 @@ use operation::audit::{self, Entry, Origin};
 use operation::{Operation, Report};
 use tools::names;
 
-use crate::admission::turn::once_settled;
-use crate::admission::{self, Decision, Newcomer};
+use crate::admission::join_lock::retry_until_quorate;
+use crate::admission::{self, Decision, NewNode};
 use crate::credential::question::{Action, Question, Reply};
 use crate::credential::registry::{self, Registered, TokenState};
 use crate::credential::unix_time;
@@ -67,7 +67,7 @@ pub fn answer_admin(node: &Node, question: &str) -> Reply {
 fn ensure_own(node: &Node, question: &Question) -> anyhow::Result<()> {
     let name = &question.node;
     ensure!(
-        admission::was_asked_by(node, name, &question.public_key)?,
+        admission::was_requested_by(node, name, &question.public_key)?,
         "this key did not ask this member to admit {name:?}, so it can't undo the admission: run the join again on \
          {name}, or remove the node with sddc.pve.remove"
     );
@@ -148,7 +148,7 @@ fn spender<'a>(token: &'a Registered, question: &'a Question) -> &'a str {
 /// A node that will have to wait for its turn is let in.
 fn look(node: &Node, question: &Question) -> anyhow::Result<Reply> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let looked = once_settled(node, || decide(node, &newcomer(question))).and_then(|(decision, _)| {
+    let looked = retry_until_quorate(node, || decide(node, &newcomer(question))).and_then(|(decision, _)| {
         ensure!(decision.online.is_empty(), "node {:?} is a member already", question.node);
         Ok(())
     });
@@ -187,8 +187,8 @@ pub(super) fn ensure_in_time(node: &Node, token: &Registered) -> anyhow::Result<
     Ok(())
 }
 
-fn newcomer(question: &Question) -> Newcomer {
-    Newcomer {
+fn newcomer(question: &Question) -> NewNode {
+    NewNode {
         name: question.node.clone(),
         links: by_number(&question.links),
         nodeid: question.nodeid,
@@ -197,16 +197,16 @@ fn newcomer(question: &Question) -> Newcomer {
 }
 
 /// Whether the cluster can take the node now; with how many nodes it has.
-fn decide(node: &Node, newcomer: &Newcomer) -> anyhow::Result<(Decision, usize)> {
+fn decide(node: &Node, newcomer: &NewNode) -> anyhow::Result<(Decision, usize)> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
     let standing = observe::membership_state::MembershipState::query(node, &conf)?;
-    let ahead = admission::turn::ahead_of(node, &standing, &newcomer.name)?;
+    let ahead = admission::join_lock::other_joining_nodes(node, &standing, &newcomer.name)?;
     // What no waiting would help is refused at once.
     let decision = admission::decide(&standing.after_joining(&ahead), std::slice::from_ref(newcomer))
         .map_err(|faults| anyhow::anyhow!(faults.join("; ")))?;
     ensure!(ahead.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", ahead.join(", "))));
     if !decision.admit.is_empty()
-        && let Some(fault) = admission::ha_fault(gather(node, Duration::from_secs(10)).ha.active, &standing)
+        && let Some(fault) = admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &standing)
     {
         anyhow::bail!(fault);
     }
@@ -218,7 +218,7 @@ fn join(node: &Node, token: Option<&Registered>, question: &Question) -> anyhow:
     let asked_by = &question.public_key;
     let Admitted { nodes, warnings } =
         admit(node, &question.cluster_name, newcomer(question), asked_by, spender)?;
-    let material = admission::sealed_material(node, &question.node, &question.public_key)?;
+    let material = admission::encrypted_join_data(node, &question.node, &question.public_key)?;
     Ok(Reply { ok: true, material: Some(material), nodes, warnings, ..Reply::default() })
 }
 
@@ -226,7 +226,7 @@ fn join(node: &Node, token: Option<&Registered>, question: &Question) -> anyhow:
 pub(super) fn admit(
     node: &Node,
     cluster_name: &str,
-    newcomer: Newcomer,
+    newcomer: NewNode,
     asked_by: &str,
     spender: Option<(&Registered, &str)>,
 ) -> anyhow::Result<Admitted> {
@@ -235,7 +235,7 @@ pub(super) fn admit(
     let _alone = node
         .lock(ADMITTING, Deadline::after(node, ADMISSION_TIME))
         .map_err(|error| Busy(format!("{error:#}")))?;
-    once_settled(node, || {
+    retry_until_quorate(node, || {
         admit_alone(node, cluster_name, newcomer.clone(), asked_by, spender).map_err(|error| {
             // Another member may have listed somebody meanwhile.
             decide(node, &newcomer).err().filter(|now| now.is::<Busy>()).unwrap_or(error)
@@ -246,7 +246,7 @@ pub(super) fn admit(
 fn admit_alone(
     node: &Node,
     cluster_name: &str,
-    newcomer: Newcomer,
+    newcomer: NewNode,
     asked_by: &str,
     spender: Option<(&Registered, &str)>,
 ) -> anyhow::Result<Admitted> {

@@ -8,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::{AUTHKEY, SHARED_CONF};
 use host::{Cmd, Node};
 
-use crate::admission::Newcomer;
+use crate::admission::NewNode;
 use crate::credential::registry::{self, TokenState};
 
 /// Where sshd reports what was asked of a key that may do one thing only (sshd(8)).
@@ -31,7 +31,7 @@ pub enum Served {
 enum Demand {
     Nothing,
     Version,
-    Admission(Newcomer),
+    Admission(NewNode),
     Files(String),
 }
 
@@ -100,8 +100,8 @@ fn is_plain(flags: &str) -> bool {
         && protocol.bytes().all(|letter| letter.is_ascii_alphanumeric() || letter == b'.')
 }
 
-fn newcomer(name: &str, options: &[&str]) -> anyhow::Result<Newcomer> {
-    let mut newcomer = Newcomer { name: name.to_owned(), ..Newcomer::default() };
+fn newcomer(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
+    let mut newcomer = NewNode { name: name.to_owned(), ..NewNode::default() };
     let mut fallback = None;
     let number = |value: &str| -> anyhow::Result<u32> {
         value.parse().with_context(|| format!("{value:?} is not a number"))
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(read("exit").unwrap(), Demand::Nothing);
         assert_eq!(read("pvecm apiver").unwrap(), Demand::Version);
         let line = "pvecm addnode pve2 --force 1 --nodeid 7 --votes 2 --link1 10.89.0.12 --link0 10.88.0.12,priority=20";
-        let wanted = Newcomer {
+        let wanted = NewNode {
             name: "pve2".into(),
             links: [(0, "10.88.0.12".into()), (1, "10.89.0.12".into())].into(),
             nodeid: Some(7),

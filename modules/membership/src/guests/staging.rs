@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tools::guests::Kind;
 
 use super::{CRON, ClusterResources, GuestImport, JOBS, Scope, restart};
-use crate::belongings::{self, COPIES, References, Settings};
+use crate::belongings::{self, BACKUP_DIR, References, Settings};
 
 const PATH: &str = "/var/lib/sddc-pve/guests.json";
 /// A marker under /run. Its absence shows that the node has rebooted since the import was staged.
@@ -91,7 +91,7 @@ impl Staged {
         for conflict in assessment.conflicts {
             run.warn(format!(
                 "the cluster has changed since {name} started to join: {conflict}. The node's previous settings are \
-                 in {COPIES}"
+                 in {BACKUP_DIR}"
             ));
         }
         for job in assessment.disabled_jobs {
@@ -185,7 +185,7 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
                 Some(owner) if *owner == name => {}
                 Some(owner) => run.warn(format!(
                     "guest {vmid} is now on {owner}. If that is a different guest, the configuration of this node's \
-                     guest is in {COPIES}"
+                     guest is in {BACKUP_DIR}"
                 )),
             }
         }

@@ -19,7 +19,7 @@ use tools::api::Peer;
 use super::expect::Dialogue;
 use super::finish::{self, Api};
 use super::{ApiSecret, DATABASE, MAY_BE_LISTED, Request, backup, turn, watch};
-use crate::admission::Newcomer;
+use crate::admission::NewNode;
 use crate::create::link_value;
 
 /// Beside the password.
@@ -51,7 +51,7 @@ pub(super) fn run(
 ) -> anyhow::Result<()> {
     let (name, links) = (request.node.clone(), by_number(&request.links));
     let peer = options.login(run.node, password)?;
-    turn::take(run, request, &peer, &Newcomer { name, links, nodeid: options.nodeid, votes: options.votes })?;
+    turn::take(run, request, &peer, &NewNode { name, links, nodeid: options.nodeid, votes: options.votes })?;
     run.set_remote_leftovers(Some(MAY_BE_LISTED));
     add(run, request, api, &mut |run, has_exited| call_join(run, request, options, password, has_exited))?;
     run.step("end this node's turn", |_| {

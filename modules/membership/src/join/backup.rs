@@ -8,7 +8,7 @@ use host::{Cmd, FileMode, Node};
 use operation::{safety_copy, journal};
 
 use super::DATABASE;
-use crate::belongings::COPIES as DIR;
+use crate::belongings::BACKUP_DIR as DIR;
 
 const BEGINNING: &str = "config-";
 /// A dump's ending, and those of the files themselves.

@@ -13,7 +13,7 @@ use host::{Deadline, Node, Progress};
 use observe::membership_state::MembershipState;
 use tools::api::{Peer, PeerCluster};
 
-use crate::admission::{self, Newcomer};
+use crate::admission::{self, NewNode};
 use crate::credential::seal::JoinData;
 
 /// Every reason why this node can't join a cluster or be made into one; empty when it may.
@@ -127,7 +127,7 @@ pub enum Opening {
 
 /// The peer's cluster. One that is without quorum although nobody joins has a short while to get it back.
 pub fn settled_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<PeerCluster>> {
-    let deadline = Deadline::after(node, admission::turn::SETTLING);
+    let deadline = Deadline::after(node, admission::join_lock::STABILISATION_TIMEOUT);
     deadline.wait(node, "the peer's quorum", Duration::from_secs(1), || {
         let cluster = peer.cluster()?;
         let is_unsettled =
@@ -144,7 +144,7 @@ pub fn opening(
     peer: IpAddr,
     cluster: Option<&PeerCluster>,
     cluster_name: &str,
-    newcomer: &Newcomer,
+    newcomer: &NewNode,
 ) -> anyhow::Result<Opening> {
     let Some(cluster) = cluster else {
         bail!("peer {peer} is not in a cluster: create {cluster_name:?} there first, or name a member of it");

@@ -266,7 +266,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     logins::let_in(run)?;
     logins::report_commands(run)?;
     effects::keep_root_login(run)?;
-    if let Err(error) = admission::turn::end(run.node, name, run.deadline) {
+    if let Err(error) = admission::join_lock::release(run.node, name, run.deadline) {
         run.warn(format!("other nodes may wait until this node's turn is obsolete: {error:#}"));
     }
     let result = run.step("look from this side", |run| {

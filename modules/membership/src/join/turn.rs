@@ -11,7 +11,7 @@ use tools::api::{Peer, PeerCluster};
 
 use super::check::{self, Opening};
 use super::{Request, ensure_no_guests};
-use crate::admission::Newcomer;
+use crate::admission::NewNode;
 
 /// Note that this node may have a turn.
 pub(super) const TAKEN: &str = "turn";
@@ -28,7 +28,7 @@ const TRIES: u32 = 5;
 struct Queue<'a> {
     peer: &'a Peer<'a>,
     cluster_name: &'a str,
-    newcomer: &'a Newcomer,
+    newcomer: &'a NewNode,
     /// How long the join may take.
     time: Duration,
     looked_closer: Duration,
@@ -42,7 +42,7 @@ pub(super) fn take(
     run: &mut Run<'_>,
     request: &Request,
     peer: &Peer<'_>,
-    newcomer: &Newcomer,
+    newcomer: &NewNode,
 ) -> anyhow::Result<()> {
     let (opening, nodes) = run.step("wait for this node's turn", |run| {
         let (cluster_name, time) = (request.cluster_name.as_str(), run.deadline.remaining(run.node));

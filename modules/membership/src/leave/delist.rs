@@ -1,16 +1,17 @@
-//! Takes a node off corosync.conf, by PVE's own program where that is safe. What may be taken off is decided by
-//! `withdrawal` and `removal`, and whether it is off is theirs to see.
+//! Removes a node from corosync.conf, using the Proxmox VE tool where that is safe. The callers, `withdrawal` and
+//! `removal`, decide whether the node may be removed and verify the result.
 
 use anyhow::Context;
 use host::Cmd;
 use operation::Run;
 use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 
-/// Takes a node off the list; returns what was said, which proves nothing.
+/// Removes a node from the node list. Returns a description or the tool's output, which is no evidence of success.
 ///
-/// `pvecm delnode` has corosync kill the node's *id* before it writes the list (`PVE::API2::ClusterConfig`). Where another
-/// node has the same id, that one would be hit: on a member of that id, quorum would go before the list is written, and
-/// corosync would not start with the list as it is. So there the list is written directly.
+/// `pvecm delnode` tells corosync to kill the node by its *ID* before it writes the list (`PVE::API2::ClusterConfig`).
+/// If another node has the same ID, that node is killed instead. On a member with that ID, quorum would be lost before
+/// the list is written, and corosync would not restart with the unchanged list. In that case the list is therefore
+/// written directly.
 pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
     let shared = || observe::shared_conf(node)?.context("this node is not in a cluster");
@@ -21,10 +22,10 @@ pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
         conf.remove_node(name);
         crate::reload::write_next(node, conf, &known)?;
         return Ok(
-            "removed from corosync.conf directly, because another node has the same node id".to_owned()
+            "removed from corosync.conf directly, because another node has the same node ID".to_owned()
         );
     }
     let output = node.run(&Cmd::new("pvecm", ["delnode", name], run.deadline.remaining(node)))?;
-    // "Could not kill node (error = CS_ERR_NOT_EXIST)" is what it says of every node that is off.
+    // The tool prints "Could not kill node (error = CS_ERR_NOT_EXIST)" for every node that is offline.
     Ok(output.tail().replace('\n', " | "))
 }

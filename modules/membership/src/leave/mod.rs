@@ -1,10 +1,10 @@
 //! The ways in which a node leaves a cluster.
 //!
-//! - [`withdrawal`]: the members delete a node that was added to `corosync.conf` but never came online.
-//! - [`removal`]: the members delete a node that was a member, and its files.
-//! - `delist`: the edit of `corosync.conf` that both of these make.
-//! - [`separation`]: a node stops corosync and runs standalone again.
-//! - [`reset`]: a node also deletes all that it has of its cluster.
+//! - [`withdrawal`]: a member deletes a node that was added to `corosync.conf` but never came online.
+//! - [`removal`]: a member deletes a node that was a member, along with its files.
+//! - `delist`: the change to `corosync.conf` that both of these make.
+//! - [`separation`]: a node stops corosync and becomes standalone again.
+//! - [`reset`]: a node separates itself and also deletes all data of its former cluster.
 
 mod delist;
 pub mod removal;

@@ -1,6 +1,6 @@
-//! "Separate a node without reinstalling" of pvecm's manual, the one way in which a node leaves a cluster behind:
-//! pmxcfs in local mode lets the shared configuration be removed without quorum. What else is removed is the
-//! caller's.
+//! Implements "Separate a node without reinstalling" from pvecm(1), the only procedure by which a node detaches itself
+//! from a cluster. Running pmxcfs in local mode allows the shared configuration to be removed without quorum. The
+//! caller decides what else is removed.
 
 use std::time::Duration;
 
@@ -10,62 +10,66 @@ use host::{Cmd, Node, Progress};
 use operation::Run;
 use tools::services;
 
-const SERVICE_TIME: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(100);
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MEMBERS: &str = "/etc/pve/.members";
 
-/// Stops corosync and pmxcfs, removes the cluster's configuration, and what `also` removes while /etc/pve is this
-/// node's alone, and starts pmxcfs again. May be repeated after it was cut off anywhere.
-pub fn separate(run: &mut Run<'_>, also: impl FnOnce(&Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
+/// Stops corosync and pmxcfs, removes the cluster configuration, and starts pmxcfs again. `cleanup` runs while pmxcfs
+/// is in local mode, so its changes to /etc/pve affect only this node. Safe to repeat after an interruption at any
+/// point.
+pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let node = run.node;
-    services::systemctl(node, &["stop", "pve-cluster", "corosync"], SERVICE_TIME)?;
+    services::systemctl(node, &["stop", "pve-cluster", "corosync"], SERVICE_TIMEOUT)?;
     if node.exists(MEMBERS) {
-        // An earlier attempt was cut off: this pmxcfs is no unit's.
-        end_local(run)?;
+        // An interrupted attempt has left a pmxcfs process that belongs to no systemd unit.
+        stop_local_pmxcfs(run)?;
     }
-    // It goes on in the background and may keep the streams: its mount shows when it is ready.
+    // pmxcfs continues in the background and may keep the output streams open. It is ready once /etc/pve is mounted.
     node.run_ok(&Cmd::new("pmxcfs", ["-l"], Duration::from_secs(3)))?;
-    run.deadline.wait(node, "pmxcfs in local mode", LOOK, || {
+    run.deadline.wait(node, "pmxcfs in local mode", POLL_INTERVAL, || {
         Ok(match node.exists(MEMBERS) {
             true => Progress::Done(()),
             false => Progress::Pending("/etc/pve is empty".to_owned()),
         })
     })?;
-    // First what makes a member of it: a pmxcfs that finds the configuration goes back to the cluster, and what was removed
-    // here could be removed there, too, since the newer database wins (pmxcfs: dcdb.c).
+    // The files that make this node a member are removed first. If pmxcfs found the configuration, it would reconnect
+    // to the cluster, and the deletions made here could spread to the other members, because the newer database wins
+    // (pmxcfs: dcdb.c).
     let removed = [AUTHKEY, LOCAL_CONF, SHARED_CONF]
         .into_iter()
         .try_for_each(|path| node.remove(path).map(drop))
-        .and_then(|()| also(node));
-    // Whatever came of it: this pmxcfs ends with the operation, and would take /etc/pve with it.
-    let is_back = end_local(run).and_then(|()| {
-        // It has been started and stopped more often in the last seconds than systemd lets a unit (systemd.unit(5),
-        // StartLimitBurst).
-        let _ = services::systemctl(node, &["reset-failed", "pve-cluster"], SERVICE_TIME);
-        services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIME)
+        .and_then(|()| cleanup(node));
+    // Restart the service even if the removal failed. The local pmxcfs exits with the operation, which would leave
+    // /etc/pve unmounted.
+    let restarted = stop_local_pmxcfs(run).and_then(|()| {
+        // The unit has been started and stopped more often in the last few seconds than systemd allows
+        // (systemd.unit(5), StartLimitBurst).
+        let _ = services::systemctl(node, &["reset-failed", "pve-cluster"], SERVICE_TIMEOUT);
+        services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIMEOUT)
     });
     removed?;
-    is_back?;
-    // Only tidies the state "failed"; a corosync that never failed has nothing to reset.
-    let _ = services::systemctl(node, &["reset-failed", "corosync"], SERVICE_TIME);
-    run.deadline.wait(node, "pmxcfs to be mounted again", LOOK, || {
+    restarted?;
+    // This only clears the "failed" state. If corosync never failed, there is nothing to reset.
+    let _ = services::systemctl(node, &["reset-failed", "corosync"], SERVICE_TIMEOUT);
+    run.deadline.wait(node, "pmxcfs to be mounted again", POLL_INTERVAL, || {
         Ok(match node.read(MEMBERS)? {
             Some(_) => Progress::Done(()),
             None => Progress::Pending("/etc/pve is empty".to_owned()),
         })
     })?;
-    let back: Vec<&str> = [SHARED_CONF, LOCAL_CONF].into_iter().filter(|path| node.exists(path)).collect();
+    let reappeared: Vec<&str> = [SHARED_CONF, LOCAL_CONF].into_iter().filter(|path| node.exists(path)).collect();
     ensure!(
-        back.is_empty(),
-        "{} came back from pmxcfs's database, which could not be written: check that /var/lib/pve-cluster has free space, and run again",
-        back.join(", ")
+        reappeared.is_empty(),
+        "{} reappeared because the pmxcfs database could not be written: check that /var/lib/pve-cluster has free \
+         space, and run this again",
+        reappeared.join(", ")
     );
     Ok(())
 }
 
-fn end_local(run: &Run<'_>) -> anyhow::Result<()> {
-    run.node.run_ok(&Cmd::new("killall", ["pmxcfs"], SERVICE_TIME))?;
-    run.deadline.wait(run.node, "pmxcfs in local mode to end", LOOK, || {
+fn stop_local_pmxcfs(run: &Run<'_>) -> anyhow::Result<()> {
+    run.node.run_ok(&Cmd::new("killall", ["pmxcfs"], SERVICE_TIMEOUT))?;
+    run.deadline.wait(run.node, "pmxcfs in local mode to exit", POLL_INTERVAL, || {
         Ok(match run.node.exists(MEMBERS) {
             true => Progress::Pending("/etc/pve is still mounted".to_owned()),
             false => Progress::Done(()),

@@ -1,5 +1,5 @@
-//! Takes a node off the cluster's list that was admitted and never came up. Any other removal is refused here:
-//! a node that has been a member may hold guests, and may come back and break the cluster.
+//! Removes a node from corosync.conf that was admitted but never came online. Any other node is refused, because a node
+//! that has been a member may have guests, and may come back and break the cluster.
 
 use std::time::Duration;
 
@@ -18,36 +18,38 @@ use crate::admission::{self, LOCK};
 use crate::leave::delist;
 use crate::reload;
 
-/// The node to take off the list.
+/// A request to withdraw the admission of a node.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster.
     pub cluster_name: String,
-    /// This node's name.
+    /// Name of the member that performs the withdrawal.
     pub own_name: String,
-    /// The other node's name.
+    /// Name of the node to withdraw.
     pub name: String,
-    /// The other node's own connection has shown that its corosync is stopped and its configuration gone.
+    /// It has been verified, over a direct connection to the node, that its corosync is stopped and its configuration
+    /// is removed.
     pub is_proven_stopped: bool,
-    /// How many nodes the cluster had before the admission, as the journal of the other node's join says.
+    /// Number of nodes in the cluster before the admission, according to the journal of the node's join.
     pub nodes_before: Option<usize>,
-    /// Other nodes of which the same has been shown: they are to go too.
+    /// Other nodes that have been verified to be stopped, and will be withdrawn as well.
     #[serde(default)]
     pub also_stopped: Vec<String>,
 }
 
-/// What taking a node off the list means at present.
+/// How a node can be withdrawn in the cluster's current state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is not listed.
+    /// The node is not in corosync.conf.
     NotListed,
-    /// It can be removed with quorum.
+    /// The cluster has quorum, so the node can be removed directly.
     Quorate,
-    /// This node is alone in the second node's admission: quorum must first be set to what is there.
+    /// This member lost quorum by admitting the second node, so the expected votes must be lowered first.
     Alone,
 }
 
-/// Decides whether a node is a half member that may go; the error says what a person can do.
+/// Decides whether the node's admission is unfinished and may be withdrawn. The error tells the administrator what to
+/// do otherwise.
 pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     ensure!(
@@ -59,15 +61,15 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
     let name = &request.name;
     ensure!(
         *name != request.own_name,
-        "node {name:?} can't remove itself from the cluster: ask another member"
+        "node {name:?} cannot remove itself from the cluster: run this on another member"
     );
     if conf.node(name).is_none() {
         return Ok(Verdict::NotListed);
     }
-    let standing = MembershipState::query(node, &conf)?;
+    let membership = MembershipState::query(node, &conf)?;
     ensure!(
-        !standing.online.contains(name),
-        "node {name:?} is online: removing it now would stop its corosync and leave it to come back"
+        !membership.online.contains(name),
+        "node {name:?} is online: removing it now would stop its corosync, but it could come back later"
     );
     let certificate = certificate_path(name);
     ensure!(
@@ -78,51 +80,53 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
     let guests = observe::guests(node, name)?;
     ensure!(
         guests.is_empty(),
-        "node {name:?} has the configuration of guests {guests:?}: move it to the node that has their disks\n  \
-         mv /etc/pve/nodes/{name}/qemu-server/*.conf /etc/pve/nodes/NODE/qemu-server/ (containers: lxc)"
+        "node {name:?} has the configuration of guests {guests:?}: move it to the node that has their disks\n  mv \
+         /etc/pve/nodes/{name}/qemu-server/*.conf /etc/pve/nodes/NODE/qemu-server/ (containers: lxc)"
     );
-    // A node that starts with a corosync.conf older than the cluster's hangs: nothing is changed while one may.
+    // A node hangs if it starts with a corosync.conf older than the cluster's, so nothing is changed while a node may
+    // be starting.
     let is_starting = |listed: &&ConfNode| {
         let listed = &listed.name;
         listed != name
-            && !standing.online.contains(listed)
+            && !membership.online.contains(listed)
             && !request.also_stopped.contains(listed)
             && !node.exists(&format!("/etc/pve/nodes/{listed}/pve-ssl.pem"))
     };
     let starting: Vec<&str> =
-        standing.nodes.iter().filter(is_starting).map(|listed| listed.name.as_str()).collect();
+        membership.nodes.iter().filter(is_starting).map(|listed| listed.name.as_str()).collect();
     ensure!(
         starting.is_empty(),
-        "{} listed and never online, and may be starting now: finish that join first, or stop corosync there and name it too, \
-         with proven_stopped",
+        "the join of {} is unfinished (admitted, but never online), and corosync may be starting there: finish that \
+         join first, or stop corosync there and add the node to this request with proven_stopped",
         starting.join(", ")
     );
-    if standing.is_quorate {
+    if membership.is_quorate {
         return Ok(Verdict::Quorate);
     }
-    // All others are known to be stopped, as was looked at above.
-    let is_first_wave = standing.online.len() == 1 && standing.offline_members().is_empty();
+    // The check above has established that all other pending nodes are stopped.
+    let is_first_batch = membership.online.len() == 1 && membership.offline_members().is_empty();
     let commands = format!("\"pvecm expected 1\" and \"pvecm delnode {name}\"");
     ensure!(
-        is_first_wave,
-        "the cluster has no quorum: bring the other members up\n  \
-         only if you are sure that they are off: {commands} here"
+        is_first_batch,
+        "the cluster has no quorum: bring the other members online\n  only if you are sure that they are powered \
+         off, run {commands} on this node"
     );
     let was_second = request.nodes_before == Some(1) || admitted_here_as_second(node, name)?;
     let doubt = match (was_second, request.is_proven_stopped) {
         (true, true) => return Ok(Verdict::Alone),
-        (false, _) => "no record of this node shows that it was alone before",
-        (true, false) => "it is not proven that its corosync is stopped",
+        (false, _) => "no journal shows that this was the only member",
+        (true, false) => "corosync on the new node is not verified to be stopped",
     };
     bail!(
-        "the cluster has no quorum since {name:?} was admitted beside one node, and {doubt}: be sure that there is no \
-         other member, stop corosync there (systemctl stop corosync), then run {commands} here"
+        "the cluster has had no quorum since {name:?} was admitted next to a single node, and {doubt}: make sure \
+         that there is no other member, stop corosync on the new node (systemctl stop corosync), then run {commands} \
+         here"
     )
 }
 
-/// Whether this node's own journal shows that it admitted that node when it was alone.
+/// Whether this node's journal shows that it was the only member when it admitted the node `name`.
 fn admitted_here_as_second(node: &Node, name: &str) -> anyhow::Result<bool> {
-    let is_it = |journal: &Journal| {
+    let is_match = |journal: &Journal| {
         journal.kind == admission::Request::KIND
             && journal.marks.contains_key(&format!("admitted_{name}"))
             && journal.marks.get("nodes_before").is_some_and(|count| count == "1")
@@ -130,36 +134,37 @@ fn admitted_here_as_second(node: &Node, name: &str) -> anyhow::Result<bool> {
     };
     let latest =
         Journal::all(node)?.into_iter().rev().find(|journal| journal.kind == admission::Request::KIND);
-    Ok(latest.is_some_and(|latest| is_it(&latest)))
+    Ok(latest.is_some_and(|latest| is_match(&latest)))
 }
 
-/// Whether something is left of a node that never came up, as where it took itself off the list over the API.
-pub fn has_traces(node: &Node, name: &str) -> anyhow::Result<bool> {
-    let is_there =
-        node.exists(&format!("/etc/pve/nodes/{name}")) || admission::turn::is_taken_by(node, name)?;
-    Ok(is_there && !node.exists(&certificate_path(name)) && observe::guests(node, name)?.is_empty())
+/// Whether a node that never came online has left files or a join lock behind. This happens, for example, when it
+/// removed itself from corosync.conf over the API.
+pub fn has_leftovers(node: &Node, name: &str) -> anyhow::Result<bool> {
+    let exists =
+        node.exists(&format!("/etc/pve/nodes/{name}")) || admission::join_lock::is_held_by(node, name)?;
+    Ok(exists && !node.exists(&certificate_path(name)) && observe::guests(node, name)?.is_empty())
 }
 
-fn clear_traces(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
+fn remove_leftovers(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
     run.step("remove its files", |run| {
         let dir = format!("/etc/pve/nodes/{name}");
         run.node.remove_tree(&dir).with_context(|| format!("cannot remove {dir:?}"))?;
-        admission::turn::end(run.node, name, run.deadline)?;
+        admission::join_lock::release(run.node, name, run.deadline)?;
         Ok(((), dir))
     })?;
     run.step("restore what was taken out for it", |run| {
-        let lines = admission::outgrown::put_back(run)?;
+        let lines = admission::outgrown::restore(run)?;
         Ok(((), lines.unwrap_or_else(|| "nothing".to_owned())))
     })
 }
 
-/// Gives the one node that runs its quorum back.
-fn expect_one(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
+/// Restores quorum on the only running node by lowering the expected votes to one.
+fn expect_one_vote(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let output = run.node.run(&Cmd::new("pvecm", ["expected", "1"], Duration::from_secs(30)))?;
     observe::wait_until_quorate(run.node, &request.cluster_name, &[], run.deadline)
         .with_context(|| format!("pvecm expected 1 gave no quorum: {}", output.tail()))?;
     observe::wait_until_writable(run.node, run.deadline)?;
-    Ok(((), "quorate with this node alone".to_owned()))
+    Ok(((), "this node is quorate on its own".to_owned()))
 }
 
 operation::register!(Request);
@@ -178,18 +183,18 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let name = self.name.clone();
         let verdict = decide(run.node, &self)?;
-        if verdict == Verdict::NotListed && !has_traces(run.node, &name)? {
+        if verdict == Verdict::NotListed && !has_leftovers(run.node, &name)? {
             return Ok(json!({ "removed": [] }));
         }
         if verdict == Verdict::Alone {
-            run.step("expect one vote", |run| expect_one(run, &self))?;
+            run.step("expect one vote", |run| expect_one_vote(run, &self))?;
         }
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
         let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
-        // It may have come up, or have gone, while the lock was waited for.
+        // The node may have come online, or been removed, while this operation was waiting for the lock.
         if decide(run.node, &self)? == Verdict::NotListed {
-            if has_traces(run.node, &name)? {
-                clear_traces(run, &name)?;
+            if has_leftovers(run.node, &name)? {
+                remove_leftovers(run, &name)?;
             }
             return Ok(json!({ "removed": [] }));
         }
@@ -201,19 +206,19 @@ impl Operation for Request {
                 .wait(run.node, &what, Duration::from_millis(100), || {
                     Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(&name)) {
                         None => Progress::Done(()),
-                        Some(_) => Progress::Pending("it is listed".to_owned()),
+                        Some(_) => Progress::Pending("it is still in the node list".to_owned()),
                     })
                 })
                 .with_context(|| format!("pvecm delnode did not remove it: {message}"))?;
             reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
             Ok(((), message))
         })?;
-        // With the new list corosync counts its nodes again, of which more may be stopped.
+        // corosync recalculates the expected votes from the new node list, which may contain further stopped nodes.
         let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
         if verdict == Verdict::Alone && !MembershipState::query(run.node, &conf)?.is_quorate {
-            run.step("expect one vote once more", |run| expect_one(run, &self))?;
+            run.step("expect one vote once more", |run| expect_one_vote(run, &self))?;
         }
-        clear_traces(run, &name)?;
+        remove_leftovers(run, &name)?;
         drop(lock);
         Ok(json!({ "removed": [name] }))
     }
@@ -227,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_node_keeps_quorum_while_the_others_go_one_by_one() {
+    fn the_first_node_keeps_quorum_while_the_others_are_withdrawn_one_by_one() {
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         fake.machine().online = Some([].into());

@@ -12,7 +12,7 @@ use observe::membership_state::MembershipState;
 use super::forecast::advice;
 use super::members::Cluster;
 use super::{Action, Decisions, Decision, Device, Forecast, Plan, Request, refusal};
-use crate::admission::{self, Newcomer};
+use crate::admission::{self, NewNode};
 use crate::qdevice;
 
 /// Plans the joins to an existing cluster.
@@ -72,14 +72,14 @@ struct Batch {
     standing: MembershipState,
     /// The HA state of the member, or of the node that creates the cluster.
     ha: Ha,
-    nodes: Vec<Newcomer>,
+    nodes: Vec<NewNode>,
     /// Whether the batch adds a node to the node list. All of its nodes are added in a single change.
     adds_nodes: bool,
 }
 
 impl Batch {
     /// Whether a node must wait for the next batch, because adding it could cost quorum or would exceed `limit`.
-    fn is_full_for(&self, newcomer: &Newcomer, limit: Option<usize>) -> bool {
+    fn is_full_for(&self, newcomer: &NewNode, limit: Option<usize>) -> bool {
         let is_listed = |name: &str| self.before.nodes.iter().any(|listed| listed.name == name);
         if self.nodes.is_empty() {
             return false;
@@ -134,7 +134,7 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
     let with_guests = Vec::from_iter(with_guests.map(|node| node.name.as_str())).join(",");
     for node in joiners {
         let Some(facts) = node.facts() else { continue };
-        let newcomer = Newcomer {
+        let newcomer = NewNode {
             name: node.name.clone(),
             links: node.addresses(),
             nodeid: node.nodeid,
@@ -151,7 +151,7 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
             // finished.
             batch.before.online.remove(&node.name);
         }
-        let together: Vec<Newcomer> = batch.nodes.iter().chain([&newcomer]).cloned().collect();
+        let together: Vec<NewNode> = batch.nodes.iter().chain([&newcomer]).cloned().collect();
         let is_listed = match admission::decide(&batch.before, &together) {
             Ok(decision) => !decision.admit.iter().any(|admitted| admitted.name == node.name),
             Err(found) => {

@@ -123,7 +123,7 @@ impl Plan {
         {
             let named = nodes.iter().filter(|one| one.name == member.name).map(|one| one.address.clone());
             let addresses = std::collections::BTreeSet::from_iter(member.links.into_values().chain(named));
-            let places = removal::answers(node, &Vec::from_iter(addresses));
+            let places = removal::responding_addresses(node, &Vec::from_iter(addresses));
             found.extend(
                 places.first().map(|place| format!("{} answers at {place}: switch it off", member.name)),
             );

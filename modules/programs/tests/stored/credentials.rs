@@ -105,7 +105,7 @@ fn a_node_that_has_used_its_token_gets_the_same_again() {
     let (member, joiner) = (member(), Scene::read("join-late").machine());
     let (node, token) = (joiner.node(), token("/root/join-token.used"));
     let asked = question(&node, &token, "pve3");
-    assert!(admission::was_asked_by(&member.node(), "pve3", &asked.public_key).unwrap());
+    assert!(admission::was_requested_by(&member.node(), "pve3", &asked.public_key).unwrap());
     let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&asked).unwrap());
     assert!(opens(&node, "pve3", &reply));
 

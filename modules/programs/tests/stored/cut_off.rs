@@ -185,7 +185,7 @@ fn a_reset_that_separated_nothing_is_closed_and_known() {
     assert_eq!(recovered(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
     assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "half a copy stays, with its keys");
-    let known = membership::leave::reset::failed(&node, &target).unwrap().unwrap();
+    let known = membership::leave::reset::failed_request(&node, &target).unwrap().unwrap();
     let other = (known.others[0].name.as_str(), &known.others[0].addresses[..]);
     assert_eq!(other, ("pve1", &["10.90.0.11".to_owned(), "10.91.0.11".to_owned()][..]));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use membership::belongings::{self, COPIES};
+use membership::belongings::{self, BACKUP_DIR};
 use membership::plan::Plan as Decided;
 
 use super::hosts::Host;
@@ -44,7 +44,7 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         let cluster = primary.map(|primary| &primary.look.settings);
         let lost = belongings::lost(&left, cluster);
         lines.extend(
-            lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {COPIES} on it.")),
+            lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {BACKUP_DIR} on it.")),
         );
         let consequences = belongings::consequences(&left, cluster, &host.look.references);
         lines.extend(consequences.iter().map(|consequence| format!("{name}: {consequence}.")));

@@ -8,7 +8,7 @@ use ansible_module::{Diff, Failure, Module, Outcome};
 use formats::certificate;
 use formats::corosync_conf::{CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
-use membership::leave::removal::answers;
+use membership::leave::removal::responding_addresses;
 use module_support::audit::Entry;
 use module_support::comma_list;
 use module_support::session::Session;
@@ -96,7 +96,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
 /// A former member has the same key, and its newer database would replace the restored one.
 fn ensure_silent(node: &Node, plan: plan::Plan) -> Result<plan::Plan, Vec<String>> {
     let answer = |(name, address): &(String, String)| {
-        let place = answers(node, std::slice::from_ref(address)).pop()?;
+        let place = responding_addresses(node, std::slice::from_ref(address)).pop()?;
         Some(format!("a machine answers at {place}, which was {name}'s: switch the former member off"))
     };
     let faults = Vec::from_iter(plan.vacant.iter().filter_map(answer));

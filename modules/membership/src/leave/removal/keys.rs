@@ -1,4 +1,5 @@
-//! Selects the ssh keys that are revoked with a node, and finds the files of this member that authorise them. Reads only.
+//! Selects the SSH keys to revoke when a node is removed, and finds the files on this member that authorise them.
+//! Read-only.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -14,19 +15,20 @@ use crate::revoked_keys::{self, RECORD};
 pub struct Keys {
     /// The keys to revoke, in base64.
     pub revoked: Vec<String>,
-    /// Those, and the ones that stay because a remaining member has them too.
+    /// The keys to revoke, plus those that must be kept because a remaining member also uses them.
     pub unwanted: Vec<String>,
-    /// The files that authorise the ones that stay.
-    pub still_open: Vec<String>,
-    /// The files that authorise the revoked ones.
+    /// The files that authorise the keys that must be kept.
+    pub still_authorising: Vec<String>,
+    /// The edits to the files that authorise the revoked keys.
     pub files: Vec<Edit>,
-    /// The change of the cluster's record of revoked keys, unless it has all of them.
+    /// The edit to the cluster's record of revoked keys, or `None` if the record is already complete.
     pub record: Option<Edit>,
-    /// Access that may remain.
+    /// Warnings about access that the node may retain.
     pub notes: Vec<String>,
 }
 
-/// The addresses for which sshd's `Match` blocks are evaluated. A link may have a host name instead.
+/// Returns the IP addresses for which sshd's `Match` blocks are evaluated. Links that are configured with a host name
+/// are skipped.
 pub(super) fn sources(addresses: &[String]) -> Vec<String> {
     addresses.iter().filter(|address| address.parse::<IpAddr>().is_ok()).cloned().collect()
 }
@@ -46,20 +48,21 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         revoked_keys::lines(&record).filter(|(_, owner)| *owner == name).map(|(key, _)| key.to_owned()),
     );
     let known = [&request.root_keys[..], &recorded].concat();
-    let of_node = keys_where(&|entry| entry.host() == Some(name) || is_among(entry, &known));
+    let node_keys = keys_where(&|entry| entry.host() == Some(name) || is_among(entry, &known));
     let retained = keys_where(&|entry| request.rejoins && is_among(entry, &request.root_keys));
     // Nodes that were cloned from one image have the same key.
     let in_use =
         [root_access::own_fingerprints(node, &request.own_name)?, request.member_keys.clone()].concat();
     let is_other_member = |host: &str| host != name && members.node(host).is_some();
-    // After an earlier run, that member may have a new key. Then only the members' real keys count.
+    // The other member may have been given a new key since an earlier run. In that case only the members' actual keys
+    // count, not the key comments.
     let is_retry = |entry: &Entry| !request.member_keys.is_empty() && is_among(entry, &recorded);
-    let of_members = keys_where(&|entry| {
+    let members_keys = keys_where(&|entry| {
         entry.host().is_some_and(is_other_member) && !is_retry(entry) || is_among(entry, &in_use)
     });
 
-    let unwanted = &of_node - &retained;
-    let mut keys = Keys { revoked: Vec::from_iter(&unwanted - &of_members), ..Keys::default() };
+    let unwanted = &node_keys - &retained;
+    let mut keys = Keys { revoked: Vec::from_iter(&unwanted - &members_keys), ..Keys::default() };
     for (path, before) in files.contents(node)? {
         let after = root_access::without_keys(&before, &keys.revoked);
         keys.files.extend((after != before).then_some(Edit { path, before, after }));
@@ -76,19 +79,19 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     if request.rejoins {
         return Ok(keys);
     }
-    if !unwanted.is_disjoint(&of_members) {
-        keys.still_open = files.authorising(node, &Vec::from_iter(&unwanted & &of_members))?;
+    if !unwanted.is_disjoint(&members_keys) {
+        keys.still_authorising = files.authorising(node, &Vec::from_iter(&unwanted & &members_keys))?;
         keys.notes.push(format!(
-            "{name:?} can still log in as root, because a remaining member has the same ssh key: give that member a new key, and \
-             run this again"
+            "{name:?} can still log in as root, because a remaining member has the same SSH key: give that member a \
+             new key, and run this again"
         ));
     }
     let was_member =
         members.node(name).is_some() || node.pmxcfs().exists(&format!("/etc/pve/nodes/{name}"))?;
-    if of_node.is_empty() && known.is_empty() && was_member {
+    if node_keys.is_empty() && known.is_empty() && was_member {
         keys.notes.push(format!(
-            "no ssh key of {name:?} was identified, so none is revoked: if /etc/pve/priv/authorized_keys has its key with a \
-             comment other than root@{name}, delete that line"
+            "no SSH key of {name:?} was identified, so none was revoked: if /etc/pve/priv/authorized_keys contains \
+             its key with a comment other than root@{name}, delete that line"
         ));
     }
     let own = &request.own_name;

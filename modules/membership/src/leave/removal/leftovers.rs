@@ -1,5 +1,5 @@
-//! What a node leaves on a member and in /etc/pve, and its removal: its directory, root's key of it, its host keys, its
-//! name in HA rules and groups. All by exact match; whatever else a file holds stays as it is.
+//! Finds and removes what a node leaves behind on a member and in /etc/pve: its directory, its root key, its host keys,
+//! and its name in HA rules and groups. Only exact matches are removed, and the rest of each file is preserved.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
@@ -14,40 +14,41 @@ use super::{Keys, Request, keys};
 use crate::credential::authorized_keys;
 use crate::revoked_keys;
 
-/// HA's own lists of nodes: rules since PVE 9, groups before.
+/// The HA files that contain node lists: rules since PVE 9, groups in earlier releases.
 const HA_FILES: [&str; 2] = ["/etc/pve/ha/rules.cfg", "/etc/pve/ha/groups.cfg"];
-/// The lock under which PVE changes them (PVE/HA/Config.pm, `cfs_lock_domain`).
+/// The lock that Proxmox VE holds while it changes the HA files (PVE/HA/Config.pm, `cfs_lock_domain`).
 const HA_LOCK: &str = "domain-ha";
-/// Where a node's name may stand for reasons that only its administrator knows, with the keys that hold names of nodes.
+/// Files that may refer to a node for reasons that only the administrator knows, each with the keys that hold node
+/// names. Such references are reported, but not removed.
 const REPORTED_ONLY: [(&str, &[&str]); 3] = [
     ("/etc/pve/storage.cfg", &["nodes"]),
     ("/etc/pve/jobs.cfg", &["node"]),
     ("/etc/pve/replication.cfg", &["target", "source"]),
 ];
 
-/// What is left of a node.
+/// The files and entries that a node has left behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
-    /// Its directory in /etc/pve and what is in it.
+    /// The path of the node's directory in /etc/pve, and the names of its entries.
     pub directory: Option<(String, Vec<String>)>,
-    /// What it wrote there for the other members to read.
+    /// The path of the nonce file that the node wrote for the other members to read.
     pub nonce: Option<String>,
-    /// Files that name it.
+    /// Edits to the files that refer to the node.
     pub edits: Vec<Edit>,
-    /// Its ssh keys among those that root accepts.
+    /// The node's SSH keys that are authorised for root.
     pub keys: Keys,
-    /// What is reported and not removed.
+    /// Warnings about leftovers that are not removed.
     pub notes: Vec<String>,
 }
 
-/// A file that names the node.
+/// A change to a file that refers to the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Edit {
-    /// Its path.
+    /// Path of the file.
     pub path: String,
-    /// Content as it is.
+    /// The current content.
     pub before: Vec<u8>,
-    /// Content without the node.
+    /// The content without the references to the node.
     pub after: Vec<u8>,
 }
 
@@ -57,17 +58,17 @@ impl Leftovers {
         self.paths().is_empty()
     }
 
-    /// Whether anything of it lies in /etc/pve, which takes quorum to remove.
+    /// Whether any leftover is stored in /etc/pve, where removing it requires quorum.
     pub fn is_in_cluster(&self) -> bool {
         self.paths().iter().any(|path| path.starts_with("/etc/pve/"))
     }
 
-    /// Every change of a file.
+    /// Returns all file edits, including those for SSH keys.
     pub fn all_edits(&self) -> impl Iterator<Item = &Edit> {
         self.keys.files.iter().chain(&self.keys.record).chain(&self.edits)
     }
 
-    /// Where it is.
+    /// Returns the paths of all leftovers.
     pub fn paths(&self) -> Vec<&str> {
         let files = self.all_edits().map(|edit| edit.path.as_str());
         let own = self.directory.as_ref().map(|(path, _)| path.as_str()).into_iter();
@@ -75,7 +76,7 @@ impl Leftovers {
     }
 }
 
-/// Looks for what is left of a node with these addresses.
+/// Finds the leftovers of the requested node, which has the given addresses.
 pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyhow::Result<Leftovers> {
     let name = request.name.as_str();
     let keys = keys::find(node, request, addresses)?;
@@ -89,34 +90,35 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     let names: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
     for path in known_hosts::FILES {
-        // A link shows a file that is looked at by its own name, or that belongs to somebody else.
+        // A symbolic link points either to a file that is checked under its own name, or to a file that is not ours to
+        // edit.
         if !node.path(path).is_symlink() {
-            found.consider(node, path, |content| known_hosts::forget(content, &names))?;
+            found.plan_edit(node, path, |content| known_hosts::forget(content, &names))?;
         }
     }
     for path in HA_FILES {
         let (mut sections, file) = (Vec::new(), path.rsplit('/').next().unwrap_or(path));
-        found.consider(node, path, |content| {
+        found.plan_edit(node, path, |content| {
             let text = String::from_utf8_lossy(content);
             let (after, only) = without_node(&text, name);
             sections = only;
             (after != text).then(|| after.into_bytes())
         })?;
         found.notes.extend(sections.iter().map(|section| {
-            format!("{file}: {section:?} names no other node than {name:?}, and is left as it is: change or remove it")
+            format!("{file}: {section:?} lists no node other than {name:?} and is left unchanged: edit or remove it")
         }));
     }
     for (path, keys) in REPORTED_ONLY {
         let text = node.read(path)?.unwrap_or_default();
-        if text.lines().any(|line| is_named(line, keys, name)) {
-            found.notes.push(format!("{path} names {name:?}, and is left as it is"));
+        if text.lines().any(|line| refers_to(line, keys, name)) {
+            found.notes.push(format!("{path} refers to {name:?} and is left unchanged"));
         }
     }
     Ok(found)
 }
 
 impl Leftovers {
-    fn consider(
+    fn plan_edit(
         &mut self,
         node: &Node,
         path: &str,
@@ -130,10 +132,11 @@ impl Leftovers {
     }
 }
 
-/// Removes what is left of a node; returns what.
+/// Removes the leftovers of a node and returns their paths.
 pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     let found = find(node, request, &request.addresses)?;
-    // The record comes first: once the shared file has lost a key, the other members may have no other way to identify it.
+    // Update the record first. Once a key is deleted from the shared file, the other members may have no other way to
+    // identify it.
     revoked_keys::record(node, &request.name, &found.keys.unwanted)?;
     let revocation =
         authorized_keys::revoke(node, &found.keys.revoked, &keys::sources(&request.addresses), deadline)?;
@@ -173,8 +176,9 @@ fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
     node.write(&edit.path, &edit.after, mode).map(drop)
 }
 
-/// A section file without a node in its lists of nodes (`nodes pve1:2,pve2`), and the headings of sections that name no
-/// other node: what an empty list would mean is not ours to decide.
+/// Removes a node from the node lists (`nodes pve1:2,pve2`) of a section file. Also returns the headings of the
+/// sections that list no other node. These are left unchanged, because only the administrator can decide what an empty
+/// list should mean.
 fn without_node(text: &str, name: &str) -> (String, Vec<String>) {
     let (mut after, mut only, mut heading) = (String::with_capacity(text.len()), Vec::new(), "");
     for line in text.split_inclusive('\n') {
@@ -182,8 +186,8 @@ fn without_node(text: &str, name: &str) -> (String, Vec<String>) {
             heading = line.trim();
         }
         match nodes_of(line, &["nodes"]) {
-            Some(nodes) if nodes.iter().any(|node| is_name(node, name)) => {
-                let others: Vec<&str> = nodes.iter().copied().filter(|node| !is_name(node, name)).collect();
+            Some(nodes) if nodes.iter().any(|node| is_entry_for(node, name)) => {
+                let others: Vec<&str> = nodes.iter().copied().filter(|node| !is_entry_for(node, name)).collect();
                 if others.is_empty() {
                     only.push(heading.to_owned());
                     after.push_str(line);
@@ -199,18 +203,18 @@ fn without_node(text: &str, name: &str) -> (String, Vec<String>) {
     (after, only)
 }
 
-fn is_named(line: &str, keys: &[&str], name: &str) -> bool {
-    nodes_of(line, keys).is_some_and(|nodes| nodes.iter().any(|node| is_name(node, name)))
+fn refers_to(line: &str, keys: &[&str], name: &str) -> bool {
+    nodes_of(line, keys).is_some_and(|nodes| nodes.iter().any(|node| is_entry_for(node, name)))
 }
 
-/// The nodes that a property of a section lists.
+/// Returns the nodes listed on a property line, if its key is one of `keys`.
 fn nodes_of<'a>(line: &'a str, keys: &[&str]) -> Option<Vec<&'a str>> {
     let (key, value) = line.strip_prefix([' ', '\t'])?.trim().split_once(' ')?;
     keys.contains(&key).then(|| value.split(',').map(str::trim).collect())
 }
 
-/// A node of a list may have a priority: `pve1:2`.
-fn is_name(entry: &str, name: &str) -> bool {
+/// Whether a list entry refers to the node `name`. The entry may include a priority, as in `pve1:2`.
+fn is_entry_for(entry: &str, name: &str) -> bool {
     entry.split(':').next() == Some(name)
 }
 
@@ -223,7 +227,7 @@ mod tests {
                          nodes pve4\n";
 
     #[test]
-    fn a_node_goes_from_lists_that_name_others_too() {
+    fn a_node_is_removed_only_from_lists_that_contain_other_nodes() {
         let (after, only) = without_node(RULES, "pve4");
         assert_eq!(after, RULES.replace("pve1:2,pve4:1", "pve1:2"));
         assert_eq!(only, ["node-affinity: only"]);
@@ -231,10 +235,10 @@ mod tests {
     }
 
     #[test]
-    fn names_elsewhere_are_reported_by_their_key() {
-        assert!(is_named("\tnodes pve1,pve4\n", &["nodes"], "pve4"));
+    fn references_to_a_node_are_matched_by_key_and_exact_name() {
+        assert!(refers_to("\tnodes pve1,pve4\n", &["nodes"], "pve4"));
         for line in ["\tnodes pve41\n", "\tcontent pve4\n", "nodes: pve4\n", ""] {
-            assert!(!is_named(line, &["nodes"], "pve4"), "{line}");
+            assert!(!refers_to(line, &["nodes"], "pve4"), "{line}");
         }
     }
 }

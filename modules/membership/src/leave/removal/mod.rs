@@ -1,12 +1,12 @@
-//! Takes a node that has been a member off the cluster's list, and removes what it leaves on this member and in
-//! /etc/pve. What prevents it is `refusals`; what is left of it is `leftovers`. A node that was admitted and never
-//! came up is `withdrawal`'s.
+//! Removes a node that has been a member from corosync.conf, and deletes its leftovers on this member and in /etc/pve.
+//! `refusals` lists the conditions that prevent a removal, and `leftovers` finds what the node left behind. Nodes that
+//! were admitted but never came online are handled by `withdrawal`.
 //!
-//! Every phase may be repeated, so a removal that was cut off is taken up where it stood; nothing of it is undone.
+//! Every phase is safe to repeat, so an interrupted removal is resumed. It is never rolled back.
 
 mod keys;
 mod leftovers;
-mod look;
+mod inspect;
 mod refusals;
 
 use std::time::Duration;
@@ -26,42 +26,43 @@ use crate::leave::delist;
 use crate::reload;
 pub use keys::Keys;
 pub use leftovers::{Edit, Leftovers};
-pub use look::{Facts, answers, look};
-pub use refusals::{IGNORABLE, REFUSALS, refusals, will_end};
+pub use inspect::{Facts, responding_addresses, inspect};
+pub use refusals::{IGNORABLE, REFUSALS, refusals, are_transient};
 
-/// Where copies of a removed node's directory are kept.
-const COPIES: &str = "/var/lib/sddc-pve/removed";
-/// The mark that holds the request.
+/// Directory for the backup copies of removed nodes' directories.
+const BACKUP_DIR: &str = "/var/lib/sddc-pve/removed";
+/// Journal mark that holds the request.
 const MARK: &str = "remove";
-const LOCK_TIME: Duration = Duration::from_secs(30);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The node to remove.
+/// A request to remove a node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster.
     pub cluster_name: String,
-    /// This node's name.
+    /// Name of the member that performs the removal.
     pub own_name: String,
-    /// The other node's name.
+    /// Name of the node to remove.
     pub name: String,
-    /// Its addresses, as far as the caller knows them; those that the cluster lists are added.
+    /// The node's addresses that the caller knows. Its addresses from corosync.conf are added to them.
     pub addresses: Vec<String>,
-    /// The other node's own connection has shown that its corosync is stopped and its configuration gone.
+    /// It has been verified, over a direct connection to the node, that its corosync is stopped and its configuration
+    /// is removed.
     pub is_proven_stopped: bool,
-    /// Other nodes of which the same has been shown.
+    /// Other nodes that have been verified to be stopped.
     pub also_stopped: Vec<String>,
-    /// Guests that may be on it.
+    /// IDs of the guests whose configuration may be removed with the node.
     pub guests: Vec<u32>,
-    /// Refusals that are to be none.
+    /// IDs of the refusals to ignore.
     pub ignore: Vec<String>,
-    /// Fingerprints of root's keys on it, as far as the caller knows them.
+    /// Fingerprints of root's keys on the node, if the caller knows them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub root_keys: Vec<String>,
     /// Fingerprints of root's keys on the remaining members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_keys: Vec<String>,
-    /// It joins again at once, so `root_keys` stay authorised.
+    /// The node rejoins immediately, so `root_keys` stay authorised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejoins: bool,
 }
@@ -87,39 +88,39 @@ impl Operation for Request {
     }
 
     fn run(mut self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        let facts = look(run.node, &self)?;
-        // Once it is not listed any more, nothing shows its addresses.
+        let facts = inspect(run.node, &self)?;
+        // Record the addresses, because they cannot be looked up once the node is removed from corosync.conf.
         self.addresses.clone_from(&facts.addresses);
         run.mark(MARK, &serde_json::to_string(&self)?)?;
-        phases(run, &self)
+        run_phases(run, &self)
     }
 
-    /// Goes on with a removal whose process was killed.
+    /// Resumes a removal whose process was killed.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let Some(text) = run.mark_value(MARK) else { return Ok(None) };
-        let request: Request = serde_json::from_str(text).context("the journal's mark \"remove\"")?;
-        phases(run, &request).map(Some)
+        let request: Request = serde_json::from_str(text).context("cannot parse the journal mark \"remove\"")?;
+        run_phases(run, &request).map(Some)
     }
 }
 
-fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let deadline = run.deadline.within(run.node, LOCK_TIME);
+fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    let deadline = run.deadline.within(run.node, LOCK_TIMEOUT);
     let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
-    // What was seen before the lock was held may be over.
-    let facts = look(run.node, request)?;
-    let faults: Vec<String> = refusals(&facts, request).into_iter().map(|fault| fault.to_string()).collect();
-    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    // The state may have changed before the lock was acquired.
+    let facts = inspect(run.node, request)?;
+    let problems: Vec<String> = refusals(&facts, request).into_iter().map(|problem| problem.to_string()).collect();
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
     let copy = run.step("keep a copy of its files", |run| {
         let dir = request.directory();
-        // After a crash the first copy is there, whatever is left of the directory.
-        let kept = match run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, COPIES)) {
-            true => Some(safety_copy::create(run, COPIES, &dir)?),
+        // After a crash, the first copy still exists, however much of the directory remains.
+        let kept = match run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, BACKUP_DIR)) {
+            true => Some(safety_copy::create(run, BACKUP_DIR, &dir)?),
             false => None,
         };
-        Ok((kept.clone(), kept.unwrap_or_else(|| "there are none".to_owned())))
+        Ok((kept.clone(), kept.unwrap_or_else(|| "no files to copy".to_owned())))
     })?;
     if facts.listed.is_some() {
-        run.step(&format!("remove {} from the cluster", request.name), |run| take_off(run, request))?;
+        run.step(&format!("remove {} from the cluster", request.name), |run| delete_node(run, request))?;
     }
     lock.renew_for(run)?;
     run.step("remove what it leaves", |run| {
@@ -127,10 +128,10 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         Ok(((), cleaned.join(", ")))
     })?;
     drop(lock);
-    let observed = look(run.node, request)?;
+    let observed = inspect(run.node, request)?;
     ensure!(
         observed.listed.is_none() && observed.leftovers.is_clean(),
-        "something of {:?} has come back meanwhile: {}: run again",
+        "leftovers of {:?} reappeared during the removal: {}: run this again",
         request.name,
         observed.leftovers.paths().join(", ")
     );
@@ -138,15 +139,15 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     Ok(json!({ "removed": request.name, "copy": copy, "config_version": version }))
 }
 
-/// `pvecm delnode`, believed when corosync of this node counts the node's vote no more. Where another pvecm was killed, PVE's
-/// own lock lets nobody in for 120 s: it is tried again until the deadline.
-fn take_off(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
+/// Runs `pvecm delnode`, and verifies that corosync on this node no longer counts the removed node's vote. If another
+/// pvecm process was killed, the Proxmox VE lock stays blocked for 120 s, so the command is retried until the deadline.
+fn delete_node(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let (node, name) = (run.node, &request.name);
     loop {
         let message = delist::remove(run, name)?;
-        match wait_until_off(run, name) {
+        match wait_until_deleted(run, name) {
             Ok(()) => {
-                reload::wait_until_loaded(node, run.deadline.within(node, LOCK_TIME))?;
+                reload::wait_until_loaded(node, run.deadline.within(node, LOCK_TIMEOUT))?;
                 return Ok(((), message));
             }
             Err(_) if message.contains("lock") && !run.deadline.is_expired(node) => {}
@@ -155,14 +156,14 @@ fn take_off(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), String)
     }
 }
 
-fn wait_until_off(run: &Run<'_>, name: &str) -> anyhow::Result<()> {
+fn wait_until_deleted(run: &Run<'_>, name: &str) -> anyhow::Result<()> {
     let node = run.node;
-    let what = format!("the cluster to remove {name:?} from its list");
+    let what = format!("the cluster to remove {name:?} from its node list");
     let deadline = run.deadline.within(node, Duration::from_secs(10));
     deadline.wait(node, &what, Duration::from_millis(150), || {
         let conf = observe::shared_conf(node)?.unwrap_or_default();
         if conf.node(name).is_some() {
-            return Ok(Progress::Pending("it is listed".to_owned()));
+            return Ok(Progress::Pending("it is still in the node list".to_owned()));
         }
         let local = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
         if local.and_then(|local| local.config_version()) != conf.config_version() {

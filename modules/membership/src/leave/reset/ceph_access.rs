@@ -1,18 +1,19 @@
-//! What lets a node use its cluster's Ceph. It goes as the node leaves the others, who go on with that Ceph: two sides without common locks
-//! would overwrite each other's disks.
+//! Removes a leaving node's access to the cluster's Ceph. The other nodes continue to use that Ceph, and without shared
+//! locks the two sides would overwrite each other's disks.
 
 use formats::storages::LocalCeph;
 use host::{FileMode, Node};
 use tools::ceph;
 use tools::mounts::mounted;
 
-use super::shared_storages::LIST;
+use super::shared_storages::STORAGE_CFG;
 
 const ADMIN: &str = "/etc/pve/priv/ceph.client.admin.keyring";
-/// Of the administrator, as `pveceph init` leaves it; and of who makes OSDs.
+/// The node's local keyrings: the copy of the admin keyring that `pveceph init` creates, and the keyring for creating
+/// OSDs.
 const OWN_KEYS: [&str; 2] =
     ["/etc/ceph/ceph.client.admin.keyring", "/var/lib/ceph/bootstrap-osd/ceph.keyring"];
-/// All in /etc/pve but the keys of storages.
+/// The Ceph files in /etc/pve, apart from the keys of storages.
 const FILES: [&str; 4] = [
     ADMIN,
     "/etc/pve/priv/ceph.mon.keyring",
@@ -20,27 +21,28 @@ const FILES: [&str; 4] = [
     "/etc/pve/ceph.conf",
 ];
 
-/// Where its CephFS are mounted.
+/// Returns the mount points of the cluster's CephFS storages.
 pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
     let own = LocalCeph { monitors: &ceph::monitors(node)? };
-    mounted(node, own.mounts(&node.read(LIST)?.unwrap_or_default()))
+    mounted(node, own.mounts(&node.read(STORAGE_CFG)?.unwrap_or_default()))
 }
 
-/// Removes it. The configuration goes last: cut off before, this is done once more.
-pub(super) fn forget(node: &Node) -> anyhow::Result<()> {
-    let text = node.read(LIST)?.unwrap_or_default();
+/// Removes the Ceph storages, keys and configuration. The configuration is removed last, so that an interrupted run can
+/// be repeated.
+pub(super) fn remove(node: &Node) -> anyhow::Result<()> {
+    let text = node.read(STORAGE_CFG)?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
     let own = LocalCeph { monitors: &monitors };
     for id in own.storages(&text) {
-        for ending in ["keyring", "secret"] {
-            node.remove(&format!("/etc/pve/priv/ceph/{id}.{ending}"))?;
+        for extension in ["keyring", "secret"] {
+            node.remove(&format!("/etc/pve/priv/ceph/{id}.{extension}"))?;
         }
     }
     let kept = own.without(&text);
     if kept != text {
-        node.write(LIST, kept.as_bytes(), FileMode::Public)?;
+        node.write(STORAGE_CFG, kept.as_bytes(), FileMode::Public)?;
     }
-    // Below /etc/ceph there may be the key of another Ceph.
+    // The keyring in /etc/ceph may belong to a different Ceph cluster.
     let admin = node.read(ADMIN)?;
     let [copy, bootstrap] = OWN_KEYS;
     if admin.is_some() && node.read(copy)? == admin {

@@ -1,5 +1,6 @@
-//! The HA configuration and state that a node takes along when it leaves its cluster. Left as they are, its HA manager (CRM) would
-//! become master, take the other nodes for failed, fence them in its own records and mail that it did (PVE/HA/Manager.pm).
+//! Cleans up the HA configuration and state of a node that leaves its cluster. Otherwise its HA manager (CRM) would
+//! become master, consider the other nodes failed, mark them as fenced in its own status, and send mail about it
+//! (PVE/HA/Manager.pm).
 
 use host::{FileMode, Node};
 use operation::Run;
@@ -7,43 +8,45 @@ use tools::{lrm, services};
 
 const UNIT: &str = "pve-ha-crm";
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
-/// What is about the old cluster's nodes: the manager's record, commands to it, and where resources may run.
-const OF_THE_CLUSTER: [&str; 4] = [
+/// The files that refer to the old cluster's nodes: the manager's status, its command queue, and the placement rules
+/// and groups.
+const CLUSTER_FILES: [&str; 4] = [
     "/etc/pve/ha/manager_status",
     "/etc/pve/ha/crm_commands",
     "/etc/pve/ha/rules.cfg",
     "/etc/pve/ha/groups.cfg",
 ];
 
-/// Has another node become master at once: one that only vanishes keeps the master's lock for two minutes. A master also has the
-/// old cluster in memory, and would write it back.
+/// Stops the HA manager if it is the master, so that another node takes over immediately. A master that simply
+/// disappears holds its lock for two minutes. A master also has the old cluster's state in memory, and would write it
+/// back.
 pub(super) fn hand_over(run: &Run<'_>, own: &str) -> anyhow::Result<()> {
-    // A reset that was interrupted may have stopped pmxcfs, after the handover.
+    // An interrupted reset may have stopped pmxcfs, in which case the handover is already done.
     match run.node.is_pmxcfs_mounted() && lrm::ManagerStatus::read(run.node)?.is_master(own) {
         true => services::systemctl(run.node, &["stop", UNIT], run.deadline.remaining(run.node)),
         false => Ok(()),
     }
 }
 
-/// Starts the HA manager again, also one that was stopped by a run that was cut off.
+/// Starts the HA manager again, even if an earlier, interrupted run stopped it.
 pub(super) fn start(run: &Run<'_>) -> anyhow::Result<()> {
-    let units = services::query(run.node, &[UNIT], super::TOOL_LIMIT)?;
+    let units = services::query(run.node, &[UNIT], super::TOOL_TIMEOUT)?;
     match units.values().any(|unit| unit.is_enabled() && !unit.is_active()) {
         true => services::systemctl(run.node, &["start", UNIT], run.deadline.remaining(run.node)),
         false => Ok(()),
     }
 }
 
-/// Keeps the HA resources of guests that stay on the node.
-pub(super) fn forget(node: &Node, own: &str) -> anyhow::Result<()> {
-    for path in OF_THE_CLUSTER {
+/// Removes the cluster's HA files, keeping only the resources of guests that stay on this node.
+pub(super) fn remove_cluster_state(node: &Node, own: &str) -> anyhow::Result<()> {
+    for path in CLUSTER_FILES {
         node.remove(path)?;
     }
     let Some(text) = node.read(RESOURCES)? else { return Ok(()) };
     let is_here = |id: &str| {
         ["qemu-server", "lxc"].iter().any(|dir| node.exists(&format!("/etc/pve/nodes/{own}/{dir}/{id}.conf")))
     };
-    let kept = resources_of(&text, is_here);
+    let kept = local_resources(&text, is_here);
     match (kept == text, kept.is_empty()) {
         (true, _) => Ok(()),
         (_, true) => node.remove(RESOURCES).map(drop),
@@ -51,8 +54,9 @@ pub(super) fn forget(node: &Node, own: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Sections (`vm: 100`) of guests that are here, without the groups that go.
-fn resources_of(text: &str, is_here: impl Fn(&str) -> bool) -> String {
+/// Returns the sections (such as `vm: 100`) of the guests on this node, without their `group` property, because the
+/// groups are removed.
+fn local_resources(text: &str, is_here: impl Fn(&str) -> bool) -> String {
     let (mut kept, mut is_kept) = (String::new(), false);
     for line in text.split_inclusive('\n') {
         let is_property = line.starts_with([' ', '\t']);
@@ -71,10 +75,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn resources_stay_with_their_guests() {
+    fn only_the_resources_of_local_guests_are_kept() {
         let text = "vm: 100\n\tgroup near\n\tstate started\n\nct: 101\n\tstate started\n\nvm: 102\n\n";
-        let kept = resources_of(text, |id| ["100", "102"].contains(&id));
+        let kept = local_resources(text, |id| ["100", "102"].contains(&id));
         assert_eq!(kept, "vm: 100\n\tstate started\n\nvm: 102\n\n");
-        assert_eq!(resources_of(text, |_| false), "");
+        assert_eq!(local_resources(text, |_| false), "");
     }
 }

@@ -1,8 +1,8 @@
-//! Separates this node from its cluster and leaves it as one that can join again at once: no configuration, no key
-//! and no certificate of the cluster, no files and no access of its other nodes. Every phase may be repeated, so a
-//! reset that was cut off is taken up where it stood; nothing of it is undone.
+//! Separates this node from its cluster and leaves it ready to join again immediately. It keeps none of the cluster's
+//! configuration, keys or certificates, and the other nodes' files and access are removed. Every phase is safe to
+//! repeat, so an interrupted reset is resumed. It is never rolled back.
 //!
-//! Whether the node may be reset is the caller's to decide.
+//! The caller decides whether the node may be reset.
 
 mod ceph_access;
 mod high_availability;
@@ -25,18 +25,19 @@ use tools::{mounts, names, services, sshd};
 use crate::leave::separation::separate;
 use crate::{qdevice, revoked_keys};
 
-/// Where copies of /etc/pve are kept, each of the time before its reset.
-const COPIES: &str = "/var/lib/sddc-pve/resets";
-/// The mark that holds the request.
+/// Directory for the backup copies of /etc/pve, one from before each reset.
+const BACKUP_DIR: &str = "/var/lib/sddc-pve/resets";
+/// Journal mark that holds the request.
 const MARK: &str = "reset";
-/// The mark of the point of no return.
+/// Journal mark for the point of no return.
 const SEPARATING: &str = "separating";
-/// The mark that holds where the cluster's storages were mounted.
+/// Journal mark that holds the mount points of the cluster's storages.
 const MOUNTS: &str = "cephfs";
 const KEYS: &str = "/etc/pve/priv/authorized_keys";
 const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
-/// What belongs to the cluster as a whole. `pvecm updatecerts` makes each again (`PVE/Cluster/Setup.pm`); the next
-/// join would take them for this node's own, and two clusters of one certificate authority can't be told apart.
+/// The files that make up the cluster's identity. `pvecm updatecerts` regenerates each of them
+/// (`PVE/Cluster/Setup.pm`). If they were kept, the next join would treat them as this node's own, and two clusters
+/// with the same CA cannot be told apart.
 const IDENTITY: [&str; 8] = [
     "/etc/pve/pve-root-ca.pem",
     "/etc/pve/priv/pve-root-ca.key",
@@ -47,39 +48,40 @@ const IDENTITY: [&str; 8] = [
     "/etc/pve/priv/authkey.key.old",
     "/etc/pve/pve-www.key",
 ];
-/// How long each small program may take while the end is looked at.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for each short command that inspects the node's state.
+const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The separation that is wanted.
+/// A request to reset this node.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster to leave.
     pub cluster_name: String,
     /// This node's name.
     pub node: String,
-    /// The other nodes, with the addresses they are known by.
-    pub others: Vec<Other>,
-    /// Names that this node had before, and below which its guests lie.
+    /// The other nodes of the cluster, with their known addresses.
+    pub others: Vec<OtherNode>,
+    /// Former names of this node, under which some of its guests are stored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_names: Vec<String>,
-    /// Whether it uses the cluster's Ceph, with which the others go on, and has no part of it.
+    /// Whether the node loses its access to the cluster's Ceph, because it has no Ceph daemons and the other nodes
+    /// continue to use that Ceph.
     #[serde(default)]
     pub leaves_ceph: bool,
-    /// Storages with which the others go on, and that go from this node.
+    /// The storages to remove from this node, because the other nodes continue to use them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storages: Vec<String>,
 }
 
 /// Another node of the cluster.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-pub struct Other {
-    /// Its name.
+pub struct OtherNode {
+    /// Node name.
     pub name: String,
-    /// Its addresses.
+    /// The addresses of the node's links.
     pub addresses: Vec<String>,
 }
 
-/// What the reset of a node is called.
+/// Returns the operation target that identifies the reset of a node.
 pub fn target(node: &str, cluster_name: &str) -> String {
     format!("{node} out of {cluster_name:?}")
 }
@@ -99,52 +101,53 @@ impl Operation for Request {
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        // After a crash the configuration that says all this may be gone.
+        // Record the request, because the configuration from which it was derived may no longer exist after a crash.
         run.mark(MARK, &serde_json::to_string(&self)?)?;
-        phases(run, &self)
+        run_phases(run, &self)
     }
 
-    /// Goes on with a reset whose process was killed, once it has begun to separate the node. Before that nothing is lost, and
-    /// whether the node may go must be decided again.
+    /// Resumes a reset whose process was killed, provided that the separation has begun. Before that point nothing is
+    /// lost, and the decision to reset the node must be made again.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         if run.mark_value(SEPARATING).is_none() {
-            safety_copy::remove_partial(run.node, COPIES)?;
+            safety_copy::remove_partial(run.node, BACKUP_DIR)?;
             return Ok(None);
         }
         let Some(text) = run.mark_value(MARK) else { return Ok(None) };
-        let request: Request = serde_json::from_str(text).context("the journal's mark \"reset\"")?;
-        phases(run, &request).map(Some)
+        let request: Request = serde_json::from_str(text).context("cannot parse the journal mark \"reset\"")?;
+        run_phases(run, &request).map(Some)
     }
 }
 
-/// The last operation of this node, if it was a reset that failed: no facts may show any more what is still to be done.
-pub fn failed(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
+/// Returns the request of this node's last operation, if that was a failed reset. The facts may no longer show what
+/// remains to be done.
+pub fn failed_request(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
     let last = Journal::all(node)?.pop();
-    let is_it =
+    let is_failed_reset =
         |last: &Journal| last.kind == Request::KIND && last.state == State::Failed && last.target == target;
-    let Some(last) = last.filter(is_it) else { return Ok(None) };
+    let Some(last) = last.filter(is_failed_reset) else { return Ok(None) };
     Ok(last.marks.get(MARK).and_then(|text| serde_json::from_str(text).ok()))
 }
 
-fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     run.step("keep root's keys on this node", |run| {
         let message = sshd::keep_own_keys(run.node)?;
-        // What let other nodes in for the cluster's sake is no key of this node's.
+        // Keys that gave other nodes access on behalf of the cluster do not belong to this node.
         let is_own = |line: &str| !is_key_of(line, &request.others) && !root_keys::is_token(line);
-        let removed = filter(run.node, sshd::OWN_KEYS, is_own)?;
+        let removed = retain_lines(run.node, sshd::OWN_KEYS, is_own)?;
         let is_key = |line: &str| !line.trim().is_empty() && !line.starts_with('#');
         if removed > 0 && !run.node.read(sshd::OWN_KEYS)?.unwrap_or_default().lines().any(is_key) {
-            let text = "root had only ssh keys of the other nodes here, and they were removed: log in with root's password, or add your key to \
-                        /root/.ssh/authorized_keys2";
+            let text = "the only SSH keys authorised for root belonged to the other nodes, and have been removed: log in \
+                 with root's password, or add your key to /root/.ssh/authorized_keys2";
             run.warn(text.to_owned());
         }
-        Ok(((), format!("{message}; {removed} of other nodes left out")))
+        Ok(((), format!("{message}; omitted {removed} keys of other nodes")))
     })?;
     let copy = run.step("keep a copy of /etc/pve", |run| {
-        // Nothing is mounted after a crash in the middle: what there is to copy was copied then.
+        // After a crash during the separation, /etc/pve is not mounted. The interrupted run has already made the copy.
         let path = match run.node.exists("/etc/pve/.members") {
-            true => safety_copy::create(run, COPIES, "/etc/pve")?,
-            false => safety_copy::path(run, COPIES),
+            true => safety_copy::create(run, BACKUP_DIR, "/etc/pve")?,
+            false => safety_copy::path(run, BACKUP_DIR),
         };
         Ok((path.clone(), path))
     })?;
@@ -159,20 +162,20 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         run.mark(SEPARATING, "begun")?;
         stop_qdevice(run)?;
         high_availability::hand_over(run, &request.node)?;
-        separate(run, |node| forget_cluster(node, request))?;
+        separate(run, |node| remove_cluster_data(node, request))?;
         high_availability::start(run)?;
-        // A QNetd host has its authority there, and may serve other clusters.
-        empty(run.node, "/etc/corosync", "qnetd")?;
-        empty(run.node, "/var/lib/corosync", "")?;
-        Ok(((), "as pvecm's manual says".to_owned()))
+        // A QNetd host keeps its CA in `qnetd`, and may serve other clusters.
+        clear_dir(run.node, "/etc/corosync", "qnetd")?;
+        clear_dir(run.node, "/var/lib/corosync", "")?;
+        Ok(((), "as described in pvecm(1)".to_owned()))
     })?;
     if let Some(mounts) = run.mark_value(MOUNTS).map(str::to_owned).filter(|mounts| !mounts.is_empty()) {
         run.step("unmount the cluster's storages", |run| {
             let held = mounts::unmount(run.node, mounts.lines()).join(", ");
             if !held.is_empty() {
                 run.warn(format!(
-                    "{held}, a storage of the cluster that was left, was in use or did not answer: it is detached, but a \
-                     program that has a file open there can still write to it: stop it, or reboot"
+                    "{held}, a storage of the former cluster, was busy or did not respond. It has been detached, but \
+                     a process with an open file there can still write to it: stop that process, or reboot"
                 ));
             }
             Ok(((), mounts.replace('\n', ", ")))
@@ -182,10 +185,10 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         observe::wait_until_writable(run.node, run.deadline)?;
         let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
         let output = run.node.run(&cmd)?;
-        let made = observe::own_certificate(run.node)?;
-        let made =
-            made.with_context(|| format!("pvecm updatecerts made no certificate: {}", output.tail()))?;
-        Ok((made, made.to_string()))
+        let certificate = observe::own_certificate(run.node)?;
+        let certificate =
+            certificate.with_context(|| format!("pvecm updatecerts made no certificate: {}", output.tail()))?;
+        Ok((certificate, certificate.to_string()))
     })?;
     run.step("restart the API", |run| {
         let units = ["reload-or-restart", "pvedaemon", "pveproxy"];
@@ -194,38 +197,38 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         Ok(((), observe::wait_for_api(run.node, address, run.deadline)?.to_string()))
     })?;
     run.step("look at what is left", |run| {
-        let facts = gather(run.node, TOOL_LIMIT);
-        let left: Vec<String> = facts
+        let facts = gather(run.node, TOOL_TIMEOUT);
+        let leftovers: Vec<String> = facts
             .remnants
             .iter()
-            .filter(|trace| trace.id != "unfinished-operation")
-            .map(|trace| format!("{} ({})", trace.path, trace.detail))
+            .filter(|leftover| leftover.id != "unfinished-operation")
+            .map(|leftover| format!("{} ({})", leftover.path, leftover.detail))
             .collect();
-        ensure!(left.is_empty(), "traces are left: {}: run again", left.join(", "));
+        ensure!(leftovers.is_empty(), "leftovers of the cluster remain: {}: run this again", leftovers.join(", "));
         ensure!(
             facts.cluster.is_none() && facts.quorum.is_none() && facts.state != ClusterState::NotInstalled,
-            "this node still considers itself a member: run again"
+            "this node still considers itself a member: run this again"
         );
-        Ok(((), "not in a cluster, nothing left of one".to_owned()))
+        Ok(((), "not in a cluster, no leftovers".to_owned()))
     })?;
     Ok(
         json!({ "node": request.node, "cluster": request.cluster_name, "copy": copy, "fingerprint": fingerprint }),
     )
 }
 
-/// While /etc/pve is this node's alone: removes what it holds of the cluster and of its other nodes.
-fn forget_cluster(node: &Node, request: &Request) -> anyhow::Result<()> {
+/// Removes the data of the cluster and its other nodes from /etc/pve. Must run while pmxcfs is in local mode.
+fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     let (own, others) = (&request.node, &request.others);
     for name in node.list("/etc/pve/nodes")?.iter().filter(|name| *name != own) {
         if request.former_names.contains(name) {
-            take_guests(node, name, own)?;
+            move_guests(node, name, own)?;
         }
         remove_tree(node, &format!("/etc/pve/nodes/{name}"))?;
     }
-    high_availability::forget(node, own)?;
-    shared_storages::forget(node, &request.storages)?;
+    high_availability::remove_cluster_state(node, own)?;
+    shared_storages::remove(node, &request.storages)?;
     if request.leaves_ceph {
-        ceph_access::forget(node)?;
+        ceph_access::remove(node)?;
     }
     let certificate = ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own}/{file}"));
     for path in IDENTITY.into_iter().chain(certificate.iter().map(String::as_str)) {
@@ -238,45 +241,46 @@ fn forget_cluster(node: &Node, request: &Request) -> anyhow::Result<()> {
     node.remove(revoked_keys::RECORD)?;
     node.remove(paths::HA_DISARMED)?;
     node.remove(paths::QDEVICE_PAUSED)?;
-    filter(node, KEYS, |line| !is_key_of(line, others) && !root_keys::is_token(line))?;
-    filter(node, KNOWN_HOSTS, |line| !is_host_line_of(line, others))?;
+    retain_lines(node, KEYS, |line| !is_key_of(line, others) && !root_keys::is_token(line))?;
+    retain_lines(node, KNOWN_HOSTS, |line| !is_host_line_of(line, others))?;
     Ok(())
 }
 
-/// Guests stay on their node, whatever it was called when they were made.
-fn take_guests(node: &Node, former: &str, own: &str) -> anyhow::Result<()> {
+/// Moves the guests that are stored under a former name of this node to its current name.
+fn move_guests(node: &Node, former: &str, own: &str) -> anyhow::Result<()> {
     for kind in ["qemu-server", "lxc"] {
         let [from, to] = [former, own].map(|name| format!("/etc/pve/nodes/{name}/{kind}"));
         if !node.exists(&from) {
             continue;
         }
-        std::fs::create_dir_all(node.path(&to)).with_context(|| format!("can't make {to:?}"))?;
+        std::fs::create_dir_all(node.path(&to)).with_context(|| format!("cannot create {to:?}"))?;
         for file in node.list(&from)? {
             let target = format!("{to}/{file}");
-            ensure!(!node.exists(&target), "{target:?} is there already: move {from}/{file} yourself");
+            ensure!(!node.exists(&target), "{target:?} already exists: move {from}/{file} manually");
             std::fs::rename(node.path(&format!("{from}/{file}")), node.path(&target))
-                .with_context(|| format!("can't move {from}/{file} to {to}"))?;
+                .with_context(|| format!("cannot move {from}/{file} to {to}"))?;
         }
     }
     Ok(())
 }
 
-fn is_key_of(line: &str, others: &[Other]) -> bool {
+fn is_key_of(line: &str, others: &[OtherNode]) -> bool {
     others.iter().any(|other| root_keys::is_node_key(line, &other.name))
 }
 
-/// A line of known_hosts names hosts in its first word, separated by commas.
-fn is_host_line_of(line: &str, others: &[Other]) -> bool {
+/// Whether a known_hosts line refers to one of the other nodes. The first field of the line is a comma-separated list
+/// of hosts.
+fn is_host_line_of(line: &str, others: &[OtherNode]) -> bool {
     let hosts = line.split_whitespace().next().unwrap_or_default();
     hosts.split(',').any(|host| {
         others.iter().any(|other| other.name == host || other.addresses.iter().any(|address| address == host))
     })
 }
 
-/// Keeps the lines of a file that are wanted; returns how many went.
-fn filter(node: &Node, path: &str, is_wanted: impl Fn(&str) -> bool) -> anyhow::Result<usize> {
+/// Keeps only the lines of a file that `keep` accepts, and returns the number of lines removed.
+fn retain_lines(node: &Node, path: &str, keep: impl Fn(&str) -> bool) -> anyhow::Result<usize> {
     let Some(text) = node.read(path)? else { return Ok(0) };
-    let kept: Vec<&str> = text.lines().filter(|line| is_wanted(line)).collect();
+    let kept: Vec<&str> = text.lines().filter(|line| keep(line)).collect();
     let removed = text.lines().count() - kept.len();
     if removed > 0 {
         let text: String = kept.iter().map(|line| format!("{line}\n")).collect();
@@ -285,37 +289,38 @@ fn filter(node: &Node, path: &str, is_wanted: impl Fn(&str) -> bool) -> anyhow::
     Ok(removed)
 }
 
-/// Without a device in corosync.conf it would fail at every start. What else there is of it goes with /etc/corosync.
+/// Stops and disables corosync-qdevice, which would fail on every start without a device in corosync.conf. Its files
+/// are removed with the rest of /etc/corosync.
 fn stop_qdevice(run: &Run<'_>) -> anyhow::Result<()> {
-    let units = services::query(run.node, &[qdevice::UNIT], TOOL_LIMIT)?;
+    let units = services::query(run.node, &[qdevice::UNIT], TOOL_TIMEOUT)?;
     if units.values().any(|unit| unit.is_enabled() || unit.is_active()) {
         services::systemctl(run.node, &["disable", "--now", qdevice::UNIT], run.deadline.remaining(run.node))?;
     }
     Ok(())
 }
 
-/// Removes what is in a directory, which itself belongs to a package.
-fn empty(node: &Node, dir: &str, but: &str) -> anyhow::Result<()> {
-    for name in node.list(dir)?.iter().filter(|name| *name != but) {
+/// Removes all entries of a directory but `except`. The directory itself belongs to a package and is kept.
+fn clear_dir(node: &Node, dir: &str, except: &str) -> anyhow::Result<()> {
+    for name in node.list(dir)?.iter().filter(|name| *name != except) {
         remove_tree(node, &format!("{dir}/{name}"))?;
     }
     Ok(())
 }
 
 fn remove_tree(node: &Node, path: &str) -> anyhow::Result<()> {
-    node.remove_tree(path).map(drop).with_context(|| format!("can't remove {path:?}"))
+    node.remove_tree(path).map(drop).with_context(|| format!("cannot remove {path:?}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn others() -> Vec<Other> {
-        vec![Other { name: "pve2".into(), addresses: vec!["10.88.0.12".into()] }]
+    fn others() -> Vec<OtherNode> {
+        vec![OtherNode { name: "pve2".into(), addresses: vec!["10.88.0.12".into()] }]
     }
 
     #[test]
-    fn another_nodes_key_is_known_by_its_whole_name() {
+    fn the_key_of_another_node_is_matched_by_its_exact_name() {
         assert!(is_key_of("ssh-rsa AAAA root@pve2", &others()));
         for line in [
             "ssh-rsa AAAA root@pve21",
@@ -331,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn another_nodes_host_key_is_known_by_name_or_address() {
+    fn the_host_key_of_another_node_is_matched_by_name_or_address() {
         for line in ["pve2 ssh-rsa A", "10.88.0.12 ssh-rsa A", "x,pve2 ssh-rsa A"] {
             assert!(is_host_line_of(line, &others()), "{line}");
         }

@@ -11,7 +11,7 @@ use module_support::session::Session;
 use tools::api::Peer;
 
 use super::spec::{Args, Method};
-use crate::admission::Newcomer;
+use crate::admission::NewNode;
 use crate::credential;
 use crate::credential::client::{self, SshAccess, Refused};
 use crate::credential::question::Question;
@@ -164,7 +164,7 @@ fn over_api(
         own.adapt(links, &member.links);
     }
     let (nodeid, votes, nodes_before) = (args.nodeid, args.votes, listed.len());
-    let newcomer = Newcomer { name: session.facts.node.clone(), links: by_number(links), nodeid, votes };
+    let newcomer = NewNode { name: session.facts.node.clone(), links: by_number(links), nodeid, votes };
     let opening = session.inspect("check whether the cluster takes this node", |_| {
         check::opening(address, cluster.as_ref(), &args.cluster_name, &newcomer)
     })?;

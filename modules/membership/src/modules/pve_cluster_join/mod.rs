@@ -15,7 +15,7 @@ use operation::Operation;
 use serde_json::{Value, json};
 use tools::names;
 
-use crate::belongings::{self, COPIES, References, Settings};
+use crate::belongings::{self, BACKUP_DIR, References, Settings};
 use crate::credential::seal;
 use crate::effects;
 use crate::guests::{GuestImport, Scope, staging};
@@ -138,7 +138,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
             Plan::Finish => format!("node {name:?} is a member of {cluster:?} and would be completed"),
             _ => {
                 let lost = belongings::lost(&own, None)
-                    .map(|lost| format!(", and lose {lost}; a copy stays in {COPIES}"));
+                    .map(|lost| format!(", and lose {lost}; a copy stays in {BACKUP_DIR}"));
                 let first =
                     format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default());
                 let consequences = belongings::consequences(&own, None, &references).into_iter();

@@ -23,7 +23,7 @@ use operation::Journal;
 use serde_json::{Map, Value, json};
 
 use super::*;
-use crate::admission::sealed_material;
+use crate::admission::encrypted_join_data;
 use crate::credential::seal;
 
 const FINGERPRINT: &str =
@@ -40,7 +40,7 @@ fn brokered(fake: &Fake) -> Value {
     assert_eq!((&asked["changed"], &asked["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
     let member = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     let key = asked["join_request"]["public_key"].as_str().unwrap();
-    let material = sealed_material(&member.node(), "pve2", key).unwrap();
+    let material = encrypted_join_data(&member.node(), "pve2", key).unwrap();
     json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}], "material": material})
 }
 

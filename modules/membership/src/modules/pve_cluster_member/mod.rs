@@ -1,4 +1,4 @@
-//! `pve_cluster_member`: admits nodes on a member, and takes nodes off the list.
+//! `pve_cluster_member`: runs on a member to admit nodes to the cluster or remove them from it.
 
 mod absent;
 mod plan;
@@ -14,13 +14,13 @@ use crate::admission::{self, Request};
 use crate::credential::seal;
 use spec::{Args, State};
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    for key in args.nodes.iter().filter_map(|asked| asked.public_key.as_ref()) {
+    for key in args.nodes.iter().filter_map(|requested| requested.public_key.as_ref()) {
         seal::parse_public_key(key)?;
     }
     match args.state {
@@ -30,7 +30,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
-    let nodes = args.nodes.iter().map(spec::Asked::newcomer).collect();
+    let nodes = args.nodes.iter().map(spec::NodeArgs::to_new_node).collect();
     let for_pvecm = args.state == State::Prepared;
     let request = Request { cluster_name: args.cluster_name.clone(), nodes, asked_by: None, for_pvecm };
     let target = request.target();
@@ -42,15 +42,15 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     let cluster = &args.cluster_name;
     session.describe_attempt(cluster, None, request.names());
     let what =
-        format!("member {:?} can't admit {} to {cluster:?}", session.facts.node, request.names().join(", "));
-    let plan = plan::plan(&session.facts, args).map_err(|faults| session.refusal(&what, &faults))?;
+        format!("member {:?} cannot admit {} to {cluster:?}", session.facts.node, request.names().join(", "));
+    let plan = plan::plan(&session.facts, args).map_err(|problems| session.refusal(&what, &problems))?;
     let decision = plan.decision;
     if for_pvecm && decision.outgrown.is_empty() {
-        return Ok(session.outcome(false, format!("corosync.conf of {cluster:?} fits more nodes as it is")));
+        return Ok(session.outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
     }
     let is_needed = !decision.admit.is_empty();
     if is_check {
-        let msg = sentence(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
+        let msg = summary(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
         let outcome = session.outcome(is_needed, msg);
         let outcome = if is_needed { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
         return Ok(with_decision(outcome, &decision, Map::new()));
@@ -59,20 +59,21 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
         session.perform(request)?;
     }
     let mut material = Map::new();
-    let admitted = decision.admit.iter().map(|newcomer| &newcomer.name);
+    let admitted = decision.admit.iter().map(|new_node| &new_node.name);
     let joiners = Vec::from_iter(admitted.chain(&decision.pending).cloned());
-    // A node that is online may have been cut off in its join, and must then begin it again: who has a key gets material.
-    for (asked, key) in args.nodes.iter().filter_map(|asked| Some((asked, asked.public_key.as_deref()?))) {
+    // Every node with a public key gets join data, even if it is online. Its join may have been interrupted, and must
+    // then start again.
+    for (requested, key) in args.nodes.iter().filter_map(|requested| Some((requested, requested.public_key.as_deref()?))) {
         let sealed = session.inspect("seal join material", |node| {
-            admission::sealed_material_among(node, &asked.name, key, &joiners)
+            admission::encrypted_join_data_in_batch(node, &requested.name, key, &joiners)
         })?;
-        material.insert(asked.name.clone(), Value::String(sealed));
+        material.insert(requested.name.clone(), Value::String(sealed));
     }
     let after = observe::shared_conf(node)?;
     let version = after.as_ref().and_then(formats::corosync_conf::CorosyncConf::config_version);
     let changed = is_needed || session.attached.is_some();
     let mut outcome =
-        session.outcome(changed, sentence(&decision, cluster, ["admitted", "taken out of"], for_pvecm));
+        session.outcome(changed, summary(&decision, cluster, ["admitted", "removed from"], for_pvecm));
     if is_needed {
         let after = after.map(|conf| conf.render()).unwrap_or_default();
         outcome = outcome.diff(conf_diff(plan.before, after));
@@ -85,7 +86,7 @@ fn conf_diff(before: String, after: String) -> Diff {
 }
 
 fn with_decision(outcome: Outcome, decision: &admission::Decision, material: Map<String, Value>) -> Outcome {
-    let admitted: Vec<&String> = decision.admit.iter().map(|newcomer| &newcomer.name).collect();
+    let admitted: Vec<&String> = decision.admit.iter().map(|new_node| &new_node.name).collect();
     outcome
         .with("admitted", admitted)
         .with("pending", &decision.pending)
@@ -94,22 +95,22 @@ fn with_decision(outcome: Outcome, decision: &admission::Decision, material: Map
         .with("join_material", material)
 }
 
-/// `verbs`: of the nodes, and of the options that go for them.
-fn sentence(decision: &admission::Decision, cluster: &str, verbs: [&str; 2], for_pvecm: bool) -> String {
-    let admitted = decision.admit.iter().map(|newcomer| newcomer.name.as_str()).filter(|_| !for_pvecm);
+/// Summarises a decision. `verbs` holds the verb for the admitted nodes, and the verb for the removed quorum options.
+fn summary(decision: &admission::Decision, cluster: &str, verbs: [&str; 2], for_pvecm: bool) -> String {
+    let admitted = decision.admit.iter().map(|new_node| new_node.name.as_str()).filter(|_| !for_pvecm);
     let admitted: Vec<&str> = admitted.collect();
     let absent = match decision.absent.as_slice() {
         [] => String::new(),
         absent => {
             absent.join(", ")
-                + " not online: sddc.pve.site gives them the new corosync.conf when they are back"
+                + " not online: sddc.pve.site delivers the new corosync.conf when they are back"
         }
     };
     let parts = [
         (decision.outgrown.join(", "), format!(" {} corosync.conf", verbs[1])),
         (admitted.join(", "), format!(" {}", verbs[0])),
-        (decision.pending.join(", "), " listed already, not online yet".to_owned()),
-        (decision.online.join(", "), " online already".to_owned()),
+        (decision.pending.join(", "), " already admitted, but not online yet".to_owned()),
+        (decision.online.join(", "), " already online".to_owned()),
         (absent, String::new()),
     ];
     let parts = parts.into_iter().filter(|(names, _)| !names.is_empty()).map(|(names, what)| names + &what);

@@ -1,62 +1,63 @@
-//! What admitting nodes means for a member with these facts. Pure.
+//! Plans an admission from the facts of a member. Pure.
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::{ClusterState, NodeFacts};
 use observe::membership_state::MembershipState;
 
 use super::spec::{Args, State};
-use crate::admission::{Decision, decide, ha_fault};
+use crate::admission::{Decision, decide, ha_problem};
 
-/// What is to be done.
+/// The planned admission, and its effect on corosync.conf.
 pub(super) struct Plan {
-    /// For each node.
+    /// What to do for each node.
     pub(super) decision: Decision,
-    /// corosync.conf now.
+    /// The current corosync.conf.
     pub(super) before: String,
-    /// corosync.conf as it will be.
+    /// corosync.conf after the admission.
     pub(super) after: String,
 }
 
-/// Decides; the error is every reason against it.
+/// Plans the admission. The error lists every reason for refusing it.
 pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> {
-    let conf = configuration(facts, &args.cluster_name).map_err(|fault| vec![fault])?;
-    let nodes: Vec<_> = args.nodes.iter().map(super::spec::Asked::newcomer).collect();
-    // A pending node may have taken the quorum of a cluster of one; its own completion goes on all the same.
+    let conf = configuration(facts, &args.cluster_name).map_err(|problem| vec![problem])?;
+    let nodes: Vec<_> = args.nodes.iter().map(super::spec::NodeArgs::to_new_node).collect();
+    // A pending node may have left a single-node cluster without quorum. That node's own join must still be able to
+    // continue.
     let is_quorate = facts.state == ClusterState::Member;
-    let standing = facts.cluster.as_ref().map(|cluster| MembershipState::from_facts(&conf, cluster, is_quorate));
-    let standing = standing.unwrap_or_default();
-    let decision = decide(&standing, &nodes)?;
-    let mut faults = Vec::new();
+    let membership = facts.cluster.as_ref().map(|cluster| MembershipState::from_facts(&conf, cluster, is_quorate));
+    let membership = membership.unwrap_or_default();
+    let decision = decide(&membership, &nodes)?;
+    let mut problems = Vec::new();
     let needs_key = |name: &String| args.state == State::Present && !decision.online.contains(name);
-    for asked in args.nodes.iter().filter(|asked| needs_key(&asked.name) && asked.public_key.is_none()) {
-        faults.push(format!(
+    for requested in args.nodes.iter().filter(|requested| needs_key(&requested.name) && requested.public_key.is_none()) {
+        problems.push(format!(
             "node {:?} has no public_key: run pve_cluster_join state=requested on it and pass \
              join_request.public_key",
-            asked.name
+            requested.name
         ));
     }
     if !decision.admit.is_empty() {
-        faults.extend(facts.ensure_known(&["ha"]).err().map(|error| error.to_string()));
-        faults.extend(ha_fault(facts.ha.active, &standing));
+        problems.extend(facts.ensure_known(&["ha"]).err().map(|error| error.to_string()));
+        problems.extend(ha_problem(facts.ha.active, &membership));
     }
-    if !faults.is_empty() {
-        return Err(faults);
+    if !problems.is_empty() {
+        return Err(problems);
     }
-    let mut wanted = conf.clone();
-    if !wanted.remove_quorum_options(&decision.outgrown).is_empty() {
-        wanted.increase_version();
+    let mut desired = conf.clone();
+    if !desired.remove_quorum_options(&decision.outgrown).is_empty() {
+        desired.increase_version();
     }
     let listed = decision.admit.iter().filter(|_| args.state == State::Present);
-    for newcomer in listed {
-        wanted.put_node(&ConfNode {
-            name: newcomer.name.clone(),
-            nodeid: newcomer.nodeid.unwrap_or_else(|| wanted.free_nodeid()),
-            votes: newcomer.votes.unwrap_or(1),
-            links: newcomer.links.clone(),
+    for new_node in listed {
+        desired.put_node(&ConfNode {
+            name: new_node.name.clone(),
+            nodeid: new_node.nodeid.unwrap_or_else(|| desired.free_nodeid()),
+            votes: new_node.votes.unwrap_or(1),
+            links: new_node.links.clone(),
         });
-        wanted.increase_version();
+        desired.increase_version();
     }
-    Ok(Plan { decision, before: conf.render(), after: wanted.render() })
+    Ok(Plan { decision, before: conf.render(), after: desired.render() })
 }
 
 fn configuration(facts: &NodeFacts, cluster_name: &str) -> Result<CorosyncConf, String> {
@@ -65,9 +66,9 @@ fn configuration(facts: &NodeFacts, cluster_name: &str) -> Result<CorosyncConf, 
     };
     if cluster.name != cluster_name {
         return Err(format!(
-            "it is in cluster {:?}, not {cluster_name:?}: ask a member of that one",
+            "it is in cluster {:?}, not {cluster_name:?}: run this on a member of the requested cluster",
             cluster.name
         ));
     }
-    CorosyncConf::parse(&cluster.text).map_err(|error| format!("its corosync.conf can't be read: {error}"))
+    CorosyncConf::parse(&cluster.text).map_err(|error| format!("its corosync.conf cannot be parsed: {error}"))
 }

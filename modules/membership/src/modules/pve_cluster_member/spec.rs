@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_member`.
+//! Options, return values and documentation of `pve_cluster_member`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use std::collections::BTreeMap;
 
@@ -14,61 +14,62 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-use crate::admission::Newcomer;
+use crate::admission::NewNode;
 use crate::leave::removal::IGNORABLE;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) admits the nodes: it lists them in the cluster's configuration and returns what they need to join.
+    /// V(present) admits the nodes. It adds them to the cluster configuration and returns the data that they need to
+    /// join.
     ///
-    /// V(prepared) lists nobody, and makes corosync.conf ready for the nodes, which then join by C(pvecm add): it takes
-    /// out what V(present) takes out first.
+    /// V(prepared) adds no node, but prepares corosync.conf for nodes that then join with C(pvecm add). It removes the
+    /// same quorum options as V(present).
     ///
-    /// V(absent) removes nodes from the cluster, once they are off or separated, and removes their leftovers: their
-    /// directories in C(/etc/pve/nodes), of which a copy is kept, root's keys of them, host keys under their names and
-    /// addresses, their names in HA rules and groups.
+    /// V(absent) removes nodes from the cluster once they are powered off or separated. It also removes their
+    /// leftovers: their directories in C(/etc/pve/nodes) (a copy is kept), their root keys, the host keys for their
+    /// names and addresses, and their names in HA rules and groups.
     ///
-    /// Where a node is not listed any more, V(absent) removes what is left of it, on this member and in C(/etc/pve).
+    /// If a node is no longer in corosync.conf, V(absent) removes its leftovers from this member and from C(/etc/pve).
     #[option(default = "present")]
     pub state: State,
-    /// The nodes. Several are admitted one after the other, and each gets the same, final corosync.conf; all of them must
-    /// then be started together.
+    /// The nodes to admit or remove. Several nodes are admitted in order, and all receive the same final corosync.conf.
+    /// They must then be started together.
     #[option(most = limits::NODES)]
-    pub nodes: Vec<Asked>,
-    /// Refuse to remove a node that has been a member, so that only unfinished admissions are undone. For
+    pub nodes: Vec<NodeArgs>,
+    /// Refuse to remove a node that has been a member, so that only unfinished admissions are rolled back. Used with
     /// O(state=absent).
     #[option(default = false)]
     pub only_pending: bool,
-    /// IDs of guests that may go with the nodes: the cluster forgets their configuration, and only the copy has it. Any
-    /// other guest on a node makes the module refuse. For O(state=absent).
+    /// IDs of the guests that may be removed with the nodes. The cluster loses their configuration, which remains only
+    /// in the backup copy. The module refuses to remove a node that has any other guest. Used with O(state=absent).
     #[option(default = [], most = limits::GUESTS)]
     pub guests: Vec<u32>,
-    /// Refusals of O(state=absent) to ignore.
+    /// Refusals to ignore with O(state=absent).
     ///
-    /// V(node-answers): a machine answers at an address of the node, and it is known to be another one.
+    /// V(node-answers): a host responds at one of the node's addresses, but you know that it is a different host.
     ///
-    /// V(replication): jobs that replicate guests to the node stay, and fail from now on.
+    /// V(replication): jobs that replicate guests to the node are kept, and will fail.
     ///
-    /// V(ceph-services): Ceph has daemons on the node. Of several nodes with OSDs, one is removed at a time anyway.
+    /// V(ceph-services): the node has Ceph daemons. Nodes with OSDs must still be removed one at a time.
     ///
-    /// V(login-key): this task has logged in with an ssh key of the node, and cannot log in with it afterwards.
+    /// V(login-key): this task logged in with one of the node's SSH keys, which will no longer work afterwards.
     #[option(choices = IGNORABLE, default = [])]
     pub ignore: Vec<String>,
-    /// Fingerprints of root's ssh keys on the remaining members. O(state=absent) does not revoke them, even if a removed node
-    /// has the same key.
+    /// Fingerprints of root's SSH keys on the remaining members. O(state=absent) does not revoke them, even if a
+    /// removed node has the same key.
     #[option(default = [], not_secret)]
     pub member_keys: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation. Each admission takes two to three seconds.
+    /// Timeout for the whole operation, in seconds. Each admission takes two to three seconds.
     #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// Wanted state of the nodes.
+/// Desired state of the nodes.
 #[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -77,61 +78,63 @@ pub enum State {
     Absent,
 }
 
-/// One node of the list.
+/// An entry of the `nodes` option.
 #[derive(Clone, Default, Deserialize, Options)]
-pub struct Asked {
+pub struct NodeArgs {
     /// Node name: the host name up to the first dot.
     pub name: String,
-    /// Address of link 0 when O(nodes[].links) is not given.
+    /// Address of link 0, used if O(nodes[].links) is not specified.
     pub address: Option<String>,
-    /// Its links, the same numbers as those of the cluster.
+    /// The node's links. Their numbers must match those of the cluster's links.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
-    /// corosync's node id. The lowest free one when not given.
+    /// The corosync node ID. Defaults to the lowest free ID.
     #[option(range = NODE_IDS)]
     pub nodeid: Option<u32>,
-    /// Its votes. 1 when not given.
+    /// Number of votes. Defaults to 1.
     #[option(range = VOTES)]
     pub votes: Option<u32>,
-    /// Public key from RV(sddc.pve.pve_cluster_join#module:join_request) of that node. Needed for O(state=present),
-    /// except for a node that is online.
+    /// Public key from RV(sddc.pve.pve_cluster_join#module:join_request) of the node. Required for O(state=present),
+    /// unless the node is online.
     #[option(not_secret)]
     pub public_key: Option<String>,
-    /// That node's own connection has shown that its corosync is stopped and its configuration gone, as
-    /// RV(sddc.pve.pve_cluster_join#module:stopped) of a failed join says. For O(state=absent).
+    /// Whether it has been verified, over a direct connection to the node, that its corosync is stopped and its
+    /// configuration is removed. A failed join reports this in RV(sddc.pve.pve_cluster_join#module:stopped). Used with
+    /// O(state=absent).
     #[option(default = false)]
     pub proven_stopped: bool,
-    /// Number of nodes that the cluster had before that node's join, as RV(sddc.pve.pve_cluster_join#module:nodes_before)
-    /// of a failed join says. For O(state=absent).
+    /// Number of nodes in the cluster before the node's join. A failed join reports this in
+    /// RV(sddc.pve.pve_cluster_join#module:nodes_before). Used with O(state=absent).
     pub nodes_before: Option<usize>,
-    /// Fingerprints of root's ssh keys on that node, from RV(sddc.pve.pve_cluster_info#module:info.root_keys). O(state=absent)
-    /// revokes them, in addition to keys with the comment C(root@NAME).
+    /// Fingerprints of root's SSH keys on the node, from RV(sddc.pve.pve_cluster_info#module:info.root_keys).
+    /// O(state=absent) revokes them, in addition to keys with the comment C(root@NAME).
     #[option(default = [], not_secret)]
     pub root_keys: Vec<String>,
-    /// The node joins again at once, so O(nodes[].root_keys) stay authorised. For O(state=absent).
+    /// Whether the node rejoins immediately, in which case O(nodes[].root_keys) stay authorised. Used with
+    /// O(state=absent).
     #[option(default = false)]
     pub rejoins: bool,
 }
 
-impl Asked {
-    /// As the cluster would list it.
-    pub(super) fn newcomer(&self) -> Newcomer {
+impl NodeArgs {
+    /// Converts the entry to the node that would be added to corosync.conf.
+    pub(super) fn to_new_node(&self) -> NewNode {
         let mut links: BTreeMap<u8, String> = by_number(self.links.as_deref().unwrap_or_default());
         if links.is_empty() {
             links.extend(self.address.iter().map(|address| (0, address.clone())));
         }
-        Newcomer { name: self.name.clone(), links, nodeid: self.nodeid, votes: self.votes }
+        NewNode { name: self.name.clone(), links, nodeid: self.nodeid, votes: self.votes }
     }
 }
 
-/// The table.
+/// The module's specification, from which its documentation is generated.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Runs all checks and shows corosync.conf as it would be. No join material is returned.",
+        "Runs all checks and shows the resulting corosync.conf. No join data is returned.",
     ],
     supports_diff: true,
     examples: EXAMPLES,
@@ -140,38 +143,39 @@ const TABLE: Spec = Spec {
         Ret::new(
             "join_material",
             Kind::Dict,
-            &["For each node with O(nodes[].public_key): what it needs, sealed to its key. It holds \
-               corosync's authkey, but only the node that made the key can open it, once."],
+            &["The join data for each node with O(nodes[].public_key), encrypted with that key. It contains the \
+                 corosync authkey, but only the node that generated the key can decrypt it, and only once."],
         )
         .returned("with O(state=present), not in check mode"),
-        Ret::new("admitted", Kind::List, &["Nodes that this run listed."]).elements(Kind::Str),
-        Ret::new("pending", Kind::List, &["Nodes that were listed already and are not online."]).elements(Kind::Str),
-        Ret::new("online", Kind::List, &["Nodes that are members already."]).elements(Kind::Str),
+        Ret::new("admitted", Kind::List, &["Nodes that this run added to corosync.conf."]).elements(Kind::Str),
+        Ret::new("pending", Kind::List, &["Nodes that were already in corosync.conf and are not online."]).elements(Kind::Str),
+        Ret::new("online", Kind::List, &["Nodes that are already members."]).elements(Kind::Str),
         Ret::new(
             "absent",
             Kind::List,
-            &["Members that are off while others are admitted. They come back with an older corosync.conf, stay out and disturb the \
-               others until C(sddc.pve.site) or C(sddc.pve.recover) gives them the new one."],
+            &["Members that are offline during the admission. They come back with an outdated corosync.conf, \
+                 cannot reconnect, and disturb the other members until C(sddc.pve.site) or C(sddc.pve.recover) gives \
+                 them the new file."],
         )
         .elements(Kind::Str),
         Ret::new("removed", Kind::List, &["Nodes that this run removed from the cluster."])
             .elements(Kind::Str)
             .returned("with O(state=absent)"),
-        Ret::new("clean", Kind::List, &["Nodes that were not listed and had left nothing behind."])
+        Ret::new("clean", Kind::List, &["Nodes that were not in corosync.conf and had no leftovers."])
             .elements(Kind::Str)
             .returned("with O(state=absent)"),
         Ret::new(
             "copies",
             Kind::List,
-            &["Paths on this member of copies of the directories that were removed, for root only. They hold the nodes' \
-               private keys, and the configuration of guests. The newest ten copies stay."],
+            &["Paths, on this member, of the backup copies of the removed directories. Only root can read them. \
+                 They contain the nodes' private keys and the guest configurations. The ten newest copies are kept."],
         )
         .elements(Kind::Str)
         .returned("with O(state=absent)"),
-        Ret::new("key_files", Kind::List, &["Files on this member that authorised a key of the nodes when the task began."])
+        Ret::new("key_files", Kind::List, &["Files on this member that authorised a key of one of the nodes when the task started."])
             .elements(Kind::Str)
             .returned("with O(state=absent)"),
-        Ret::new("refusals", Kind::List, &["Ids of the reasons for which it refused."])
+        Ret::new("refusals", Kind::List, &["IDs of the refusals that prevented the removal."])
             .elements(Kind::Str)
             .returned("when O(state=absent) is refused")
             .sample(r#"["guests", "node-online"]"#),
@@ -182,37 +186,44 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Admission refuses what would cost quorum until the new nodes are up: with E expected and O online votes no \
-         more than 2 O - E - 1 votes are admitted at once; a cluster of one admits two nodes with a vote each, and \
-         has quorum again when either is up. So a member may be off, but no node whose own admission is unfinished.",
-        "C(two_node: 1) in C(quorum { }) of corosync.conf gives every part of a cluster of more than two nodes quorum. It is taken \
-         out before the third node is listed, and so is C(expected_votes) where it is too low. They come back when that node does \
-         not stay.",
-        "It refuses a taken name, address or node id and links that differ from the cluster's. A taken node id is \
-         accepted by C(pvecm), and then corosync starts on neither side.",
-        "Removal is refused, by id: V(own-node); V(node-online), which would come back with its old configuration, and \
-         V(node-answers) unless O(nodes[].proven_stopped); V(no-quorum), and V(quorum-forecast) of a node that is online; \
-         V(guests); V(ha-resources) that the HA manager has placed on the node, and V(ha-active) while the node may still run \
-         them; V(ceph-services); V(replication); V(login-key); V(qdevice), as pvecm(1) has it; V(pending-admission) of another node.",
-        "Where nothing answers at the addresses of a node, the module waits for the cluster to notice: corosync, up to 45 \
-         seconds, and high availability, up to O(timeout). So a node may be removed right after it was switched off.",
-        "Of these O(ignore) takes only what costs neither data nor quorum, and guests must be named one by one. The \
-         rest can't be overridden: a lost quorum looks the same as a partition, and a guest that HA may still run \
-         elsewhere must not be forgotten.",
-        "Removal runs as a transient systemd unit with a journal, as every operation. It goes forward only: one that was \
-         interrupted is continued by the next run. Run it on every other member too: each has key files of its own.",
-        "A node's ssh keys are revoked in every file that sshd reads for root, whatever options or comment a line has. Their \
-         fingerprints are recorded in C(/etc/pve/priv/sddc-pve/revoked-keys), so that the other members can identify them later.",
-        "A rule or group of HA that names no other node stays, with a warning, as do names in C(storage.cfg), C(jobs.cfg) and \
-         C(replication.cfg).",
-        "A node of a wave is removed from the cluster only when every other node that is listed and was never online \
-         is proven to be stopped as well: one that starts with an older corosync.conf hangs.",
-        "Removing the second node of a cluster without quorum needs C(pvecm expected 1). That is done only when a \
-         journal shows that it was the second (the one of the admission on this node, or the one of the join, as \
-         O(nodes[].nodes_before) says), and O(nodes[].proven_stopped=true).",
+        "An admission is refused if the cluster would lose quorum until the new nodes are online. With E expected \
+         and O online votes, at most 2 O - E - 1 votes are admitted at a time. A single-node cluster can admit two \
+         nodes with one vote each, and regains quorum when either is online. Members may therefore be offline, but no \
+         other admission may be unfinished.",
+        "With more than two nodes, C(two_node: 1) in C(quorum { }) of corosync.conf would give every partition \
+         quorum. The option is removed before the third node is added, as is C(expected_votes) if it is too low. Both \
+         are restored if that node is withdrawn.",
+        "The module refuses a name, address or node ID that is already in use, and links that differ from the \
+         cluster's. A duplicate node ID is accepted by C(pvecm), after which corosync does not start on either node.",
+        "A removal can be refused with these IDs: V(own-node); V(node-online), because the node would come back with \
+         its old configuration; V(node-answers), unless O(nodes[].proven_stopped) is set; V(no-quorum); \
+         V(quorum-forecast), for a node that is online; V(guests); V(ha-resources), if the HA manager has placed \
+         resources on the node; V(ha-active), while the node may still be running them; V(ceph-services); \
+         V(replication); V(login-key); V(qdevice), as required by pvecm(1); and V(pending-admission), if another \
+         node's admission is unfinished.",
+        "If nothing responds at a node's addresses, the module waits for the cluster to notice that the node is \
+         offline: up to 45 seconds for corosync, and up to O(timeout) for HA. A node can therefore be removed right \
+         after it is powered off.",
+        "O(ignore) accepts only the refusals that risk neither data nor quorum, and guests must be listed \
+         individually. The other refusals cannot be overridden, because lost quorum is indistinguishable from a \
+         partition, and the cluster must not forget a guest that HA may still be running elsewhere.",
+        "Like every operation, a removal runs as a transient systemd unit with a journal. It is never rolled back: \
+         the next run resumes an interrupted removal. Run the module on every other member too, because each has its \
+         own key files.",
+        "A node's SSH keys are revoked in every file that sshd reads for root, regardless of the options or comment \
+         on the line. Their fingerprints are recorded in C(/etc/pve/priv/sddc-pve/revoked-keys), so that the other \
+         members can identify them later.",
+        "An HA rule or group that lists no other node is left unchanged, with a warning. So are references to the \
+         node in C(storage.cfg), C(jobs.cfg) and C(replication.cfg).",
+        "A node that was admitted in a batch is only removed if every other node that was admitted but never came \
+         online is also verified to be stopped. A node that starts with an outdated corosync.conf hangs.",
+        "Removing the second node from a cluster without quorum requires C(pvecm expected 1). The module runs it \
+         only with O(nodes[].proven_stopped=true), and only if a journal shows that the node was the second one. That \
+         can be the journal of the admission on this member, or the journal of the join, as passed in \
+         O(nodes[].nodes_before).",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_join", "Makes the key, and takes the material."),
+        SeeAlso::Module("sddc.pve.pve_cluster_join", "Generates the key and consumes the join data."),
         SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Quorum and removal of nodes."),
     ],
     requirements: &[REQUIRES_ROOT],
@@ -221,15 +232,15 @@ const TABLE: Spec = Spec {
         "pve_cluster_member",
         "Admit nodes to a Proxmox VE cluster, on one of its members",
         &[
-            "Runs on a quorate member. Lists new nodes in the cluster's configuration and returns, sealed to a key \
-             that each of them made, what they need to become members.",
-            "A node that is listed with the same addresses already gets material again, without a change, whether it \
-             is up or not: its join may have been interrupted and starts again.",
+            "Runs on a quorate member. Adds new nodes to the cluster configuration, and returns the data that they \
+             need to become members, encrypted with a key that each node generated.",
+            "A node that is already configured with the same addresses receives join data again, whether or not it \
+             is online, and nothing is changed. This allows an interrupted join to start again.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Ask the joining node for a key
+const EXAMPLES: &str = r#"- name: Request a key from the joining node
   sddc.pve.pve_cluster_join:
     cluster_name: sddc-cluster
     state: requested
@@ -243,7 +254,7 @@ const EXAMPLES: &str = r#"- name: Ask the joining node for a key
   run_once: true
   register: admissions
 
-- name: Admit one node, with links of its own
+- name: Admit one node with explicit links
   sddc.pve.pve_cluster_member:
     cluster_name: sddc-cluster
     nodes:
@@ -255,7 +266,7 @@ const EXAMPLES: &str = r#"- name: Ask the joining node for a key
   delegate_to: node1
   register: admission
 
-- name: Remove a node that never came up
+- name: Remove a node that never came online
   sddc.pve.pve_cluster_member:
     cluster_name: sddc-cluster
     state: absent
@@ -264,7 +275,7 @@ const EXAMPLES: &str = r#"- name: Ask the joining node for a key
       - name: node2
   delegate_to: node1
 
-- name: Remove a member that is switched off, and its leftovers
+- name: Remove a member that is powered off, and its leftovers
   sddc.pve.pve_cluster_member:
     cluster_name: sddc-cluster
     state: absent

@@ -15,13 +15,13 @@ use plan::Plan;
 pub use plan::REFUSALS;
 use spec::Args;
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    // What only looks may count on somebody to disarm it; what separates the node may not.
+    // Check mode may assume that HA will be disarmed first. A real separation must not.
     args.ignore.retain(|id| is_check || id != "ha-active");
     let cluster = args.confirm.clone();
     let target = |own: &str| reset::target(own, &cluster);
@@ -30,21 +30,21 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
-    let what = format!("node {name:?} can't be reset");
+    let what = format!("node {name:?} cannot be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
     let dependents = match session.facts.pmxcfs.mounted {
         true => {
-            dependents::look(node, &session.facts, others_stay).map_err(|error| session.failure(error))?
+            dependents::find(node, &session.facts, others_stay).map_err(|error| session.failure(error))?
         }
-        // The plan refuses such a node, and knows the remedy.
+        // The plan refuses a node without pmxcfs, and reports the remedy.
         false => dependents::Dependents::default(),
     };
     let plan =
-        plan::plan(&session.facts, &dependents, &args).map_err(|faults| session.refusal(&what, &faults))?;
-    // Without the cluster's configuration only the journal of a reset that failed shows who the others were.
+        plan::plan(&session.facts, &dependents, &args).map_err(|problems| session.refusal(&what, &problems))?;
+    // Once the cluster configuration is removed, only the journal of a failed reset still lists the other nodes.
     let earlier = match session.facts.cluster {
         Some(_) => None,
-        None => session.inspect("look for a reset that failed", |node| reset::failed(node, &target(&name)))?,
+        None => session.inspect("look for a reset that failed", |node| reset::failed_request(node, &target(&name)))?,
     };
     let planned = match plan {
         Plan::Reset(request) => Some(request),
@@ -52,7 +52,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     };
     let Some(request) = earlier.or(planned) else {
         let observed = json!({ "node": name, "fingerprint": session.facts.fingerprint });
-        let msg = format!("node {name:?} is not in a cluster, and nothing is left of one");
+        let msg = format!("node {name:?} is not in a cluster, and has no leftovers of one");
         return Ok(with_result(session.outcome(session.attached.is_some(), msg), &observed));
     };
     session.warnings.extend(plan::warnings(&dependents, &args));

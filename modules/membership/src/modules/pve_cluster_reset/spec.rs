@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_reset`.
+//! Options, return values and documentation of `pve_cluster_reset`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
@@ -9,45 +9,48 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Name of the cluster that this node should leave. Anything else is refused.
+    /// Name of the cluster that this node should leave. The module refuses to leave any other cluster.
     pub confirm: String,
-    /// V(node) refuses while other members are online: they would still count the vote of this node.
+    /// V(node) refuses while other members are online, because they would still count this node's vote.
     ///
-    /// V(leaving) says that a member removes this node from the cluster right after, with M(sddc.pve.pve_cluster_member).
-    /// It refuses where the others would be without quorum meanwhile.
+    /// V(leaving) declares that a member removes this node from the cluster immediately afterwards, with
+    /// M(sddc.pve.pve_cluster_member). The module refuses if the other members would have no quorum in the meantime.
     ///
-    /// V(cluster) says that every member is reset, and asks nothing of the others.
+    /// V(cluster) declares that every member is being reset, so the state of the other members is not checked.
     #[option(default = "node")]
     pub scope: Scope,
-    /// IDs of the guests that may be on this node. They stay and keep running; other guests make the module refuse.
+    /// IDs of the guests that are allowed on this node. They stay on it and keep running. The module refuses to reset a
+    /// node that has any other guest.
     ///
-    /// A guest whose configuration is under a former name of this node counts, and is moved to the present one.
+    /// This includes guests whose configuration is stored under a former name of this node. They are moved to its
+    /// current name.
     ///
-    /// With O(scope=cluster), also those below the name of a node that is off or that the cluster does not list: their
-    /// configuration goes, and only the copy has it.
+    /// With O(scope=cluster), it also includes guests of nodes that are offline or not in corosync.conf. Their
+    /// configuration is deleted, and remains only in the backup copy.
     #[option(default = [], most = limits::GUESTS)]
     pub guests: Vec<u32>,
     /// Refusals to ignore.
     ///
-    /// V(ceph-services): Ceph has daemons on this node, and the cluster can't manage them any more.
+    /// V(ceph-services): this node has Ceph daemons, which the cluster could no longer manage.
     ///
-    /// V(shared-storages): a guest in O(guests) has a disk on a storage that the other nodes keep using, and would lose
-    /// it. Ignored, this node keeps all shared storages, without common locks. Where it joins the cluster again at once,
-    /// that harms nobody. With O(scope=cluster) every node keeps them, with a warning.
+    /// V(shared-storages): a guest in O(guests) would lose a disk on a storage that the other nodes continue to use. If
+    /// this is ignored, the node keeps all shared storages, but no longer shares locks with the cluster. That is
+    /// harmless if it rejoins immediately. With O(scope=cluster), every node keeps the storages, with a warning.
     ///
-    /// V(ha-active), in check mode only: high availability is active, and M(sddc.pve.pve_ha_disarm) disarms it before
-    /// this is done.
+    /// V(ha-active), in check mode only: HA is active, but will be disarmed with M(sddc.pve.pve_ha_disarm) before the
+    /// reset.
     #[option(choices = ["ceph-services", "shared-storages", "ha-active"], default = [])]
     pub ignore: Vec<String>,
-    /// Seconds for the whole operation. What is done by then stays done; a rerun continues.
+    /// Timeout for the whole operation, in seconds. Completed steps are not rolled back, and the next run resumes the
+    /// operation.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// What is taken apart.
+/// Which nodes are being reset, and what happens to the rest of the cluster.
 #[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {
@@ -56,7 +59,7 @@ pub enum Scope {
     Cluster,
 }
 
-/// The table.
+/// The module's specification, from which its documentation is generated.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -68,18 +71,18 @@ const TABLE: Spec = Spec {
     returns: &[
         MSG,
         Ret::new("node", Kind::Str, &["Name of this node."]),
-        Ret::new("cluster", Kind::Str, &["Name of the cluster that it left."]).returned("when it left one"),
-        Ret::new("members", Kind::List, &["Members that are online, this one included."])
+        Ret::new("cluster", Kind::Str, &["Name of the cluster that the node left."]).returned("when the node left a cluster"),
+        Ret::new("members", Kind::List, &["Members that are online, including this node."])
             .elements(Kind::Str)
             .sample(r#"["node1", "node2"]"#)
             .returned("in check mode, on a member"),
         Ret::new(
             "copy",
             Kind::Str,
-            &["Path on this node of a copy of /etc/pve from before, for root only. It holds the cluster's keys. The newest \
-               ten copies stay."],
+            &["Path, on this node, of a backup copy of /etc/pve from before the reset. Only root can read it. It \
+                 contains the cluster's keys. The ten newest copies are kept."],
         )
-        .returned("when it left a cluster"),
+        .returned("when the node left a cluster"),
         FINGERPRINT,
         ATTACHED,
         OPERATION,
@@ -87,17 +90,20 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Does what pvecm(1) describes as separating a node without reinstalling, and removes what that leaves behind: \
-         the certificate authority and keys of the cluster, files, ssh keys and host keys of the other nodes.",
-        "Guests with their HA resources, local storages, users and C(datacenter.cfg) stay. A custom certificate \
-         (C(pveproxy-ssl.pem)) stays. HA rules and groups, and HA resources of other nodes' guests, go.",
-        "With O(scope=leaving) and O(scope=node), the node loses the storages that the other nodes keep using (NFS, CIFS, \
-         iSCSI, PBS and others that are shared), and what is mounted of them. The cluster's own list stays as it is.",
-        "With O(scope=leaving), a node without any part of Ceph and without guests loses its access to the cluster's Ceph: storages, \
-         C(ceph.conf) and keys.",
-        "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations). Nothing of it is undone: one \
-         that was interrupted is continued by the next run.",
-        "Refuses while high availability is active, since losing quorum would fence the node.",
+        "Follows the procedure in pvecm(1) for separating a node without reinstalling, and removes what that \
+         procedure leaves behind: the cluster's CA and keys, and the files, SSH keys and host keys of the other \
+         nodes.",
+        "Guests and their HA resources, local storages, users, C(datacenter.cfg) and a custom certificate \
+         (C(pveproxy-ssl.pem)) are kept. HA rules and groups, and the HA resources of other nodes' guests, are \
+         removed.",
+        "With O(scope=leaving) and O(scope=node), the storages that the other nodes continue to use (NFS, CIFS, \
+         iSCSI, PBS and other shared storages) are removed from the node and unmounted. The cluster's own storage \
+         list is not changed.",
+        "With O(scope=leaving), a node that has neither Ceph daemons nor guests loses its access to the cluster's \
+         Ceph: the storages, C(ceph.conf) and the keys.",
+        "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations). A reset is never rolled \
+         back: the next run resumes an interrupted reset.",
+        "Refuses while HA is active, because the node would be fenced when it loses quorum.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from its cluster."),
@@ -110,19 +116,19 @@ const TABLE: Spec = Spec {
         "pve_cluster_reset",
         "Separate a Proxmox VE node from its cluster",
         &[
-            "Takes this node out of its cluster and leaves it as one that can create or join a cluster at once, under \
+            "Separates this node from its cluster, and leaves it ready to create or join a cluster immediately, with \
              the same name and address.",
-            "A node that is not in a cluster and has no traces of one is left as it is.",
+            "A node that is not in a cluster and has no leftovers of one is not changed.",
         ],
     )
 };
 
-const EXAMPLES: &str = r"- name: Take the whole cluster apart
+const EXAMPLES: &str = r"- name: Dissolve the whole cluster
   sddc.pve.pve_cluster_reset:
     confirm: sddc-cluster
     scope: cluster
 
-- name: Clean a node that was removed from its cluster while it was off
+- name: Clean up a node that was removed from its cluster while it was offline
   sddc.pve.pve_cluster_reset:
     confirm: sddc-cluster
 ";

@@ -1,4 +1,5 @@
-//! Resetting over a fake node: the promises of a changing module, what is left, and its refusals.
+//! Tests the reset on a fake node: the guarantees of a module that makes changes, what remains afterwards, and the
+//! refusals.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, fresh_node, killed_at, state};
@@ -10,7 +11,7 @@ use super::*;
 
 const THREE: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
-/// What lets the holder of a token of the cluster ask for a join.
+/// The authorized_keys entry that lets the holder of a join token request a join.
 const TOKEN_KEY: &str = "restrict,command=\"/usr/local/lib/sddc-pve/0.1.0/pve __token k3x9mqp2ab\" ssh-ed25519 AAAAtoken sddc-pve-token-k3x9mqp2ab";
 
 fn args() -> Value {
@@ -21,7 +22,7 @@ fn call(fake: &Fake, args: Value) -> serde_json::Map<String, Value> {
     fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
-/// pve1 of three, with what the others have left on it.
+/// Returns pve1 of a three-node cluster, with files and keys from the other nodes.
 fn member() -> Fake {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(THREE));
     fake.write("/etc/ssh/sshd_config", "PermitRootLogin yes\n");
@@ -41,7 +42,7 @@ fn member() -> Fake {
 }
 
 #[test]
-fn the_first_run_separates_and_the_second_finds_nothing_to_do() {
+fn the_first_run_separates_the_node_and_the_second_changes_nothing() {
     let fake = member();
     let first = call(&fake, args());
     assert_eq!(first["msg"], "node \"pve1\" left cluster \"oracle\" and can join again", "{first:?}");
@@ -70,7 +71,7 @@ fn the_first_run_separates_and_the_second_finds_nothing_to_do() {
 }
 
 #[test]
-fn copies_of_earlier_resets_are_few() {
+fn only_the_ten_newest_backup_copies_are_kept() {
     let fake = member();
     for second in 10..22 {
         fake.write(&format!("/var/lib/sddc-pve/resets/10000000{second}-000-reset-1.tar.gz"), "older");
@@ -82,7 +83,7 @@ fn copies_of_earlier_resets_are_few() {
 }
 
 #[test]
-fn check_mode_shows_what_would_go_and_touches_nothing() {
+fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
     let fake = member();
     let before = read_tree(&fake.path("/"));
     let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
@@ -91,32 +92,32 @@ fn check_mode_shows_what_would_go_and_touches_nothing() {
 }
 
 #[test]
-fn killed_at_any_program_a_rerun_ends_it() {
+fn a_rerun_finishes_the_reset_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
         let is_over =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let rerun = call(&fake, args());
-        assert!(!rerun.contains_key("failed"), "killed at program {number}: {rerun:?}");
+        assert!(!rerun.contains_key("failed"), "killed at command {number}: {rerun:?}");
         let facts = observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1));
-        assert_eq!(facts.state, formats::facts::ClusterState::Standalone, "killed at program {number}");
+        assert_eq!(facts.state, formats::facts::ClusterState::Standalone, "killed at command {number}");
         assert_eq!(call(&fake, args())["changed"], false);
         if is_over {
-            assert!(number > 5, "only {number} programs were killed");
+            assert!(number > 5, "only {number} commands were killed");
             break;
         }
     }
 }
 
 #[test]
-fn a_reset_that_failed_without_a_trace_of_the_cluster_is_done_again() {
+fn a_failed_reset_is_repeated_even_if_the_cluster_has_no_leftovers() {
     let fake = member();
     let is_broken = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(true));
     let broken = is_broken.clone();
     fake.on(move |_, cmd| {
-        let is_it =
+        let should_fail =
             cmd.line().starts_with("pvecm updatecerts") && broken.load(std::sync::atomic::Ordering::Relaxed);
-        is_it.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
+        should_fail.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
     });
     let first = call(&fake, args());
     assert!(first["msg"].as_str().unwrap().contains("made no certificate"), "{first:?}");
@@ -128,7 +129,7 @@ fn a_reset_that_failed_without_a_trace_of_the_cluster_is_done_again() {
 }
 
 #[test]
-fn a_configuration_that_comes_back_is_no_separation() {
+fn the_separation_fails_if_the_configuration_reappears() {
     let fake = member();
     let conf = fake.machine().read("/etc/pve/corosync.conf");
     fake.on(move |machine, cmd| {
@@ -139,13 +140,13 @@ fn a_configuration_that_comes_back_is_no_separation() {
     });
     let result = call(&fake, args());
     let text = result["msg"].as_str().unwrap();
-    assert!(text.contains("/etc/corosync/corosync.conf came back from pmxcfs's database"), "{text}");
+    assert!(text.contains("/etc/corosync/corosync.conf reappeared because the pmxcfs database"), "{text}");
 }
 
 #[test]
-fn etc_pve_is_there_again_though_nothing_could_be_removed_from_it() {
+fn pmxcfs_is_restarted_even_if_a_file_cannot_be_removed() {
     let fake = member();
-    // No file: what can't be removed.
+    // A directory in place of the file makes the removal fail.
     std::fs::remove_file(fake.path("/etc/pve/priv/authkey.key")).unwrap();
     fake.write("/etc/pve/priv/authkey.key/x", "");
     let result = call(&fake, args());
@@ -154,18 +155,18 @@ fn etc_pve_is_there_again_though_nothing_could_be_removed_from_it() {
 }
 
 #[test]
-fn what_is_the_clusters_goes_only_from_a_node_that_does_not_come_back_to_it() {
+fn cluster_data_is_kept_if_the_node_could_still_reconnect() {
     let fake = member();
-    // No file: what can't be removed.
+    // A directory in place of the file makes the removal fail.
     std::fs::remove_file(fake.path("/etc/corosync/authkey")).unwrap();
     fake.write("/etc/corosync/authkey/x", "");
     let result = call(&fake, args());
     assert!(result["msg"].as_str().unwrap().contains("/etc/corosync/authkey"), "{result:?}");
-    assert!(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists(), "pmxcfs would carry that to the others");
+    assert!(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists(), "pmxcfs would replicate the deletion to the other nodes");
 }
 
 #[test]
-fn a_rerun_without_the_configuration_still_knows_who_the_others_were() {
+fn a_rerun_finds_the_other_nodes_without_the_configuration() {
     let fake = member();
     std::fs::create_dir_all(fake.path("/etc/pve/priv/authkey.key.old/x")).unwrap();
     assert!(call(&fake, args()).contains_key("failed"));
@@ -181,7 +182,7 @@ fn a_rerun_without_the_configuration_still_knows_who_the_others_were() {
 }
 
 #[test]
-fn a_reset_that_is_asked_to_end_is_the_next_runs_to_go_on_with() {
+fn a_reset_stopped_by_sigterm_is_resumed_by_the_next_run() {
     let fake = member();
     let mut is_first = true;
     fake.on(move |machine, cmd| {
@@ -200,20 +201,20 @@ fn a_reset_that_is_asked_to_end_is_the_next_runs_to_go_on_with() {
 }
 
 #[test]
-fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
+fn another_operation_resumes_a_reset_only_if_the_separation_has_begun() {
     let mut observed = [0, 0];
     for number in 1.. {
         let fake = member();
         let is_over =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
-        let unended = operation::unfinished(&fake.node()).unwrap();
-        if let Some(unended) = unended {
-            let has_begun = unended.marks.contains_key("separating");
+        let unfinished = operation::unfinished(&fake.node()).unwrap();
+        if let Some(unfinished) = unfinished {
+            let has_begun = unfinished.marks.contains_key("separating");
             observed[usize::from(has_begun)] += 1;
             let time = std::time::Duration::from_secs(60);
             operation::recover_previous(&fake.node(), "admit", "pve4 into \"oracle\"", time, false).unwrap();
             let is_member = fake.path("/etc/pve/corosync.conf").exists();
-            assert_eq!(is_member, !has_begun, "killed at program {number}");
+            assert_eq!(is_member, !has_begun, "killed at command {number}");
         }
         if is_over {
             break;
@@ -223,7 +224,7 @@ fn a_reset_that_was_cut_off_before_it_separated_is_nobodys_to_end_unasked() {
 }
 
 #[test]
-fn a_node_that_was_never_in_a_cluster_is_left_alone() {
+fn a_node_that_was_never_in_a_cluster_is_not_changed() {
     let fake = fresh_node("pve1", "10.88.0.11");
     let before = state(&fake);
     assert_eq!(call(&fake, args())["changed"], false);
@@ -231,7 +232,7 @@ fn a_node_that_was_never_in_a_cluster_is_left_alone() {
 }
 
 #[test]
-fn what_would_cost_data_or_quorum_is_refused_before_anything_changes() {
+fn a_reset_that_risks_data_or_quorum_is_refused_before_anything_changes() {
     let refuse = |change: &dyn Fn(&Fake), args: Value, reason: &str| {
         let fake = member();
         change(&fake);
@@ -264,7 +265,7 @@ fn what_would_cost_data_or_quorum_is_refused_before_anything_changes() {
 }
 
 #[test]
-fn a_quorum_device_goes_with_the_cluster_and_a_qnetd_host_keeps_its_authority() {
+fn the_quorum_device_is_removed_but_a_qnetd_host_keeps_its_ca() {
     let fake = member();
     fake.machine().install_qdevice();
     fake.machine().start("corosync-qdevice.service");
@@ -280,7 +281,7 @@ fn a_quorum_device_goes_with_the_cluster_and_a_qnetd_host_keeps_its_authority() 
 }
 
 #[test]
-fn named_guests_may_stay() {
+fn listed_guests_may_stay_on_the_node() {
     let fake = member();
     let list = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
     fake.write("/etc/pve/.vmlist", list);
@@ -289,14 +290,14 @@ fn named_guests_may_stay() {
 }
 
 #[test]
-fn a_node_may_leave_members_that_keep_quorum_and_take_it_off_the_list() {
+fn a_node_may_leave_if_the_other_members_keep_quorum() {
     let result = call(&member(), json!({"confirm": "oracle", "scope": "leaving"}));
     assert_eq!(result["changed"], true, "{result:?}");
 }
 
-/// The machine was called "pve" when its guest was made.
+/// The host was named "pve" when its guest was created.
 #[test]
-fn guests_below_a_former_name_are_named_and_stay() {
+fn guests_under_a_former_node_name_must_be_listed_and_are_kept() {
     let renamed = || {
         let fake = fresh_node("pve1", "10.88.0.11");
         fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
@@ -321,30 +322,30 @@ fn guests_below_a_former_name_are_named_and_stay() {
     assert!(!fake.path("/etc/pve/nodes/pve").exists());
 }
 
-/// pve3 is off for good, and pve1 has the last copy of its guests' configuration.
+/// pve3 is permanently lost, and pve1 has the last copy of its guests' configuration.
 #[test]
-fn guests_of_a_node_that_is_off_must_be_named_where_the_cluster_ends() {
+fn guests_of_an_offline_node_must_be_listed_to_dissolve_the_cluster() {
     let fake = member();
     fake.machine().online = Some(["pve2".to_owned()].into());
     let list = r#"{"version": 1, "ids": {"200": {"node": "pve2", "type": "qemu", "version": 1},
                                          "300": {"node": "pve3", "type": "qemu", "version": 1}}}"#;
     fake.write("/etc/pve/.vmlist", list);
-    // It refuses connections, as a machine that is up: it was separated a moment ago, and keeps its own guests.
+    // pve3 refuses connections, as a running host does. It may have just been separated, and keeps its own guests.
     let up = fake.node();
     let facts = observe::gather::gather(&up, std::time::Duration::from_secs(1));
-    assert!(dependents::look(&up, &facts, false).unwrap().orphans.is_empty());
+    assert!(dependents::find(&up, &facts, false).unwrap().orphans.is_empty());
     for port in [22, 8006] {
         let address = std::net::SocketAddr::from(([10, 88, 0, 13], port));
         fake.machine().ports.insert(address, fake::Port::Silent);
     }
     let refused = call(&fake, args());
-    assert!(refused["msg"].as_str().unwrap().contains("(300 below /etc/pve/nodes/pve3)"), "{refused:?}");
+    assert!(refused["msg"].as_str().unwrap().contains("(300 in /etc/pve/nodes/pve3)"), "{refused:?}");
     let named = json!({"confirm": "oracle", "scope": "cluster", "guests": [300]});
     assert_eq!(call(&fake, named)["changed"], true);
 }
 
 #[test]
-fn what_depends_on_a_node_is_reported_before_it_leaves() {
+fn dependents_of_a_node_are_reported_before_it_leaves() {
     let with_dependents = || {
         let fake = member();
         fake.write(
@@ -364,7 +365,7 @@ fn what_depends_on_a_node_is_reported_before_it_leaves() {
     let ignore = ["ceph-services"];
     let result = call(&fake, json!({"confirm": "oracle", "scope": "leaving", "ignore": ignore}));
     assert_eq!(result["changed"], true, "{result:?}");
-    // Where the whole cluster ends, nobody is left to be harmed by shared storages at once.
+    // If the whole cluster is dissolved, no cluster remains that the shared storages could immediately harm.
     let refused = call(&with_dependents(), args());
     let text = refused["msg"].as_str().unwrap();
     assert!(text.contains("pve_reset_ignore"), "{text}");
@@ -384,7 +385,7 @@ const STORAGES: &str =
     "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver 10.88.0.9\n\npbs: backup\n\tserver 10.88.0.8\n";
 
 #[test]
-fn a_node_that_leaves_loses_the_storages_that_the_others_go_on_with() {
+fn a_leaving_node_loses_the_storages_that_the_others_continue_to_use() {
     let leaving = json!({"confirm": "oracle", "scope": "leaving"});
     let fake = member();
     fake.write("/etc/pve/storage.cfg", STORAGES);
@@ -394,17 +395,17 @@ fn a_node_that_leaves_loses_the_storages_that_the_others_go_on_with() {
     let mut check = invocation(&MODULE, leaving.clone());
     check.check_mode = true;
     check.diff_mode = true;
-    let foretold = fields(run_module(run, &fake.node(), &check));
+    let predicted = fields(run_module(run, &fake.node(), &check));
     assert_unchanged(&fake, &before);
     assert_eq!(
-        foretold["warnings"][0],
-        "it loses the cluster's shared storages nas, backup, which the other nodes keep using"
+        predicted["warnings"][0],
+        "the node loses the cluster's shared storages nas, backup, which the other nodes continue to use"
     );
     let result = call(&fake, leaving);
     assert_eq!(result["changed"], true, "{result:?}");
     assert_eq!(fake.machine().read("/etc/pve/storage.cfg"), "dir: local\n\tpath /var/lib/vz\n");
     assert!(!fake.node().exists("/etc/pve/priv/storage/backup.pw"));
-    // Not before Proxmox VE could mount it again; and one that hangs is detached.
+    // The storage is unmounted only after Proxmox VE can no longer remount it. A mount that hangs is detached.
     let calls = fake.calls();
     let at = |line: &str| {
         calls.iter().rposition(|call| call == line).unwrap_or_else(|| panic!("{line}: {calls:?}"))
@@ -415,7 +416,7 @@ fn a_node_that_leaves_loses_the_storages_that_the_others_go_on_with() {
 }
 
 #[test]
-fn a_guest_that_stays_and_would_lose_a_disk_is_named() {
+fn a_remaining_guest_that_would_lose_a_disk_is_reported() {
     let with_guest = |disk: &str| {
         let fake = member();
         fake.write("/etc/pve/storage.cfg", STORAGES);
@@ -441,7 +442,8 @@ fn a_guest_that_stays_and_would_lose_a_disk_is_named() {
     assert_eq!(call(&with_guest("local"), named)["changed"], true);
 }
 
-/// Renamed while it was a member: corosync goes on by its node id, and its guests lie below the old name.
+/// The node was renamed while it was a member. corosync still identifies it by node ID, and its guests are stored under
+/// the old name.
 #[test]
 fn a_member_that_was_renamed_keeps_its_guests() {
     let fake = member();
@@ -452,15 +454,16 @@ fn a_member_that_was_renamed_keeps_its_guests() {
     let refused = call(&fake, json!({"confirm": "oracle", "scope": "leaving"}));
     let text = refused["msg"].as_str().unwrap();
     assert!(
-        text.contains("the cluster lists it as \"pve1\", and below that name are its guests (112)"),
+        text.contains("the cluster lists it as \"pve1\", and its guests (112) are stored under that name"),
         "{text}"
     );
     assert_unchanged(&fake, &before);
 }
 
-/// As after its drain. The others go on with their Ceph, and another Ceph is no affair of the cluster.
+/// The node has been drained. The other nodes continue to use the cluster's Ceph, and access to an external Ceph is not
+/// affected.
 #[test]
-fn a_node_that_leaves_loses_its_access_to_the_clusters_ceph() {
+fn a_leaving_node_loses_its_access_to_the_clusters_ceph() {
     let fake = member();
     fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.12\n");
     fake.write(
@@ -475,31 +478,31 @@ fn a_node_that_leaves_loses_its_access_to_the_clusters_ceph() {
     let result = call(&fake, json!({"confirm": "oracle", "scope": "leaving"}));
     assert_eq!(result["changed"], true, "{result:?}");
     assert!(
-        result["warnings"][0].as_str().unwrap().contains("its storages ceph-vm, files are gone"),
+        result["warnings"][0].as_str().unwrap().contains("its storages ceph-vm, files are removed"),
         "{result:?}"
     );
     let calls = fake.calls();
     let at = |line: &str| {
         calls.iter().rposition(|call| call.starts_with(line)).unwrap_or_else(|| panic!("{line}: {calls:?}"))
     };
-    // Not before Proxmox VE could mount it again.
+    // The storage is unmounted only after Proxmox VE can no longer remount it.
     assert!(at("umount /mnt/pve/files") > at("systemctl stop"));
     let left = fake.machine().read("/etc/pve/storage.cfg");
     assert_eq!(left, "dir: local\n\tpath /var/lib/vz\n\nrbd: far\n\tmonhost 10.9.0.1\n\tdisable\n");
-    for (path, is) in [
+    for (path, should_exist) in [
         ("/etc/pve/ceph.conf", false),
         ("/etc/pve/priv/ceph/ceph-vm.keyring", false),
         ("/etc/pve/priv/ceph.client.admin.keyring", false),
         ("/etc/pve/priv/ceph/far.keyring", true),
         ("/etc/ceph/ceph.client.admin.keyring", true),
     ] {
-        assert_eq!(fake.node().exists(path), is, "{path}");
+        assert_eq!(fake.node().exists(path), should_exist, "{path}");
     }
 }
 
-/// Else its HA manager would take the others for failed, and mail that it has fenced them.
+/// Otherwise the node's HA manager would consider the other nodes failed, and send mail saying that it has fenced them.
 #[test]
-fn high_availability_goes_on_with_the_guests_that_stay_only() {
+fn ha_keeps_only_the_resources_of_guests_that_stay_on_the_node() {
     let fake = member();
     fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "");
     let list = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
@@ -515,13 +518,13 @@ fn high_availability_goes_on_with_the_guests_that_stay_only() {
     );
     assert!(
         fake.calls().iter().any(|line| line == "systemctl stop pve-ha-crm"),
-        "the others would wait for its lock"
+        "the other nodes would have to wait for the master's lock"
     );
     assert!(fake.machine().is_active("pve-ha-crm.service"));
 }
 
 #[test]
-fn a_node_without_pmxcfs_is_given_the_remedy_for_its_cause_and_can_be_reset_afterwards() {
+fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     let fake = member();
     fake.machine().stop("pve-cluster.service");
     let refusal = || call(&fake, args())["msg"].to_string();

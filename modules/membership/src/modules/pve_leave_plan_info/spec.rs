@@ -1,6 +1,6 @@
-//! The table of `pve_leave_plan_info`.
+//! Options, return values and documentation of `pve_leave_plan_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -8,37 +8,37 @@ use module_support::limits;
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, NODE, TIMEOUT_RANGE};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All nodes of the inventory, with the facts of those that answered.
+    /// All nodes in the inventory, with the facts of those that responded.
     #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// Names of the nodes that leave.
     pub leave: Vec<String>,
-    /// Those of them that neither the inventory nor the cluster lists.
+    /// Names of the leaving nodes that are neither in the inventory nor in the cluster.
     #[option(default = [])]
     pub unknown: Vec<String>,
-    /// Fail if a node that leaves has not answered.
+    /// Fail if a leaving node did not respond.
     #[option(default = false)]
     pub reachable: bool,
-    /// The nodes join again at once, and may keep shared storages.
+    /// Whether the nodes rejoin immediately, in which case they may keep shared storages.
     #[option(default = false)]
     pub returns: bool,
-    /// Refusals of the separation or of the removal that you accept, by id.
+    /// IDs of the separation and removal refusals to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Whether high availability may be disarmed.
+    /// Whether HA may be disarmed.
     #[option(default = false)]
     pub disarm: bool,
-    /// Seconds for the separation of a node, and for its removal.
+    /// Timeout in seconds for the separation of a node, and again for its removal.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module's specification, from which its documentation is generated.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const fn names(name: &'static str, description: &'static [&'static str]) -> Ret {
@@ -49,38 +49,39 @@ const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Changes nothing in either mode."],
+    check_mode_details: &["The module never changes anything."],
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("turns", Kind::List, &["The nodes that leave, in their order."])
+        Ret::new("turns", Kind::List, &["The nodes that leave, in order."])
             .elements(Kind::Dict)
             .contains(&[
                 Ret::new("name", Kind::Str, &["Node name."]),
-                Ret::new("host", Kind::Str, &["Its host; C(null) if it has not answered."]),
-                Ret::new("node", Kind::Dict, &["The node as M(sddc.pve.pve_cluster_member) takes it."]),
+                Ret::new("host", Kind::Str, &["The node's inventory host, or C(null) if it did not respond."]),
+                Ret::new("node", Kind::Dict, &["The node in the format that M(sddc.pve.pve_cluster_member) expects."]),
             ]),
         names("separated", &["Hosts that separate themselves."]),
-        names("members", &["Hosts of the quorate members that stay. The first one removes the nodes."]),
-        names("staying", &["Nodes of the cluster afterwards, including those that have not answered."]),
-        names("member_keys", &["Fingerprints of root's ssh keys on the nodes that stay."]),
+        names("members", &["Hosts of the remaining quorate members. The first one removes the nodes."]),
+        names("staying", &["Nodes that remain in the cluster, including those that did not respond."]),
+        names("member_keys", &["Fingerprints of root's SSH keys on the remaining nodes."]),
         names("lost", &["Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph."]),
-        names("foreseen", &["Refusals of the removal that end with the separation."]),
+        names("foreseen", &["Removal refusals that no longer apply after the separation."]),
         names("removal_ignores", &["Refusals that M(sddc.pve.pve_cluster_member) ignores."]),
         names("separation_ignores", &["Refusals that M(sddc.pve.pve_cluster_reset) ignores."]),
         Ret::new(
             "device",
             Kind::Str,
             &[
-                "Where a quorum device is taken out first: V(returns) if it is set up again, else V(goes). Otherwise C(null).",
+                "If a quorum device is removed first, V(returns) when it is set up again afterwards and V(goes) when \
+                 it is not. Otherwise C(null).",
             ],
         ),
-        Ret::new("disarm", Kind::Bool, &["Whether high availability is disarmed first."]),
-        Ret::new("lifetime", Kind::Int, &["Seconds for which it is disarmed at most."]),
+        Ret::new("disarm", Kind::Bool, &["Whether HA is disarmed first."]),
+        Ret::new("lifetime", Kind::Int, &["Maximum time for which HA is disarmed, in seconds."]),
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node."),
-        SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes it from the cluster."),
+        SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from the cluster."),
     ],
     author: AUTHOR,
     former_name: Some("pve_leave_plan"),
@@ -88,12 +89,13 @@ const TABLE: Spec = Spec {
         "pve_leave_plan_info",
         "Plan how nodes leave a Proxmox VE cluster",
         &[
-            "A node that answers separates itself, then a member removes it. Fails if no quorate member stays.",
+            "Each reachable node separates itself, and is then removed by a member. Fails if no quorate member \
+             remains.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Plan the removal of a node that is off
+const EXAMPLES: &str = r#"- name: Plan the removal of a node that is offline
   sddc.pve.pve_leave_plan_info:
     cluster_name: sddc-cluster
     nodes:

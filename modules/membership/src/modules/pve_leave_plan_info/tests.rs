@@ -1,4 +1,4 @@
-//! Plans for a cluster of four: pve1 to pve3 answer, pve4 is off.
+//! Tests plans for a four-node cluster in which pve1 to pve3 respond and pve4 is offline.
 
 use fake::harness::{fields, invocation};
 use serde_json::{Map, Value, json};
@@ -23,7 +23,7 @@ fn call(nodes: &Value, mut args: Value) -> Map<String, Value> {
 }
 
 #[test]
-fn a_node_that_answers_separates_itself_and_a_member_that_stays_removes_it() {
+fn a_reachable_node_separates_itself_and_a_remaining_member_removes_it() {
     let plan = call(&nodes(), json!({"leave": ["pve1", "pve1"]}));
     let node = json!({"name": "pve1", "address": "10.88.0.11", "links": null});
     assert_eq!(plan["turns"], json!([{"name": "pve1", "host": "host1", "node": node}]));
@@ -34,24 +34,24 @@ fn a_node_that_answers_separates_itself_and_a_member_that_stays_removes_it() {
 }
 
 #[test]
-fn nothing_is_foreseen_of_a_silent_node_and_ceph_forgets_it() {
+fn an_unreachable_node_clears_no_refusals_and_is_removed_from_ceph() {
     let plan = call(&nodes(), json!({"leave": ["pve4"]}));
     assert_eq!((&plan["separated"], &plan["foreseen"]), (&json!([]), &json!([])));
     assert_eq!((&plan["lost"], &plan["removal_ignores"]), (&json!(["pve4"]), &json!(["ceph-services"])));
-    // The daemons of the one that answers still count.
+    // The Ceph daemons of the reachable node still count.
     let both = call(&nodes(), json!({"leave": ["pve3", "pve4"]}));
     assert_eq!((&both["foreseen"], &both["removal_ignores"]), (&json!([]), &json!([])));
 }
 
 #[test]
-fn a_name_that_nobody_lists_keeps_no_other_node_from_leaving() {
+fn an_unknown_name_does_not_prevent_other_nodes_from_leaving() {
     let plan = call(&nodes(), json!({"leave": ["pve3", "pve9"], "unknown": ["pve9"]}));
     assert_eq!(plan["turns"][1], json!({"name": "pve9", "host": null, "node": {"name": "pve9"}}));
     assert_eq!(plan["foreseen"][0], "node-online");
 }
 
 #[test]
-fn each_module_ignores_only_what_it_knows() {
+fn each_module_is_told_to_ignore_only_its_own_refusals() {
     let plan =
         call(&nodes(), json!({"leave": ["pve4"], "ignore": "replication, shared-storages,ceph-services"}));
     assert_eq!(plan["removal_ignores"], json!(["replication", "ceph-services"]));
@@ -62,7 +62,7 @@ fn each_module_ignores_only_what_it_knows() {
 }
 
 #[test]
-fn high_availability_is_disarmed_only_if_allowed_and_active_on_a_node_that_leaves() {
+fn ha_is_disarmed_only_if_allowed_and_active_on_a_leaving_node() {
     let mut nodes = nodes();
     nodes[2]["info"]["ha"] = json!({"active": true, "resources": []});
     let plan = |name: &str, disarm: bool| call(&nodes, json!({"leave": [name], "disarm": disarm}));
@@ -87,13 +87,13 @@ fn only_a_quorate_member_of_this_cluster_removes_nodes() {
 }
 
 #[test]
-fn who_must_be_reachable_is_refused_when_silent() {
+fn an_unreachable_node_is_refused_if_reachable_is_set() {
     let refused = call(&nodes(), json!({"leave": ["pve3", "pve4"], "reachable": true}));
-    assert_eq!(refused["msg"], "pve4 can't be reached, and nothing has changed");
+    assert_eq!(refused["msg"], "pve4 cannot be reached, so nothing was changed");
 }
 
 #[test]
-fn a_quorum_device_makes_way_where_the_others_have_a_majority_without_it() {
+fn a_quorum_device_is_removed_if_the_others_have_a_majority_without_it() {
     let mut nodes = nodes();
     for node in &mut nodes.as_array_mut().unwrap()[..3] {
         let cluster = &mut node["info"]["cluster"];
@@ -117,18 +117,18 @@ fn warnings(nodes: &Value, mut args: Value) -> String {
 }
 
 #[test]
-fn members_whose_keys_cannot_be_cleaned_are_named() {
+fn members_whose_keys_cannot_be_cleaned_up_are_reported() {
     let mut nodes = nodes();
     assert_eq!(warnings(&nodes, json!({"leave": ["pve4"]})), "");
     assert_eq!(warnings(&nodes, json!({"leave": ["pve3"], "returns": true})), "");
-    // pve2 is not in the inventory, and pve4 is off.
+    // pve2 is not in the inventory, and pve4 is offline.
     nodes.as_array_mut().unwrap().remove(1);
     let text = warnings(&nodes, json!({"leave": ["pve3"]}));
     assert!(text.contains("on pve2, pve4") && text.contains("-e pve_remove=pve3"), "{text}");
 }
 
 #[test]
-fn the_keys_of_a_leaving_node_and_of_the_remaining_ones_are_passed_on() {
+fn the_keys_of_leaving_and_remaining_nodes_are_passed_on() {
     let mut nodes = nodes();
     nodes[0]["info"]["root_keys"] = json!(["SHA256:one"]);
     nodes[2]["info"]["root_keys"] = json!(["SHA256:three"]);

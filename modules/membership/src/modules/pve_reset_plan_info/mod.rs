@@ -1,4 +1,5 @@
-//! `pve_reset_plan_info`: whether a whole cluster may be taken apart, and for how long. Pure: looks at nothing but its arguments.
+//! `pve_reset_plan_info`: decides whether a whole cluster may be dissolved, and how long HA must stay disarmed. Pure:
+//! it uses only its arguments.
 
 pub mod spec;
 
@@ -9,18 +10,18 @@ use ansible_module::{Failure, Module, Outcome};
 use crate::modules::pve_leave_plan_info::lifetime;
 use spec::Args;
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {
-    let is_reset = |name: &str| args.looks.iter().any(|look| look.node.as_deref() == Some(name));
-    let online = args.looks.iter().flat_map(|look| &look.members).map(String::as_str);
+    let is_reset = |name: &str| args.looks.iter().any(|result| result.node.as_deref() == Some(name));
+    let online = args.looks.iter().flat_map(|result| &result.members).map(String::as_str);
     let left: BTreeSet<&str> = online.filter(|name| !is_reset(name)).collect();
     if !left.is_empty() {
         return Err(Failure::new(format!(
-            "{} would be left in {} without the others, and without quorum: list every member in the inventory's group of nodes. \
-             To take only some nodes out, run this with --limit on them",
+            "{} would be left in {} without the other members and without quorum: add every member to the \
+             inventory's node group. To remove only some nodes, select them with --limit",
             Vec::from_iter(left).join(", "),
             args.cluster_name
         )));
@@ -49,8 +50,8 @@ mod tests {
     }
 
     #[test]
-    fn high_availability_stays_disarmed_until_the_last_node_has_had_its_time() {
-        // The last one has left already.
+    fn ha_stays_disarmed_until_the_timeout_of_the_last_node() {
+        // The last node has already left.
         let looks = json!([{"node": "a", "members": ["a", "b"]}, {"node": "b", "members": ["a", "b"]}, {"node": "c"}]);
         assert_eq!((&call(&looks, 3)["lifetime"], &call(&looks, 2)["lifetime"]), (&json!(300), &json!(480)));
     }

@@ -1,48 +1,48 @@
-//! The table of `pve_reset_plan_info`.
+//! Options, return values and documentation of `pve_reset_plan_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::limits;
 use module_support::shared_spec::{AUTHOR, MSG, TIMEOUT_RANGE};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Name of the cluster, for messages.
+    /// Name of the cluster, used in messages.
     pub cluster_name: String,
     /// The result of M(sddc.pve.pve_cluster_reset) in check mode on each node.
     #[option(kind = Dict, most = limits::NODES)]
-    pub looks: Vec<Look>,
-    /// How many nodes Ansible resets at once.
+    pub looks: Vec<CheckResult>,
+    /// Number of nodes that Ansible resets concurrently.
     #[option(default = 5)]
     pub forks: usize,
-    /// Seconds for the reset of one node.
+    /// Timeout for the reset of one node, in seconds.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
 /// A result of `pve_cluster_reset` in check mode.
 #[derive(Clone, Deserialize)]
-pub struct Look {
+pub struct CheckResult {
     pub node: Option<String>,
     #[serde(default)]
     pub members: Vec<String>,
 }
 
-/// The table.
+/// The module's specification, from which its documentation is generated.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Changes nothing in either mode."],
+    check_mode_details: &["The module never changes anything."],
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("lifetime", Kind::Int, &["Seconds for which high availability is disarmed at most."]),
+        Ret::new("lifetime", Kind::Int, &["Maximum time for which HA is disarmed, in seconds."]),
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_reset", "Separates a node.")],
     author: AUTHOR,
@@ -50,11 +50,11 @@ const TABLE: Spec = Spec {
     ..Spec::new(
         "pve_reset_plan_info",
         "Plan the reset of a whole Proxmox VE cluster",
-        &["Fails if a member that is online would be left behind, without quorum."],
+        &["Fails if an online member would be left behind without quorum."],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Plan from what sddc.pve.pve_cluster_reset returned on each node in check mode
+const EXAMPLES: &str = r#"- name: Plan from the check mode results of sddc.pve.pve_cluster_reset on each node
   sddc.pve.pve_reset_plan_info:
     cluster_name: sddc-cluster
     looks:

@@ -1,7 +1,7 @@
-//! What prevents removing a node, each by a stable id. Pure.
+//! The conditions that prevent the removal of a node, each with a stable ID. Pure.
 //!
-//! What may be ignored is what costs no data and no quorum. Guests are named one by one instead: the cluster forgets their
-//! configuration, of which only the copy stays.
+//! A refusal can only be ignored if that risks neither data nor quorum. Guests must be specified individually instead,
+//! because the cluster loses their configuration and only the backup copy remains.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use tools::{ceph, lrm};
 
 use super::{Facts, Request};
 
-/// Ids that a caller may ignore.
+/// IDs of the refusals that a caller may ignore.
 pub const IGNORABLE: [&str; 4] = ["node-answers", "replication", "ceph-services", "login-key"];
-/// corosync takes a node for online until its token and the consensus without it have timed out: 5 s for three nodes, half a
-/// minute for thirty.
-const NOTICE: Duration = Duration::from_secs(45);
+/// Time that corosync is given to notice that a node is offline. It considers the node online until the token and
+/// consensus timeouts have expired, which takes 5 s with three nodes and half a minute with thirty.
+const OFFLINE_DETECTION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Describes every refusal to remove a node, for the documentation.
 pub const REFUSALS: &[Check] = &[
@@ -116,15 +116,15 @@ pub const REFUSALS: &[Check] = &[
     ),
 ];
 
-/// Every reason against it, none ignored that may not be.
+/// Returns every reason for refusing the removal, except those that are ignorable and that the request ignores.
 pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
     let all = [
         own_node(request),
         guests(facts, request),
         no_quorum(facts, request),
-        forecast(facts, request),
+        quorum_without_node(facts, request),
         online(facts, request),
-        answers(facts, request),
+        responds(facts, request),
         ha_placed(facts, request),
         ha_armed(facts, request),
         ceph_services(facts, request),
@@ -134,95 +134,98 @@ pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
         pending(facts),
     ];
     let is_ignored =
-        |fault: &Finding| IGNORABLE.contains(&fault.id.as_str()) && request.ignore.contains(&fault.id);
-    all.into_iter().flatten().filter(|fault| !is_ignored(fault)).collect()
+        |finding: &Finding| IGNORABLE.contains(&finding.id.as_str()) && request.ignore.contains(&finding.id);
+    all.into_iter().flatten().filter(|finding| !is_ignored(finding)).collect()
 }
 
-/// Whether these reasons end by themselves, so that it is worth to wait: nothing answers at the node's addresses, and corosync or
-/// high availability has not noticed yet. `waited` for so long already.
-pub fn will_end(facts: &Facts, request: &Request, faults: &[Finding], waited: Duration) -> bool {
-    let goes = |vmid: &u32| {
+/// Whether all of these refusals will clear without intervention, so that waiting is worthwhile. That is the case if
+/// nothing responds at the node's addresses, and corosync or HA has just not noticed yet. `waited` is the time already
+/// spent waiting.
+pub fn are_transient(facts: &Facts, request: &Request, findings: &[Finding], waited: Duration) -> bool {
+    let is_accounted_for = |vmid: &u32| {
         request.guests.contains(vmid) || facts.ha_placed.iter().any(|id| id.ends_with(&format!(":{vmid}")))
     };
-    let ends = |fault: &Finding| match fault.id.as_str() {
-        "node-online" => waited < NOTICE,
-        "ha-active" => facts.is_ha_silent,
+    let is_transient = |finding: &Finding| match finding.id.as_str() {
+        "node-online" => waited < OFFLINE_DETECTION_TIMEOUT,
+        "ha-active" => facts.ha_status_expires,
         "ha-resources" => facts.is_ha_recovering,
-        "guests" => facts.is_ha_recovering && facts.guests.iter().all(goes),
+        "guests" => facts.is_ha_recovering && facts.guests.iter().all(is_accounted_for),
         _ => false,
     };
-    !faults.is_empty() && !facts.addresses.is_empty() && facts.answers.is_empty() && faults.iter().all(ends)
+    !findings.is_empty() && !facts.addresses.is_empty() && facts.responding.is_empty() && findings.iter().all(is_transient)
 }
 
-fn fault(id: &'static str, text: String) -> Option<Finding> {
+fn refusal(id: &'static str, text: String) -> Option<Finding> {
     Some(Finding::error(id, text))
 }
 
 fn own_node(request: &Request) -> Option<Finding> {
     (request.name == request.own_name).then_some(())?;
-    fault(
+    refusal(
         "own-node",
         format!(
-            "node \"{name}\" can't remove itself from the cluster: ask another member",
+            "node \"{name}\" cannot remove itself from the cluster: run this on another member",
             name = request.name
         ),
     )
 }
 
 fn guests(facts: &Facts, request: &Request) -> Option<Finding> {
-    let unnamed = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
-    let unnamed: Vec<String> = unnamed.map(u32::to_string).collect();
-    (!unnamed.is_empty()).then_some(())?;
-    fault(
+    let unlisted = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
+    let unlisted: Vec<String> = unlisted.map(u32::to_string).collect();
+    (!unlisted.is_empty()).then_some(())?;
+    refusal(
         "guests",
         format!(
-            "node \"{name}\" has guests ({unnamed}): migrate them\n  if it is lost: move their configuration from \
-             /etc/pve/nodes/{name} to another node's directory\n  or give it up, with a copy kept: name them in guests (pve_leave_guests of the playbooks)",
+            "node \"{name}\" has guests ({unlisted}): migrate them\n  if the node is lost, move their configuration \
+             from /etc/pve/nodes/{name} to another node's directory\n  or give them up (a copy is kept) by listing \
+             them in guests (pve_leave_guests in the playbooks)",
             name = request.name,
-            unnamed = unnamed.join(", ")
+            unlisted = unlisted.join(", ")
         ),
     )
 }
 
 fn no_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
     let is_needed = facts.listed.is_some() || facts.leftovers.is_in_cluster();
-    (is_needed && !facts.standing.is_quorate).then_some(())?;
-    let (expected, online) = facts.standing.votes();
+    (is_needed && !facts.membership.is_quorate).then_some(())?;
+    let (expected, online) = facts.membership.votes();
     if facts.listed.is_none() {
-        // Who was off while the list changed has the older configuration, with which corosync does not stay.
-        return fault(
+        // A member that was offline when the node list changed has an outdated configuration, with which corosync does
+        // not stay in the cluster.
+        return refusal(
             "no-quorum",
             format!(
-                "\"{name}\" is no longer listed, but removing its files needs quorum, and the cluster has {online} of \
-                 {expected} votes: bring the other members up\n  \
-                 one that stays out has an old corosync.conf: sddc.pve.recover -e pve_recover=apply",
+                "\"{name}\" is no longer in corosync.conf, but removing its files requires quorum, and the cluster \
+                 has {online} of {expected} votes: bring the other members online\n  a member that does not reconnect \
+                 has an outdated corosync.conf: run sddc.pve.recover -e pve_recover=apply",
                 name = request.name
             ),
         );
     }
-    fault(
+    refusal(
         "no-quorum",
         format!(
-            "the cluster has no quorum ({online} of {expected} votes): bring the other members up\n  \
-             only if they are off for good: sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
-            facts.standing.offline_members().join(",")
+            "the cluster has no quorum ({online} of {expected} votes): bring the other members online\n  only if \
+             they are permanently lost, run sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
+            facts.membership.offline_members().join(",")
         ),
     )
 }
 
-/// An online node is separated before it is removed: its vote must not be what quorum hangs on.
-fn forecast(facts: &Facts, request: &Request) -> Option<Finding> {
-    let listed = facts.listed.as_ref().filter(|listed| facts.standing.online.contains(&listed.name))?;
-    let (expected, online) = facts.standing.votes();
-    let (standing, rest) = (&facts.standing, online - listed.votes.min(online));
-    let needed = standing.options.quorum(&standing.nodes, standing.online.len() - 1);
-    (standing.is_quorate && !standing.is_quorate_without(&listed.name)).then_some(())?;
-    fault(
+/// An online node is separated before it is removed, so quorum must not depend on its vote.
+fn quorum_without_node(facts: &Facts, request: &Request) -> Option<Finding> {
+    let listed = facts.listed.as_ref().filter(|listed| facts.membership.online.contains(&listed.name))?;
+    let (expected, online) = facts.membership.votes();
+    let (membership, rest) = (&facts.membership, online - listed.votes.min(online));
+    let needed = membership.options.quorum(&membership.nodes, membership.online.len() - 1);
+    (membership.is_quorate && !membership.is_quorate_without(&listed.name)).then_some(())?;
+    refusal(
         "quorum-forecast",
         format!(
-            "removing \"{name}\" would cost quorum ({rest} of {expected} votes left, {needed} needed): bring the other \
-             members up\n  a cluster of two: take it apart with sddc.pve.reset, and go on with one node\n  or switch \
-             \"{name}\" off for good, then \"pvecm expected {rest}\" and \"pvecm delnode {name}\" here",
+            "removing \"{name}\" would break quorum ({rest} of {expected} votes left, {needed} needed): bring the \
+             other members online\n  with two nodes, dissolve the cluster with sddc.pve.reset\n  or power \"{name}\" \
+             off permanently, then run \"pvecm expected {rest}\" and \"pvecm delnode {name}\" here",
             name = request.name
         ),
     )
@@ -230,31 +233,31 @@ fn forecast(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn online(facts: &Facts, request: &Request) -> Option<Finding> {
     facts.listed.as_ref()?;
-    let what = match (facts.standing.online.contains(&request.name), facts.connected.is_empty()) {
+    let what = match (facts.membership.online.contains(&request.name), facts.connected.is_empty()) {
         (true, _) => "is online",
         (false, true) => return None,
-        (false, false) => "is not a member now, but its corosync answers on a link",
+        (false, false) => "is not currently a member, but its corosync responds on a link",
     };
-    fault(
+    refusal(
         "node-online",
         format!(
-            "node \"{name}\" {what}, and would come back after its removal: separate it with pve_cluster_reset \
-             (scope=leaving), or switch it off",
+            "node \"{name}\" {what}, so it would come back after its removal: separate it with pve_cluster_reset \
+             (scope=leaving), or power it off",
             name = request.name
         ),
     )
 }
 
-fn answers(facts: &Facts, request: &Request) -> Option<Finding> {
-    let is_online = facts.standing.online.contains(&request.name);
-    (!is_online && !facts.answers.is_empty()).then_some(())?;
-    fault(
+fn responds(facts: &Facts, request: &Request) -> Option<Finding> {
+    let is_online = facts.membership.online.contains(&request.name);
+    (!is_online && !facts.responding.is_empty()).then_some(())?;
+    refusal(
         "node-answers",
         format!(
-            "a machine answers at {addresses} of \"{name}\", so the node is not off: switch it off, or show over its \
-             own connection that it is not in a cluster (proven_stopped)",
+            "a host responds at {addresses}, so node \"{name}\" appears to be running: power it off, or verify over \
+             a direct connection that it is not in a cluster (proven_stopped)",
             name = request.name,
-            addresses = facts.answers.join(", ")
+            addresses = facts.responding.join(", ")
         ),
     )
 }
@@ -264,17 +267,17 @@ fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
     if facts.is_ha_frozen {
         let (name, resources) = (&request.name, facts.ha_placed.join(", "));
         let text = format!(
-            "high availability has {resources} on node \"{name}\", and recovers none that is frozen. If the node is powered off \
-             and HA is armed, {}",
+            "HA has placed {resources} on node \"{name}\", and does not recover frozen resources. If the node is \
+             powered off and HA is armed, {}",
             lrm::UNFREEZE_HINT
         );
-        return fault("ha-resources", text);
+        return refusal("ha-resources", text);
     }
-    fault(
+    refusal(
         "ha-resources",
         format!(
-            "high availability has {resources} on node \"{name}\": wait until they are recovered elsewhere, migrate \
-             them, or remove them with ha-manager; until then they may be running there",
+            "HA has placed {resources} on node \"{name}\", and they may still be running there: wait until they are \
+             recovered on other nodes, migrate them, or remove them with ha-manager",
             name = request.name,
             resources = facts.ha_placed.join(", ")
         ),
@@ -283,25 +286,25 @@ fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn ha_armed(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.is_ha_armed && !request.is_proven_stopped).then_some(())?;
-    fault(
+    refusal(
         "ha-active",
         format!(
-            "high availability may still run guests on node \"{name}\", or is fencing it: wait two minutes, or separate \
-             the node over its own connection\n  \
-             if it is off and its clock was ahead: \"rm /etc/pve/nodes/{name}/lrm_status\"",
+            "HA may still be running guests on node \"{name}\", or is fencing it: wait two minutes, or separate the \
+             node over a direct connection\n  if it is powered off and its clock was ahead, run \"rm \
+             /etc/pve/nodes/{name}/lrm_status\"",
             name = request.name
         ),
     )
 }
 
-/// Asked of Ceph for a node that is listed.
+/// The caller fills in the Ceph daemons only for a node that is in corosync.conf.
 fn ceph_services(facts: &Facts, request: &Request) -> Option<Finding> {
     (!facts.ceph.is_empty()).then_some(())?;
-    fault(
+    refusal(
         "ceph-services",
         format!(
-            "Ceph has {services} on node \"{name}\": {farewell}\n  \
-             if the node comes back at once, or is lost with them: ignore this (pve_leave_ignore of the playbooks)",
+            "Ceph has {services} on node \"{name}\": {farewell}\n  if the node rejoins immediately, or was lost with \
+             its daemons, ignore this refusal (pve_leave_ignore in the playbooks)",
             name = request.name,
             services = facts.ceph.join(", "),
             farewell = ceph::removal_hint(&request.name)
@@ -311,16 +314,17 @@ fn ceph_services(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.listed.is_some() && !facts.replication.is_empty()).then_some(())?;
-    // Without the option a job goes only when its target was cleaned over ssh (PVE/Replication.pm, `replicate`).
-    let command = match facts.standing.online.contains(&request.name) {
+    // Without `--force`, a job is deleted only after its target has been cleaned up over SSH (PVE/Replication.pm,
+    // `replicate`).
+    let command = match facts.membership.online.contains(&request.name) {
         true => "pvesr delete JOB",
         false => "pvesr delete JOB --force",
     };
-    fault(
+    refusal(
         "replication",
         format!(
-            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs ({command}). If you ignore this, they fail, and \
-             a VM without a second job can no longer migrate",
+            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs ({command}). If you ignore this \
+             refusal, the jobs will fail, and a VM without a second job can no longer migrate",
             name = request.name,
             jobs = facts.replication.join(", ")
         ),
@@ -329,34 +333,35 @@ fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn login_key(facts: &Facts, request: &Request) -> Option<Finding> {
     facts.has_login_key.then_some(())?;
-    fault(
+    refusal(
         "login-key",
         format!(
-            "this run logs in with an ssh key of node \"{name}\", which is revoked on every member: log in with another key, or \
-             ignore this (pve_leave_ignore of the playbooks)",
+            "this run logs in with an SSH key of node \"{name}\", which will be revoked on every member: log in with \
+             another key, or ignore this refusal (pve_leave_ignore in the playbooks)",
             name = request.name
         ),
     )
 }
 
 fn qdevice(facts: &Facts) -> Option<Finding> {
-    (facts.listed.is_some() && facts.standing.has_qdevice).then_some(())?;
-    fault(
+    (facts.listed.is_some() && facts.membership.has_qdevice).then_some(())?;
+    refusal(
         "qdevice",
-        "a quorum device is configured: sddc.pve.remove takes it out meanwhile, where the others have a majority without it; \
-         else remove it first (sddc.pve.qdevice -e pve_qdevice_state=absent)"
+        "a quorum device is configured: use sddc.pve.remove, which removes it temporarily if the other nodes have a \
+         majority without it, or remove it first (sddc.pve.qdevice -e pve_qdevice_state=absent)"
         .to_owned(),
     )
 }
 
-/// A node that starts with a corosync.conf older than the cluster's hangs: nothing is changed while one may.
+/// A node hangs if it starts with a corosync.conf older than the cluster's, so nothing is changed while a node may be
+/// starting.
 fn pending(facts: &Facts) -> Option<Finding> {
     (!facts.pending.is_empty()).then_some(())?;
-    fault(
+    refusal(
         "pending-admission",
         format!(
-            "{nodes} listed and never online, and may be starting now: finish that join (sddc.pve.site) or remove it \
-             (sddc.pve.remove) first",
+            "the join of {nodes} is unfinished (admitted, but never online), and corosync may be starting there: \
+             finish that join (sddc.pve.site) or remove the node (sddc.pve.remove) first",
             nodes = facts.pending.join(", ")
         ),
     )

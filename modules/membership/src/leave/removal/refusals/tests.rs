@@ -1,4 +1,4 @@
-//! Each reason alone, and which of them may be ignored.
+//! Tests each removal refusal in isolation, and which refusals can be ignored.
 
 use formats::corosync_conf::ConfNode;
 use observe::membership_state::MembershipState;
@@ -10,12 +10,12 @@ fn listed(number: u32) -> ConfNode {
     ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links }
 }
 
-/// pve4 of four is off, and nothing prevents its removal.
+/// Returns the facts for pve4, the offline node of a four-node cluster. Nothing prevents its removal.
 fn facts() -> Facts {
     let online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let nodes = (1..=4).map(listed).collect();
-    let standing = MembershipState { nodes, online, is_quorate: true, ..MembershipState::default() };
-    Facts { listed: Some(listed(4)), standing, ..Facts::default() }
+    let membership = MembershipState { nodes, online, is_quorate: true, ..MembershipState::default() };
+    Facts { listed: Some(listed(4)), membership, ..Facts::default() }
 }
 
 fn request() -> Request {
@@ -28,23 +28,23 @@ fn request() -> Request {
 }
 
 fn ids(facts: &Facts, request: &Request) -> Vec<String> {
-    refusals(facts, request).into_iter().map(|fault| fault.id).collect()
+    refusals(facts, request).into_iter().map(|finding| finding.id).collect()
 }
 
 #[test]
-fn each_reason_has_its_id_and_only_some_may_be_ignored() {
+fn each_refusal_has_an_id_and_only_some_can_be_ignored() {
     assert!(ids(&facts(), &request()).is_empty());
     type Change = fn(&mut Facts);
     let cases: [(&str, Change); 10] = [
         ("guests", |facts| facts.guests = vec![100]),
-        ("no-quorum", |facts| facts.standing.is_quorate = false),
+        ("no-quorum", |facts| facts.membership.is_quorate = false),
         ("node-online", |facts| facts.connected = vec![1]),
-        ("node-answers", |facts| facts.answers = vec!["10.88.0.14 port 22".into()]),
+        ("node-answers", |facts| facts.responding = vec!["10.88.0.14 port 22".into()]),
         ("ha-resources", |facts| facts.ha_placed = vec!["vm:100".into()]),
         ("ha-active", |facts| facts.is_ha_armed = true),
         ("ceph-services", |facts| facts.ceph = vec!["osd.3".into(), "mon.pve4".into()]),
         ("replication", |facts| facts.replication = vec!["100-0".into()]),
-        ("qdevice", |facts| facts.standing.has_qdevice = true),
+        ("qdevice", |facts| facts.membership.has_qdevice = true),
         ("pending-admission", |facts| facts.pending = vec!["pve5".into()]),
     ];
     for (id, change) in cases {
@@ -57,26 +57,26 @@ fn each_reason_has_its_id_and_only_some_may_be_ignored() {
 }
 
 #[test]
-fn an_online_node_is_refused_and_so_is_quorum_that_hangs_on_it() {
+fn an_online_node_is_refused_and_again_if_quorum_depends_on_it() {
     let mut facts = facts();
-    facts.standing.online.insert("pve4".into());
+    facts.membership.online.insert("pve4".into());
     assert_eq!(ids(&facts, &request()), ["node-online"]);
-    // Of four, two are left with it.
-    facts.standing.online.remove("pve2");
+    // Without pve4, only two of the four nodes would be online.
+    facts.membership.online.remove("pve2");
     assert_eq!(ids(&facts, &request()), ["quorum-forecast", "node-online"]);
 }
 
 #[test]
-fn named_guests_may_go_and_proof_disarms_high_availability() {
+fn listed_guests_are_accepted_and_a_verified_stop_clears_ha_active() {
     let mut facts = facts();
     (facts.guests, facts.is_ha_armed) = (vec![100, 101], true);
     let named = Request { guests: vec![100], is_proven_stopped: true, ..request() };
-    let faults = refusals(&facts, &named);
-    assert_eq!(faults.len(), 1, "{faults:?}");
+    let findings = refusals(&facts, &named);
+    assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(
-        faults[0].to_string().starts_with("[guests] node \"pve4\" has guests (101): migrate them"),
+        findings[0].to_string().starts_with("[guests] node \"pve4\" has guests (101): migrate them"),
         "{}",
-        faults[0]
+        findings[0]
     );
     facts.ha_placed = vec!["vm:100".into()];
     let all = Request { guests: vec![100, 101], ..named };
@@ -84,55 +84,55 @@ fn named_guests_may_go_and_proof_disarms_high_availability() {
 }
 
 #[test]
-fn a_member_can_not_remove_itself() {
+fn a_member_cannot_remove_itself() {
     let own = Request { name: "pve1".into(), ..request() };
     assert_eq!(ids(&facts(), &own), ["own-node", "node-online"]);
 }
 
 #[test]
-fn without_quorum_nothing_is_refused_where_nothing_is_to_do() {
+fn quorum_is_not_required_if_there_is_nothing_to_remove() {
     let mut gone = facts();
-    (gone.listed, gone.standing.is_quorate) = (None, false);
+    (gone.listed, gone.membership.is_quorate) = (None, false);
     assert!(ids(&gone, &request()).is_empty());
     gone.leftovers.nonce = Some("/etc/pve/priv/sddc-pve-seen/pve4".into());
     assert_eq!(ids(&gone, &request()), ["no-quorum"]);
 }
 
 #[test]
-fn what_the_cluster_has_only_not_noticed_yet_is_worth_a_wait() {
+fn refusals_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
     let seconds = Duration::from_secs;
-    let will_end = |facts: &Facts, waited| will_end(facts, &request(), &refusals(facts, &request()), waited);
+    let is_transient = |facts: &Facts, waited| are_transient(facts, &request(), &refusals(facts, &request()), waited);
     let mut facts = Facts { addresses: vec!["10.88.0.14".into()], ..facts() };
-    assert!(!will_end(&facts, seconds(0)), "there is nothing to wait for");
-    facts.standing.online.insert("pve4".into());
-    assert!(will_end(&facts, seconds(0)));
-    assert!(!will_end(&facts, seconds(45)), "it stays online");
-    facts.answers = vec!["10.88.0.14 port 22".into()];
-    assert!(!will_end(&facts, seconds(0)), "it is on");
-    facts.answers.clear();
-    facts.standing.online.remove("pve4");
-    (facts.is_ha_armed, facts.is_ha_silent) = (true, true);
+    assert!(!is_transient(&facts, seconds(0)), "there is nothing to wait for");
+    facts.membership.online.insert("pve4".into());
+    assert!(is_transient(&facts, seconds(0)));
+    assert!(!is_transient(&facts, seconds(45)), "the node stays online");
+    facts.responding = vec!["10.88.0.14 port 22".into()];
+    assert!(!is_transient(&facts, seconds(0)), "the node is running");
+    facts.responding.clear();
+    facts.membership.online.remove("pve4");
+    (facts.is_ha_armed, facts.ha_status_expires) = (true, true);
     (facts.ha_placed, facts.is_ha_recovering) = (vec!["vm:100".into()], true);
-    assert!(will_end(&facts, seconds(100)));
+    assert!(is_transient(&facts, seconds(100)));
     facts.guests = vec![100];
-    assert!(will_end(&facts, seconds(100)), "it goes with the resource");
+    assert!(is_transient(&facts, seconds(100)), "the guest moves with its HA resource");
     facts.is_ha_recovering = false;
-    assert!(!will_end(&facts, seconds(0)), "a resource in error stays");
+    assert!(!is_transient(&facts, seconds(0)), "a resource in the error state is not recovered");
     (facts.ha_placed, facts.guests) = (Vec::new(), vec![101]);
-    assert!(!will_end(&facts, seconds(0)), "guests don't go by themselves");
+    assert!(!is_transient(&facts, seconds(0)), "guests without HA do not move automatically");
 }
 
 #[test]
-fn a_job_to_a_node_that_is_off_goes_only_by_force() {
+fn deleting_a_replication_job_to_an_offline_node_requires_force() {
     let mut facts = Facts { replication: vec!["100-0".into()], ..facts() };
     let advice = |facts: &Facts| replication(facts, &request()).unwrap().finding;
     assert!(advice(&facts).contains("(pvesr delete JOB --force)"));
-    facts.standing.online.insert(request().name);
+    facts.membership.online.insert(request().name);
     assert!(advice(&facts).contains("(pvesr delete JOB)"));
 }
 
 #[test]
-fn guests_of_a_lost_node_can_be_given_up_by_the_variable_that_is_named() {
+fn the_guests_refusal_mentions_the_variable_for_giving_them_up() {
     let refusal = refusals(&Facts { guests: vec![100], ..facts() }, &request()).remove(0).to_string();
     assert!(refusal.contains("has guests (100)") && refusal.contains("pve_leave_guests"), "{refusal}");
 }

@@ -1,4 +1,5 @@
-//! Removing a member over a fake one: the four promises of a changing module, what goes and what stays, and its refusals.
+//! Tests the removal of a node on a fake member: the four guarantees of a module that makes changes, what is removed
+//! and what is kept, and the refusals.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, state};
@@ -11,7 +12,7 @@ use super::*;
 const KEYS: &str = "/etc/pve/priv/authorized_keys";
 const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve3\n";
 
-/// pve1 of three, pve3 is off, with what it has left.
+/// Returns pve1 of a three-node cluster, in which pve3 is powered off and has left files behind.
 fn member() -> Fake {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
@@ -44,7 +45,7 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
     fields(run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)))
 }
 
-fn assert_gone(fake: &Fake) {
+fn assert_removed(fake: &Fake) {
     let machine = fake.machine();
     assert!(!machine.read("/etc/pve/corosync.conf").contains("pve3"));
     assert!(!machine.path("/etc/pve/nodes/pve3").exists());
@@ -56,15 +57,15 @@ fn assert_gone(fake: &Fake) {
     assert_eq!(machine.read("/root/.ssh/known_hosts"), "10.88.0.131 ssh-rsa D\n");
     assert_eq!(machine.read("/etc/pve/ha/rules.cfg"), RULES.replace("pve1:2,pve3", "pve1:2"));
     assert!(!machine.path("/etc/pve/priv/sddc-pve-seen/pve3").exists());
-    assert!(machine.read("/etc/pve/storage.cfg").contains("pve3"), "a storage is the administrator's");
+    assert!(machine.read("/etc/pve/storage.cfg").contains("pve3"), "storages are left to the administrator");
 }
 
 #[test]
-fn the_first_run_removes_all_of_it_and_the_second_finds_nothing_to_do() {
+fn the_first_run_removes_everything_and_the_second_changes_nothing() {
     let fake = member();
     let first = call(&fake, args());
     assert_eq!((&first["changed"], &first["removed"]), (&json!(true), &json!(["pve3"])), "{first:?}");
-    assert_gone(&fake);
+    assert_removed(&fake);
     assert_eq!(fake.machine().read(first["copies"][0].as_str().unwrap()), "a copy");
     let after = state(&fake);
     let second = call(&fake, args());
@@ -73,7 +74,7 @@ fn the_first_run_removes_all_of_it_and_the_second_finds_nothing_to_do() {
 }
 
 #[test]
-fn copies_of_nodes_removed_earlier_are_few() {
+fn only_the_ten_newest_backup_copies_are_kept() {
     let fake = member();
     for second in 10..22 {
         fake.write(&format!("/var/lib/sddc-pve/removed/10000000{second}-000-remove-1.tar.gz"), "older");
@@ -85,9 +86,9 @@ fn copies_of_nodes_removed_earlier_are_few() {
 }
 
 #[test]
-fn check_mode_shows_what_would_go_and_touches_nothing() {
+fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
     let fake = member();
-    // What pmxcfs shows follows the machine at the first program only.
+    // The fake pmxcfs reflects the machine's state only once the first command has run.
     let _ =
         fake.node().run(&host::Cmd::new("corosync-quorumtool", ["-s"], std::time::Duration::from_secs(1)));
     let before = read_tree(&fake.path("/"));
@@ -109,25 +110,25 @@ fn check_mode_shows_what_would_go_and_touches_nothing() {
 }
 
 #[test]
-fn killed_at_any_program_a_rerun_ends_it() {
+fn a_rerun_finishes_the_removal_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
         let module = |node: &Node| run_module(super::super::run, node, &invocation(&MODULE, args()));
         let is_over = killed_at(&fake, number, module).is_some();
         let rerun = call(&fake, args());
-        assert!(!rerun.contains_key("failed"), "killed at program {number}: {rerun:?}");
-        assert_gone(&fake);
-        assert!(!fake.path("/etc/pve/priv/lock/sddc-pve-nodelist").exists(), "killed at program {number}");
+        assert!(!rerun.contains_key("failed"), "killed at command {number}: {rerun:?}");
+        assert_removed(&fake);
+        assert!(!fake.path("/etc/pve/priv/lock/sddc-pve-nodelist").exists(), "killed at command {number}");
         assert_eq!(call(&fake, args())["changed"], false);
         if is_over {
-            assert!(number > 2, "only {number} programs were killed");
+            assert!(number > 2, "only {number} commands were killed");
             break;
         }
     }
 }
 
 #[test]
-fn what_a_node_left_that_is_not_listed_any_more_goes_too() {
+fn leftovers_are_removed_even_if_the_node_is_no_longer_in_corosync_conf() {
     let fake = member();
     fake.on(|_, cmd| (cmd.program == "pvecm").then(|| panic!("{} was called", cmd.line())));
     let mut conf = CorosyncConf::parse(&fake.machine().read("/etc/pve/corosync.conf")).unwrap();
@@ -137,11 +138,11 @@ fn what_a_node_left_that_is_not_listed_any_more_goes_too() {
     let nodes = json!([{"name": "pve3", "address": "10.88.0.13"}]);
     let result = call(&fake, json!({"cluster_name": "oracle", "state": "absent", "nodes": nodes}));
     assert_eq!((&result["changed"], &result["removed"]), (&json!(true), &json!([])), "{result:?}");
-    assert_gone(&fake);
+    assert_removed(&fake);
 }
 
 #[test]
-fn a_name_that_no_node_ever_had_leaves_nothing_to_do() {
+fn an_unknown_or_invalid_node_name_changes_nothing() {
     let fake = member();
     let before = state(&fake);
     let result =
@@ -155,9 +156,9 @@ fn a_name_that_no_node_ever_had_leaves_nothing_to_do() {
     assert_unchanged(&fake, &before);
 }
 
-/// As after `pvecm delnode` of a machine that has another name now, and the guests' disks.
+/// This is the state after `pvecm delnode` of a host that now has a different name and still has the guests' disks.
 #[test]
-fn guests_below_the_name_of_a_node_that_is_gone_are_never_removed_unnamed() {
+fn guests_of_a_deleted_node_are_not_removed_unless_they_are_listed() {
     let fake = member();
     fake.write("/etc/pve/nodes/old/qemu-server/112.conf", "name: nas");
     let list = r#"{"version": 1, "ids": {"112": {"node": "old", "type": "qemu", "version": 1}}}"#;
@@ -171,7 +172,7 @@ fn guests_below_the_name_of_a_node_that_is_gone_are_never_removed_unnamed() {
 }
 
 #[test]
-fn off_the_list_and_without_quorum_nobody_is_asked_to_take_it_off_again() {
+fn without_quorum_delnode_is_not_suggested_for_an_already_deleted_node() {
     let fake = member();
     let mut conf = CorosyncConf::parse(&fake.machine().read("/etc/pve/corosync.conf")).unwrap();
     conf.remove_node("pve3");
@@ -185,7 +186,7 @@ fn off_the_list_and_without_quorum_nobody_is_asked_to_take_it_off_again() {
 }
 
 #[test]
-fn refusals_name_their_ids_and_change_nothing() {
+fn refusals_report_their_ids_and_change_nothing() {
     let refuse = |change: &dyn Fn(&Fake), ids: Value| {
         let fake = member();
         change(&fake);
@@ -207,15 +208,15 @@ fn refusals_name_their_ids_and_change_nothing() {
         let status = r#"{"node_status":{"pve3":"unknown"},"service_status":{"vm:100":{"node":"pve3","state":"error"}}}"#;
         fake.write("/etc/pve/ha/manager_status", status);
     };
-    // "unknown" says that the HA manager does not see it, not that it was fenced.
+    // "unknown" means that the HA manager cannot see the node, not that the node was fenced.
     refuse(&placed, json!(["ha-resources", "ha-active"]));
     let job = "local: 100-0\n\ttarget pve3\n";
     refuse(&|fake| fake.write("/etc/pve/replication.cfg", job), json!(["replication"]));
 }
 
-/// corosync has it for online until its token times out.
+/// corosync considers the node online until the token times out.
 #[test]
-fn a_node_that_was_switched_off_a_moment_ago_is_waited_for() {
+fn removal_waits_for_a_node_that_was_just_powered_off() {
     let fake = member();
     fake.machine().online = None;
     fake.on(|machine, _| {
@@ -226,11 +227,11 @@ fn a_node_that_was_switched_off_a_moment_ago_is_waited_for() {
     });
     let result = call(&fake, args());
     assert_eq!(result["removed"], json!(["pve3"]), "{result:?}");
-    assert_gone(&fake);
+    assert_removed(&fake);
 }
 
 #[test]
-fn a_node_that_is_on_is_refused_at_once_and_one_that_stays_online_after_a_while() {
+fn a_running_node_is_refused_immediately_and_an_unresponsive_one_after_a_wait() {
     let refused_after = |change: &dyn Fn(&Fake)| {
         let fake = member();
         fake.machine().online = None;
@@ -243,9 +244,10 @@ fn a_node_that_is_on_is_refused_at_once_and_one_that_stays_online_after_a_while(
     assert!((45..60).contains(&refused_after(&|_| {})));
 }
 
-/// Its LRM gave its last sign ten seconds ago, and the HA manager starts its guest elsewhere a minute from now.
+/// The node's LRM last updated its status ten seconds ago, and the HA manager starts its guest on another node in a
+/// minute.
 #[test]
-fn high_availability_is_given_the_time_that_it_takes() {
+fn removal_waits_for_ha_to_recover_the_resources() {
     let fake = member();
     let lrm = r#"{"mode":"active","state":"active","timestamp":1795359590}"#;
     fake.write("/etc/pve/nodes/pve3/lrm_status", lrm);
@@ -276,7 +278,7 @@ fn high_availability_is_given_the_time_that_it_takes() {
 const CEPH_CONF: &str = "[global]\n\tmon_host = 10.88.0.11\n";
 
 #[test]
-fn a_node_that_ceph_lives_on_goes_only_when_that_is_ignored() {
+fn a_node_with_ceph_daemons_is_removed_only_if_the_refusal_is_ignored() {
     let fake = member();
     fake.write("/etc/pve/ceph.conf", CEPH_CONF);
     let nodes = r#"{"osd":{"pve1":[0],"pve3":[2]},"mon":{"pve3":["pve3"]},"mds":{},"mgr":{}}"#;
@@ -294,7 +296,7 @@ fn a_node_that_ceph_lives_on_goes_only_when_that_is_ignored() {
 }
 
 #[test]
-fn two_nodes_with_osds_never_go_together() {
+fn two_nodes_with_osds_are_never_removed_together() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     fake.write("/etc/pve/ceph.conf", CEPH_CONF);
@@ -310,7 +312,7 @@ fn two_nodes_with_osds_never_go_together() {
 }
 
 #[test]
-fn all_nodes_are_looked_at_before_one_is_removed() {
+fn all_nodes_are_checked_before_any_is_removed() {
     let fake = member();
     let before = state(&fake);
     let nodes = json!([{"name": "pve3"}, {"name": "pve2"}]);
@@ -327,7 +329,7 @@ fn fingerprint(key: &str) -> String {
     tools::ssh_keys::fingerprint_of(key).unwrap()
 }
 
-/// A member on which a tool has replaced the link to the shared keys with a copy.
+/// Returns a member on which a tool has replaced the link to the shared keys with a copy.
 fn member_with_copied_keys() -> Fake {
     let fake = member();
     fake.write(KEYS, "ssh-rsa AAAAgone root@pve3\nrestrict ssh-rsa AAAAgone backup\n");
@@ -341,7 +343,7 @@ fn key_files(fake: &Fake) -> [String; 3] {
 }
 
 #[test]
-fn a_removed_nodes_key_is_revoked_in_every_file_whatever_its_options_and_comment() {
+fn a_key_is_revoked_in_every_file_regardless_of_its_options_and_comment() {
     let fake = member_with_copied_keys();
     let preview =
         fields(run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)));
@@ -352,9 +354,9 @@ fn a_removed_nodes_key_is_revoked_in_every_file_whatever_its_options_and_comment
     assert_eq!((&again["changed"], &again["key_files"]), (&json!(false), &json!([])), "{again:?}");
 }
 
-/// As on every member but the first, and on one that was offline.
+/// This is the situation on every member except the first, and on a member that was offline.
 #[test]
-fn a_key_is_still_recognised_after_the_shared_file_has_lost_it() {
+fn a_key_is_still_recognised_after_it_is_deleted_from_the_shared_file() {
     let fake = member_with_copied_keys();
     call(&fake, args());
     fake.write(SECOND_FILE, "ssh-rsa AAAAgone backup\n");
@@ -372,7 +374,7 @@ fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown
             args["nodes"][0]["root_keys"] = root_keys;
         }
         let outcome = run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
-        (fake.machine().read(KEYS).is_empty(), outcome.warnings.concat().contains("no ssh key of"))
+        (fake.machine().read(KEYS).is_empty(), outcome.warnings.concat().contains("no SSH key of"))
     };
     assert_eq!(with(Value::Null), (false, true));
     assert_eq!(with(json!([fingerprint("AAAAgone")])), (true, false));
@@ -380,7 +382,7 @@ fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown
 
 /// Nodes that were cloned from one image have the same key.
 #[test]
-fn a_key_that_a_remaining_member_uses_stays_and_is_reported() {
+fn a_key_that_a_remaining_member_uses_is_kept_and_reported() {
     type Share = fn(&Fake, &mut Value);
     let cases: [Share; 3] = [
         |fake, _| fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAgone root@pve3\n"),
@@ -409,7 +411,7 @@ fn a_shared_key_is_revoked_once_the_remaining_member_has_a_new_one() {
 }
 
 #[test]
-fn the_key_with_which_this_run_logs_in_is_revoked_only_on_request() {
+fn the_login_key_of_this_run_is_revoked_only_on_request() {
     let fake = member_with_copied_keys();
     fake.write("/proc/self/status", "Uid:\t0\t0\t0\t0\nPPid:\t7\n");
     fake.write("/proc/7/environ", "SSH_CONNECTION=10.88.0.1 50000 10.88.0.11 22\0");
@@ -418,8 +420,8 @@ fn the_key_with_which_this_run_logs_in_is_revoked_only_on_request() {
             "Accepted publickey for root from 10.88.0.1 port 50000 ssh2: RSA {}\n",
             fingerprint("AAAAgone")
         );
-        let is_asked = cmd.program == "journalctl" && cmd.line().contains("port 50000 ");
-        is_asked.then(|| Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
+        let is_query = cmd.program == "journalctl" && cmd.line().contains("port 50000 ");
+        is_query.then(|| Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
     });
     assert_eq!(call(&fake, args()).get("refusals"), Some(&json!(["login-key"])));
     let mut ignoring = args();
@@ -428,7 +430,7 @@ fn the_key_with_which_this_run_logs_in_is_revoked_only_on_request() {
 }
 
 #[test]
-fn frozen_resources_are_not_expected_to_recover_by_themselves() {
+fn frozen_resources_are_not_expected_to_recover_automatically() {
     let fake = member();
     fake.write(
         "/etc/pve/ha/manager_status",

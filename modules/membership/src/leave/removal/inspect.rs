@@ -1,4 +1,4 @@
-//! What is known of a node that is to go, as this member sees it. Reads only.
+//! Gathers facts about a node that is to be removed, as seen from this member. Read-only.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,51 +11,51 @@ use tools::{cfgtool, lrm};
 
 use super::{Leftovers, Request, TOOL_TIMEOUT, leftovers};
 
-/// A machine that is on answers on these, or refuses; both take no time.
+/// Ports that are probed. A running host either accepts or refuses a connection to them immediately.
 const PORTS: [u16; 2] = [22, 8006];
-const ANSWER_TIME: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The node as this member sees it.
+/// Facts about the node to remove, as seen from this member.
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// As the cluster lists it; `None` where it does not.
+    /// The node's entry in corosync.conf, if it has one.
     pub listed: Option<ConfNode>,
-    /// It was admitted and has never come up.
-    pub is_half: bool,
-    /// The cluster.
-    pub standing: MembershipState,
-    /// Addresses by which it is known.
+    /// The node was admitted but has never come online.
+    pub is_pending: bool,
+    /// The membership and quorum state of the cluster.
+    pub membership: MembershipState,
+    /// All known addresses of the node.
     pub addresses: Vec<String>,
-    /// Links on which its corosync answers.
+    /// The links on which the node's corosync responds.
     pub connected: Vec<u8>,
-    /// Address and port at which a machine answers.
-    pub answers: Vec<String>,
-    /// Its guests.
+    /// The node's addresses at which a host responds, each with the port.
+    pub responding: Vec<String>,
+    /// IDs of the node's guests.
     pub guests: Vec<u32>,
-    /// HA resources that the HA manager has placed on it.
+    /// The HA resources that the HA manager has placed on the node.
     pub ha_placed: Vec<String>,
-    /// Some of them are frozen, and so are not recovered.
+    /// Some of these resources are frozen, so they will not be recovered.
     pub is_ha_frozen: bool,
-    /// The HA manager is about to start all of them elsewhere.
+    /// The HA manager is about to start all of these resources on other nodes.
     pub is_ha_recovering: bool,
-    /// Its local resource manager may hold the watchdog still, or the HA manager is fencing it.
+    /// The node's local resource manager may still hold the watchdog, or the HA manager is fencing the node.
     pub is_ha_armed: bool,
-    /// That ends by itself, since the local resource manager said when it gave its last sign.
-    pub is_ha_silent: bool,
-    /// Ceph's daemons on it; the caller asks for them.
+    /// The status of the local resource manager has a timestamp, so `is_ha_armed` will expire without intervention.
+    pub ha_status_expires: bool,
+    /// The Ceph daemons on the node. Filled in by the caller.
     pub ceph: Vec<String>,
-    /// The caller has logged in with one of the keys that are revoked; the caller finds that out.
+    /// The caller logged in with one of the keys that will be revoked. Filled in by the caller.
     pub has_login_key: bool,
-    /// Jobs that replicate guests to it.
+    /// The jobs that replicate guests to the node.
     pub replication: Vec<String>,
-    /// Nodes that are listed and have never come up, this one apart.
+    /// Other nodes that were admitted but have never come online.
     pub pending: Vec<String>,
-    /// What is left of it where it is not listed, and what is to be removed with it where it is.
+    /// The node's leftovers. If the node is still in corosync.conf, they are removed together with it.
     pub leftovers: Leftovers,
 }
 
-/// Looks at a node of this member's cluster.
-pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
+/// Gathers the facts about the requested node of this member's cluster.
+pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let cluster = conf.cluster_name().unwrap_or_default();
     ensure!(
@@ -64,24 +64,24 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         request.cluster_name
     );
     let name = &request.name;
-    let standing = MembershipState::query(node, &conf)?;
+    let membership = MembershipState::query(node, &conf)?;
     let listed = conf.node(name);
     let has_been_up = |name: &str| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
-    let is_online = standing.online.contains(name);
+    let is_online = membership.online.contains(name);
     let mut addresses = request.addresses.clone();
     addresses.extend(listed.iter().flat_map(|listed| listed.links.values().cloned()));
-    let of_others: Vec<&String> = standing
+    let other_addresses: Vec<&String> = membership
         .nodes
         .iter()
         .filter(|other| other.name != *name)
         .flat_map(|other| other.links.values())
         .collect();
-    addresses.retain(|address| !of_others.contains(&address));
+    addresses.retain(|address| !other_addresses.contains(&address));
     addresses.sort();
     addresses.dedup();
 
     let mut facts = Facts {
-        is_half: listed.is_some() && !is_online && !has_been_up(name),
+        is_pending: listed.is_some() && !is_online && !has_been_up(name),
         guests: observe::guests(node, name)?,
         replication: replication_to(
             &node.pmxcfs().read("/etc/pve/replication.cfg")?.unwrap_or_default(),
@@ -97,27 +97,28 @@ pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
             link.peers.iter().any(|peer| peer.nodeid == listed.nodeid && peer.connected)
         };
         facts.connected = links.iter().filter(is_up).map(|link| link.number).collect();
-        let others = standing.nodes.iter().map(|other| &other.name).filter(|other| {
-            *other != name && !standing.online.contains(*other) && !request.also_stopped.contains(other)
+        let others = membership.nodes.iter().map(|other| &other.name).filter(|other| {
+            *other != name && !membership.online.contains(*other) && !request.also_stopped.contains(other)
         });
         facts.pending = others.filter(|other| !has_been_up(other)).cloned().collect();
         let manager = lrm::ManagerStatus::read(node)?;
         facts.ha_placed = manager.placed_on(name);
         facts.is_ha_frozen = !is_online && !manager.frozen_on(name).is_empty();
         facts.is_ha_recovering = manager.will_recover(node, name);
-        facts.is_ha_silent = lrm::has_heartbeat(node, name)?;
-        // "unknown" in the HA manager's record is no proof: it comes a minute before fencing begins (PVE/HA/NodeStatus.pm).
+        facts.ha_status_expires = lrm::has_heartbeat(node, name)?;
+        // The state "unknown" in the HA manager's status does not mean that the node was fenced. It is set a minute
+        // before fencing begins (PVE/HA/NodeStatus.pm).
         facts.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
         if !request.is_proven_stopped {
-            facts.answers = answers(node, &facts.addresses);
+            facts.responding = responding_addresses(node, &facts.addresses);
         }
     }
     facts.listed = listed;
-    facts.standing = standing;
+    facts.membership = membership;
     Ok(facts)
 }
 
-/// Ids of the jobs of replication.cfg whose target is the node.
+/// Returns the IDs of the jobs in replication.cfg whose target is the node `name`.
 fn replication_to(text: &str, name: &str) -> Vec<String> {
     let (mut jobs, mut job) = (Vec::new(), "");
     for line in text.lines() {
@@ -137,16 +138,16 @@ fn replication_to(text: &str, name: &str) -> Vec<String> {
     jobs
 }
 
-/// Where a machine answers that should be off. A refused connection is an answer as well.
-pub fn answers(node: &Node, addresses: &[String]) -> Vec<String> {
-    let places = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
+/// Returns the addresses at which a host responds, each with the port. A refused connection counts as a response.
+pub fn responding_addresses(node: &Node, addresses: &[String]) -> Vec<String> {
+    let ips = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
     let mut found = Vec::new();
-    for address in places {
-        let is_there = |port: &&u16| match node.connect(SocketAddr::new(address, **port), ANSWER_TIME) {
+    for address in ips {
+        let responds = |port: &&u16| match node.connect(SocketAddr::new(address, **port), CONNECT_TIMEOUT) {
             Ok(_) => true,
             Err(error) => error.kind() == std::io::ErrorKind::ConnectionRefused,
         };
-        found.extend(PORTS.iter().find(is_there).map(|port| format!("{address} port {port}")));
+        found.extend(PORTS.iter().find(responds).map(|port| format!("{address} port {port}")));
     }
     found
 }
@@ -156,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replication_job_counts_by_its_target() {
+    fn replication_jobs_are_matched_by_their_target() {
         let text = "local: 100-0\n\ttarget pve2\n\tschedule */15\n\nlocal: 101-0\n\ttarget pve21\n\tcomment target pve2\n";
         assert_eq!(replication_to(text, "pve2"), ["100-0"]);
         assert!(replication_to(text, "pve3").is_empty());

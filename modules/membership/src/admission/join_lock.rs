@@ -1,0 +1,82 @@
+//! Detects, on a member, the joins that are in progress. Any further node must wait for them: a node does not come
+//! online if its corosync.conf is older than the cluster's, and each node that is admitted but not online is a missing
+//! vote for quorum.
+
+use std::io;
+use std::time::Duration;
+
+use formats::corosync_conf::SHARED_CONF;
+use formats::join_lock::JoinLock;
+use formats::pmxcfs::certificate_path;
+use host::{Cmd, Deadline, Node};
+use operation::journal::unix_seconds;
+
+use super::{NO_QUORUM, MembershipState};
+
+/// A node that still has no certificate this long after the last admission is no longer considered to be joining. By
+/// then, a join with the default timeout has been rolled back.
+const MAX_JOIN_DURATION: Duration = Duration::from_secs(240);
+/// Time allowed for quorum to become stable. A ring that has just gained a node may break up and form again, and pmxcfs
+/// learns about quorum later than corosync.
+pub(crate) const STABILISATION_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Runs `attempt`, and retries it for a short time if it fails for lack of quorum or because pmxcfs refuses a write,
+/// which pmxcfs does without quorum.
+pub(crate) fn retry_until_quorate<T>(node: &Node, attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Deadline::after(node, STABILISATION_TIMEOUT);
+    let is_quorum_error = |cause: &(dyn std::error::Error + 'static)| {
+        cause.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+            || cause.to_string().contains(NO_QUORUM)
+    };
+    loop {
+        match attempt() {
+            Err(error) if error.chain().any(is_quorum_error) && !deadline.is_expired(node) => {
+                node.sleep(Duration::from_secs(1));
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Returns the nodes other than `name` that are currently joining.
+pub fn other_joining_nodes(node: &Node, membership: &MembershipState, name: &str) -> anyhow::Result<Vec<String>> {
+    let mut ahead = joining_over_api(node, name)?;
+    if has_changed_recently(node) {
+        let listed = membership.nodes.iter().map(|listed| &listed.name);
+        ahead.extend(listed.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned());
+    }
+    ahead.sort();
+    ahead.dedup();
+    Ok(ahead)
+}
+
+/// Returns the nodes other than `name` that hold a join lock in the API and do not have a certificate yet.
+pub(super) fn joining_over_api(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
+    let holders = locks(node)?.into_iter().filter(|lock| lock.blocks(name, unix_seconds(node)));
+    Ok(holders.map(|lock| lock.node).filter(|holder| !node.exists(&certificate_path(holder))).collect())
+}
+
+/// Whether the node `name` has taken a join lock in the API and not released it.
+pub(crate) fn is_held_by(node: &Node, name: &str) -> anyhow::Result<bool> {
+    Ok(locks(node)?.iter().any(|lock| lock.node == name))
+}
+
+/// Releases the join lock of a node that could not release it itself.
+pub(crate) fn release(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
+    for lock in locks(node)?.iter().filter(|lock| lock.node == name) {
+        let path = format!("/access/groups/{}", lock.group());
+        node.run_ok(&Cmd::new("pvesh", ["delete", &path], deadline.remaining(node)))?;
+    }
+    Ok(())
+}
+
+fn locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
+    Ok(JoinLock::all_in(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
+}
+
+/// Whether corosync.conf was changed recently. The modification time comes from the member that wrote the file, whose
+/// clock may be ahead.
+fn has_changed_recently(node: &Node) -> bool {
+    let changed = std::fs::metadata(node.path(SHARED_CONF)).and_then(|file| file.modified());
+    changed.is_ok_and(|at| node.now().duration_since(at).unwrap_or_else(|ahead| ahead.duration()) < MAX_JOIN_DURATION)
+}
