@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
-use membership::join::check::node_faults;
+use membership::join::check::node_problems;
 use observe::membership_state::MembershipState;
 use serde::Serialize;
 
@@ -97,7 +97,7 @@ pub fn links(listed: &ConfNode) -> Vec<LinkAddress> {
 
 /// Why a freshly installed node can't take a place with these links, in a cluster of this major version.
 pub fn unfit(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32>) -> Vec<String> {
-    let mut faults = node_faults(facts, links, false);
+    let mut faults = node_problems(facts, links, false);
     if let Some((own, theirs)) = facts.version.as_ref().map(|version| version.major).zip(major)
         && own != theirs
     {

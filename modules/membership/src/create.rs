@@ -129,7 +129,7 @@ impl Operation for Request {
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
             let cmd = Cmd::new("pvecm", self.command(), run.deadline.remaining(run.node));
-            let (output, helped) = head_start::beside(run.node, || run.node.run(&cmd));
+            let (output, helped) = head_start::during(run.node, || run.node.run(&cmd));
             let output = output?;
             // Exit 0 proves nothing; another one, or no configuration, is at least a reason.
             ensure!(

@@ -1,8 +1,10 @@
-//! Lets corosync start before pmxcfs while `pvecm create` restarts both.
+//! Speeds up `pvecm create` by starting corosync before pmxcfs when it restarts both.
 //!
-//! The units start pmxcfs first, which gives corosync its file. It finds no corosync, and looks again only after five seconds
-//! (pmxcfs: loop.c); restarting it takes two. But the old pmxcfs takes more than a second to end, and corosync's start is queued by
-//! then: with its file, and released from the units' order, corosync is up in time. Before that, `pvecm` would restart it again.
+//! The units start pmxcfs first, and pmxcfs writes corosync's configuration file. Since corosync is not running at that
+//! point, pmxcfs retries only after five seconds (pmxcfs: loop.c), and restarting it takes two. However, the old pmxcfs
+//! takes more than a second to exit, and corosync's start job is already queued by then. If corosync gets its file and
+//! is released from the unit ordering at that moment, it is up in time. If it were started any earlier, `pvecm` would
+//! restart it again.
 
 use std::time::Duration;
 
@@ -10,27 +12,29 @@ use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
 use host::{FileMode, Node};
 use tools::services;
 
-const LOOK: Duration = Duration::from_millis(20);
-const QUEUED: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(10);
 const PMXCFS: &str = "pve-cluster";
-const RELEASE: [&str; 4] = ["start", "--no-block", "--job-mode=ignore-dependencies", "corosync"];
+const START_WITHOUT_ORDERING: [&str; 4] = ["start", "--no-block", "--job-mode=ignore-dependencies", "corosync"];
 
-/// Watches for that moment while `create` runs. Where it is missed or fails, the units keep their order, which only takes longer.
-pub(super) fn beside<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
-    node.run_with_watcher(LOOK, |goes_on| watch(node, goes_on), create)
+/// Runs `create` and starts corosync as soon as pmxcfs begins to stop. If that moment is missed or the early start
+/// fails, the units start in their usual order, which is merely slower.
+pub(super) fn during<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
+    node.run_with_watcher(POLL_INTERVAL, |is_running| watch(node, is_running), create)
 }
 
-fn watch(node: &Node, mut goes_on: impl FnMut() -> bool) -> anyhow::Result<()> {
+fn watch(node: &Node, mut is_running: impl FnMut() -> bool) -> anyhow::Result<()> {
     let mut written = None;
-    while goes_on() {
+    while is_running() {
         match &written {
-            // It appears whole, by a rename (PVE/Corosync.pm, `atomic_write_conf`).
+            // The file appears atomically, through a rename (PVE/Corosync.pm, `atomic_write_conf`).
             None => written = node.read_bytes(SHARED_CONF)?,
-            Some(_) if services::query(node, &[PMXCFS], QUEUED)?[PMXCFS].is_active() => {}
-            // The same bytes, so pmxcfs has nothing to write and to reload (pmxcfs: dcdb.c, `dcdb_sync_corosync_conf`).
+            Some(_) if services::query(node, &[PMXCFS], SYSTEMCTL_TIMEOUT)?[PMXCFS].is_active() => {}
+            // The content is identical, so pmxcfs has nothing to write or reload (pmxcfs: dcdb.c,
+            // `dcdb_sync_corosync_conf`).
             Some(conf) => {
                 node.write(LOCAL_CONF, conf, FileMode::Public)?;
-                return services::systemctl(node, &RELEASE, QUEUED);
+                return services::systemctl(node, &START_WITHOUT_ORDERING, SYSTEMCTL_TIMEOUT);
             }
         }
     }
@@ -43,19 +47,20 @@ mod tests {
 
     use super::*;
 
-    /// Whether corosync was started, and its file, after so many looks at what `pvecm create` does.
-    fn after(looks: u32) -> (bool, Option<String>) {
+    /// Simulates `pvecm create` for the given number of polls. Returns whether corosync was started, and its
+    /// configuration file.
+    fn after_polls(polls: u32) -> (bool, Option<String>) {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let release = format!("systemctl {}", RELEASE.join(" "));
-        fake.answer(&release, 0, "");
+        let start_command = format!("systemctl {}", START_WITHOUT_ORDERING.join(" "));
+        fake.answer(&start_command, 0, "");
         fake.write("/etc/corosync/authkey", "key");
-        let mut look = 0;
-        let goes_on = || {
-            look += 1;
-            match look {
+        let mut poll = 0;
+        let is_running = || {
+            poll += 1;
+            match poll {
                 2 => fake.write(SHARED_CONF, "totem {}"),
                 4 => {
-                    // The fake's pmxcfs gives corosync its file at once, which one without a cluster does not.
+                    // The fake pmxcfs writes corosync's file immediately, which a real standalone pmxcfs does not do.
                     [SHARED_CONF, LOCAL_CONF]
                         .iter()
                         .for_each(|path| std::fs::remove_file(fake.path(path)).unwrap());
@@ -64,15 +69,15 @@ mod tests {
                 }
                 _ => {}
             }
-            look <= looks
+            poll <= polls
         };
-        watch(&fake.node(), goes_on).unwrap();
-        (fake.calls().contains(&release), fake.node().read(LOCAL_CONF).unwrap())
+        watch(&fake.node(), is_running).unwrap();
+        (fake.calls().contains(&start_command), fake.node().read(LOCAL_CONF).unwrap())
     }
 
     #[test]
-    fn corosync_gets_its_file_and_starts_once_pmxcfs_begins_to_end_and_not_before() {
-        assert_eq!([after(1).0, after(3).0], [false, false]);
-        assert_eq!(after(4), (true, Some("totem {}".to_owned())));
+    fn corosync_is_configured_and_started_only_once_pmxcfs_begins_to_stop() {
+        assert_eq!([after_polls(1).0, after_polls(3).0], [false, false]);
+        assert_eq!(after_polls(4), (true, Some("totem {}".to_owned())));
     }
 }

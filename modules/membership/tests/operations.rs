@@ -13,7 +13,7 @@ use fake::Fake;
 use formats::corosync_conf::LinkAddress;
 use host::{Output, RunError};
 use membership::create;
-use membership::join::{How, Request};
+use membership::join::{JoinMethod, Request};
 use operation::{Journal, PreviousOperation, State, Step, UNIT, journal, perform, run_unit, recover_previous, unfinished};
 
 const PASSWORD: &str = "Very-Secret-9!";
@@ -59,7 +59,7 @@ fn join_request() -> Request {
         nodes_before: 1,
         with_guests: false,
         wait_for_api: true,
-        how: How::Api {
+        how: JoinMethod::Api {
             credential: None,
             secret: membership::join::ApiSecret::Password,
             peer: "10.88.0.11".parse().unwrap(),

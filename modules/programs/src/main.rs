@@ -13,7 +13,7 @@ use health::monitor;
 use host::{Cmd, Node};
 use machines::{debian, network};
 use membership::answer;
-use membership::answer::pvecm::{self, Served};
+use membership::answer::pvecm::{self, Response};
 use membership::credential::{password, question};
 use membership::modules::pve_cluster_join::{self, token_file};
 use preparation::link_probe;
@@ -93,7 +93,7 @@ fn printed(outcome: anyhow::Result<impl std::fmt::Display>) -> ExitCode {
 
 fn question() -> String {
     let mut question = String::new();
-    let read = std::io::stdin().lock().take(answer::LIMIT).read_to_string(&mut question);
+    let read = std::io::stdin().lock().take(answer::MAX_REQUEST_SIZE).read_to_string(&mut question);
     read.map(|_| question).unwrap_or_default()
 }
 
@@ -103,13 +103,13 @@ fn replied(reply: &question::Reply) -> ExitCode {
 }
 
 /// Gives pvecm what it asked for, or lets rsync do so.
-fn serve(served: Result<Served, impl std::fmt::Display>) -> ExitCode {
+fn serve(served: Result<Response, impl std::fmt::Display>) -> ExitCode {
     let error = match served {
-        Ok(Served::Output(text)) => {
+        Ok(Response::Output(text)) => {
             print!("{text}");
             return ExitCode::SUCCESS;
         }
-        Ok(Served::Becomes(cmd)) => Node::real().exec(&cmd).to_string(),
+        Ok(Response::Exec(cmd)) => Node::real().exec(&cmd).to_string(),
         Err(error) => format!("{error:#}"),
     };
     eprintln!("{error}");

@@ -165,7 +165,7 @@ fn a_node_whose_guests_are_unknown_may_not_join() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/pve/.vmlist", "");
     let facts = observe::gather::gather(&fake.node(), LIMIT);
-    assert!(membership::join::check::node_faults(&facts, &[], false).concat().contains("/etc/pve/.vmlist"));
+    assert!(membership::join::check::node_problems(&facts, &[], false).concat().contains("/etc/pve/.vmlist"));
 }
 
 #[test]

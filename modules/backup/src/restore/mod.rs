@@ -140,7 +140,7 @@ impl Operation for Request {
             if !has_begun(node, &self.archive)? {
                 run.step("keep root's keys and this node's database", |_| {
                     sshd::keep_own_keys(node)?;
-                    Ok(((), membership::join::backup::of_database(node)?))
+                    Ok(((), membership::join::backup::dump_database(node)?))
                 })?;
             }
             let hold = Hold { awaits_user: true, archive: Some(self.archive.clone()), ..Hold::default() };

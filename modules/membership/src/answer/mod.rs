@@ -1,6 +1,9 @@
-//! What a token's key can ask of a member: sshd runs this and nothing else for it. Everything is checked again here,
-//! expiry included; the token is spent before the node is admitted, and whoever spent it may ask again for the same
-//! material, which writes nothing, so that a lost answer strands nobody.
+//! Handles the requests that a joining node sends to a member with a token's SSH key. sshd runs this code, and nothing
+//! else, for such a key.
+//!
+//! Everything is validated again here, including the token's expiry. The token is spent before the node is admitted.
+//! The node that spent it may request the same join data again, which writes nothing, so a lost reply does not leave
+//! that node stranded.
 
 pub mod pvecm;
 
@@ -23,62 +26,64 @@ use crate::credential::registry::{self, Registered, TokenState};
 use crate::credential::unix_time;
 use crate::leave::withdrawal;
 
-/// The program's word for answering who is let in by sudo, which is all that it may run.
+/// The subcommand of the `pve` binary that handles requests from the dedicated user. It is the only command that sudo
+/// allows this user to run.
 pub const ADMIT: &str = "admit";
-/// More than any question needs.
-pub const LIMIT: u64 = 64 << 10;
-const ADMISSION_TIME: Duration = Duration::from_secs(120);
-const ADMITTING: &str = "/run/sddc-pve/admitting.lock";
-/// A label of the domain name system (RFC 1035).
-const LONGEST_NAME: usize = 63;
-/// corosync's links (`corosync.conf(5)`).
-const LAST_LINK: u8 = 7;
+/// Maximum size of a request in bytes. No valid request comes close to it.
+pub const MAX_REQUEST_SIZE: u64 = 64 << 10;
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(120);
+const ADMISSION_LOCK: &str = "/run/sddc-pve/admitting.lock";
+/// Maximum length of a DNS label (RFC 1035).
+const MAX_NAME_LENGTH: usize = 63;
+/// Highest link number that corosync supports (`corosync.conf(5)`).
+const MAX_LINK_NUMBER: u8 = 7;
 
-/// What came of an admission.
+/// The result of an admission.
 #[derive(Default)]
 pub(super) struct Admitted {
     nodes: usize,
     warnings: Vec<String>,
 }
 
-/// Answers a question that came in with the key of a token.
+/// Handles a request that was authenticated with the key of token `id`.
 pub fn answer(node: &Node, id: &str, question: &str) -> Reply {
-    replied(question, &|question| reply(node, id, question))
+    parse_and_handle(question, &|question| handle_token_request(node, id, question))
 }
 
-/// Answers a question of who may admit nodes and nothing else: the dedicated user, by sudo.
+/// Handles a request from the dedicated user, whose sudo rule allows it to admit nodes and nothing else.
 pub fn answer_admin(node: &Node, question: &str) -> Reply {
-    replied(question, &|question| {
+    parse_and_handle(question, &|question| {
         names::ensure_root(node)?;
         let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
-        let (name, wanted) = (conf.cluster_name().unwrap_or_default(), &question.cluster_name);
-        ensure!(name == wanted, "this member is in cluster {name:?}, not {wanted:?}");
+        let (name, requested) = (conf.cluster_name().unwrap_or_default(), &question.cluster_name);
+        ensure!(name == requested, "this member is in cluster {name:?}, not {requested:?}");
         crate::credential::seal::parse_public_key(&question.public_key)?;
         match question.action {
-            Action::Look => look(node, question),
+            Action::Look => precheck(node, question),
             Action::Join => join(node, None, question),
-            Action::Withdraw => withdraw(node, question, &ensure_own),
+            Action::Withdraw => withdraw(node, question, &ensure_same_requester),
         }
     })
 }
 
-/// The account's key is the same on all nodes, so that it alone must not take another node off the list that is about to
-/// come up, by saying that it was stopped.
-fn ensure_own(node: &Node, question: &Question) -> anyhow::Result<()> {
+/// Ensures that the request comes from the key that requested the node's admission. All nodes share the dedicated
+/// user's SSH key. That key alone must not suffice to remove another node that is about to come up, by claiming that
+/// the node was stopped.
+fn ensure_same_requester(node: &Node, question: &Question) -> anyhow::Result<()> {
     let name = &question.node;
     ensure!(
         admission::was_requested_by(node, name, &question.public_key)?,
-        "this key did not ask this member to admit {name:?}, so it can't undo the admission: run the join again on \
-         {name}, or remove the node with sddc.pve.remove"
+        "this key did not request the admission of {name:?} from this member, so it cannot withdraw it: run the join \
+         again on {name}, or remove the node with sddc.pve.remove"
     );
     Ok(())
 }
 
-fn replied(question: &str, reply: &dyn Fn(&Question) -> anyhow::Result<Reply>) -> Reply {
+fn parse_and_handle(question: &str, reply: &dyn Fn(&Question) -> anyhow::Result<Reply>) -> Reply {
     let outcome = serde_json::from_str(question)
-        .map_err(|_| anyhow::anyhow!("this ssh key only accepts requests of pve_cluster_join"))
+        .map_err(|_| anyhow::anyhow!("this SSH key only accepts requests from pve_cluster_join"))
         .and_then(|question: Question| {
-            plausible(&question)?;
+            validate(&question)?;
             reply(&question)
         });
     outcome.unwrap_or_else(|error| Reply {
@@ -88,71 +93,73 @@ fn replied(question: &str, reply: &dyn Fn(&Question) -> anyhow::Result<Reply>) -
     })
 }
 
-/// What becomes part of command lines, journals and corosync.conf is what it must be, before anything is done with it.
-fn plausible(question: &Question) -> anyhow::Result<()> {
+/// Validates the values that end up in command lines, journals and corosync.conf, before any of them is used.
+fn validate(question: &Question) -> anyhow::Result<()> {
     let name = &question.node;
-    ensure!(name.len() <= LONGEST_NAME && is_node_name(name), "a node that asks must have a node's name");
+    ensure!(name.len() <= MAX_NAME_LENGTH && is_node_name(name), "the request does not contain a valid node name");
     for link in &question.links {
         let is_address = link.address.parse::<std::net::IpAddr>().is_ok();
-        ensure!(link.number <= LAST_LINK && is_address, "link {} of {name:?} has no IP address", link.number);
+        ensure!(link.number <= MAX_LINK_NUMBER && is_address, "link {} of {name:?} does not have a valid number and IP address", link.number);
     }
     Ok(())
 }
 
-/// Another operation has the member, or another node is joining.
+/// The member is busy with another operation, or another node is joining.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Busy(String);
 
-fn reply(node: &Node, id: &str, question: &Question) -> anyhow::Result<Reply> {
-    let token = known(node, id)?;
-    check(node, &token, question)?;
+fn handle_token_request(node: &Node, id: &str, question: &Question) -> anyhow::Result<Reply> {
+    let token = find_token(node, id)?;
+    ensure_token_applies(node, &token, question)?;
     if let TokenState::Spent(_) | TokenState::HalfSpent = registry::state(node, id)? {
-        registry::ensure_spent_by(node, id, &question.node, spender(&token, question))?;
+        registry::ensure_spent_by(node, id, &question.node, spender_key(&token, question))?;
     } else if question.action == Action::Withdraw {
-        // Its node has given up waiting for its turn.
+        // The token is unspent, so its node gave up while waiting for the join lock.
         let is_listed = observe::shared_conf(node)?.is_some_and(|conf| conf.node(&question.node).is_some());
-        ensure!(!is_listed, "token {id} was never used: there is nothing to undo");
+        ensure!(!is_listed, "token {id} was never used, so there is no admission to withdraw");
         return Ok(Reply { ok: true, ..Reply::default() });
     }
     match question.action {
         Action::Look if question.lists_for_pvecm && token.for_pvecm => {
             let key = token.public_key.as_str();
             let Admitted { nodes, warnings } =
-                admit(node, &token.cluster_name, newcomer(question), key, Some((&token, key)))?;
+                admit(node, &token.cluster_name, requested_node(question), key, Some((&token, key)))?;
             Ok(Reply { ok: true, nodes, warnings, ..Reply::default() })
         }
-        Action::Look => look(node, question),
+        Action::Look => precheck(node, question),
         Action::Join => {
-            ensure!(!token.for_pvecm, "key {id} serves pvecm add only: ask with a token for material");
+            ensure!(!token.for_pvecm, "key {id} is only valid for \"pvecm add\": use a token to request join data");
             join(node, Some(&token), question)
         }
-        // Who spent the token asks for its own node.
+        // Only the node that spent the token gets this far, and it can only withdraw itself.
         Action::Withdraw => withdraw(node, question, &|_, _| Ok(())),
     }
 }
 
-/// The token of an id, on a member.
-pub(super) fn known(node: &Node, id: &str) -> anyhow::Result<Registered> {
+/// Looks up a token by its ID on this member.
+pub(super) fn find_token(node: &Node, id: &str) -> anyhow::Result<Registered> {
     names::ensure_root(node)?;
     registry::find(node, id)?.with_context(|| {
-        format!("token {id} is not known here: it was revoked, or belongs to another cluster")
+        format!("token {id} is unknown on this member: it was revoked, or it belongs to another cluster")
     })
 }
 
-/// Whom a token is spent for: pvecm has no key that material could be sealed to.
-fn spender<'a>(token: &'a Registered, question: &'a Question) -> &'a str {
+/// Returns the public key that identifies the user of a token. For pvecm this is the token's own key, because pvecm has
+/// no key for which join data could be encrypted.
+fn spender_key<'a>(token: &'a Registered, question: &'a Question) -> &'a str {
     if token.for_pvecm { &token.public_key } else { &question.public_key }
 }
 
-/// A node that will have to wait for its turn is let in.
-fn look(node: &Node, question: &Question) -> anyhow::Result<Reply> {
+/// Checks whether the node would be admitted, without changing anything. A node that merely has to wait for the join
+/// lock passes.
+fn precheck(node: &Node, question: &Question) -> anyhow::Result<Reply> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let looked = retry_until_quorate(node, || decide(node, &newcomer(question))).and_then(|(decision, _)| {
-        ensure!(decision.online.is_empty(), "node {:?} is a member already", question.node);
+    let checked = retry_until_quorate(node, || decide(node, &requested_node(question))).and_then(|(decision, _)| {
+        ensure!(decision.online.is_empty(), "node {:?} is already a member", question.node);
         Ok(())
     });
-    Ok(match looked {
+    Ok(match checked {
         Err(error) if !error.is::<Busy>() => {
             let links = conf.node(&names::own_name(node)?).map(|own| own.links).unwrap_or_default();
             Reply { error: Some(format!("{error:#}")), links, ..Reply::default() }
@@ -161,33 +168,33 @@ fn look(node: &Node, question: &Question) -> anyhow::Result<Reply> {
     })
 }
 
-/// Whether the token is good for this node at this time.
-fn check(node: &Node, token: &Registered, question: &Question) -> anyhow::Result<()> {
+/// Checks that the token has not expired and is valid for the requesting node and its cluster.
+fn ensure_token_applies(node: &Node, token: &Registered, question: &Question) -> anyhow::Result<()> {
     let id = &token.id;
-    ensure_in_time(node, token)?;
+    ensure_not_expired(node, token)?;
     ensure!(
         token.cluster_name == question.cluster_name,
         "token {id} is for cluster {:?}, not {:?}",
         token.cluster_name,
         question.cluster_name
     );
-    if let Some(bound) = &token.node {
+    if let Some(bound_node) = &token.node {
         ensure!(
-            bound.eq_ignore_ascii_case(&question.node),
-            "token {id} is for node {bound:?} only, and this is {:?}",
+            bound_node.eq_ignore_ascii_case(&question.node),
+            "token {id} is for node {bound_node:?} only, but the request is from {:?}",
             question.node
         );
     }
     crate::credential::seal::parse_public_key(&question.public_key).map(drop)
 }
 
-pub(super) fn ensure_in_time(node: &Node, token: &Registered) -> anyhow::Result<()> {
-    let (id, ended) = (&token.id, audit::format_utc(token.expires));
-    ensure!(unix_time(node) < token.expires, "token {id} expired at {ended}: issue another");
+pub(super) fn ensure_not_expired(node: &Node, token: &Registered) -> anyhow::Result<()> {
+    let (id, expiry) = (&token.id, audit::format_utc(token.expires));
+    ensure!(unix_time(node) < token.expires, "token {id} expired at {expiry}: issue another token");
     Ok(())
 }
 
-fn newcomer(question: &Question) -> NewNode {
+fn requested_node(question: &Question) -> NewNode {
     NewNode {
         name: question.node.clone(),
         links: by_number(&question.links),
@@ -196,88 +203,89 @@ fn newcomer(question: &Question) -> NewNode {
     }
 }
 
-/// Whether the cluster can take the node now; with how many nodes it has.
+/// Decides whether the cluster can admit the node now. Also returns the number of nodes in the cluster.
 fn decide(node: &Node, newcomer: &NewNode) -> anyhow::Result<(Decision, usize)> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let standing = observe::membership_state::MembershipState::query(node, &conf)?;
-    let ahead = admission::join_lock::other_joining_nodes(node, &standing, &newcomer.name)?;
-    // What no waiting would help is refused at once.
-    let decision = admission::decide(&standing.after_joining(&ahead), std::slice::from_ref(newcomer))
-        .map_err(|faults| anyhow::anyhow!(faults.join("; ")))?;
+    let membership = observe::membership_state::MembershipState::query(node, &conf)?;
+    let ahead = admission::join_lock::other_joining_nodes(node, &membership, &newcomer.name)?;
+    // Problems that waiting would not resolve are reported immediately.
+    let decision = admission::decide(&membership.after_joining(&ahead), std::slice::from_ref(newcomer))
+        .map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
     ensure!(ahead.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", ahead.join(", "))));
     if !decision.admit.is_empty()
-        && let Some(fault) = admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &standing)
+        && let Some(problem) = admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &membership)
     {
-        anyhow::bail!(fault);
+        anyhow::bail!(problem);
     }
-    Ok((decision, standing.nodes.len()))
+    Ok((decision, membership.nodes.len()))
 }
 
 fn join(node: &Node, token: Option<&Registered>, question: &Question) -> anyhow::Result<Reply> {
     let spender = token.map(|token| (token, question.public_key.as_str()));
-    let asked_by = &question.public_key;
+    let requested_by = &question.public_key;
     let Admitted { nodes, warnings } =
-        admit(node, &question.cluster_name, newcomer(question), asked_by, spender)?;
+        admit(node, &question.cluster_name, requested_node(question), requested_by, spender)?;
     let material = admission::encrypted_join_data(node, &question.node, &question.public_key)?;
     Ok(Reply { ok: true, material: Some(material), nodes, warnings, ..Reply::default() })
 }
 
-/// Admits a node, once a token is spent for it where it comes with one.
+/// Admits a node. If the node presents a token, the token is spent first.
 pub(super) fn admit(
     node: &Node,
     cluster_name: &str,
     newcomer: NewNode,
-    asked_by: &str,
+    requested_by: &str,
     spender: Option<(&Registered, &str)>,
 ) -> anyhow::Result<Admitted> {
-    // Of nodes that ask at once, all but the first then find that one listed.
+    // The lock serialises concurrent requests, so all but the first find the first node in the node list.
     node.create_private_dir(RUNTIME_DIR)?;
-    let _alone = node
-        .lock(ADMITTING, Deadline::after(node, ADMISSION_TIME))
+    let _lock = node
+        .lock(ADMISSION_LOCK, Deadline::after(node, ADMISSION_TIMEOUT))
         .map_err(|error| Busy(format!("{error:#}")))?;
     retry_until_quorate(node, || {
-        admit_alone(node, cluster_name, newcomer.clone(), asked_by, spender).map_err(|error| {
-            // Another member may have listed somebody meanwhile.
+        admit_locked(node, cluster_name, newcomer.clone(), requested_by, spender).map_err(|error| {
+            // Another member may have admitted a node in the meantime.
             decide(node, &newcomer).err().filter(|now| now.is::<Busy>()).unwrap_or(error)
         })
     })
 }
 
-fn admit_alone(
+fn admit_locked(
     node: &Node,
     cluster_name: &str,
     newcomer: NewNode,
-    asked_by: &str,
+    requested_by: &str,
     spender: Option<(&Registered, &str)>,
 ) -> anyhow::Result<Admitted> {
     let name = newcomer.name.clone();
     let request = admission::Request {
         cluster_name: cluster_name.to_owned(),
         nodes: vec![newcomer.clone()],
-        asked_by: Some(asked_by.to_owned()),
+        asked_by: Some(requested_by.to_owned()),
         for_pvecm: false,
     };
-    operation::recover_previous(node, admission::Request::KIND, &request.target(), ADMISSION_TIME, false)
+    operation::recover_previous(node, admission::Request::KIND, &request.target(), ADMISSION_TIMEOUT, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
-    // Before the token is spent, so that a join which can't be is no loss.
+    // This is checked before the token is spent, so that an impossible join does not waste the token.
     let (decision, nodes) = decide(node, &newcomer)?;
-    ensure!(decision.online.is_empty(), "node {name:?} is a member already");
+    ensure!(decision.online.is_empty(), "node {name:?} is already a member");
     let is_first = match spender {
-        // No key binds who asks by sudo: each time is one to be written down.
+        // Requests through sudo are not tied to a token, so each one counts as the first and is audited.
         None => true,
         Some((token, key)) => {
             let is_unspent = registry::state(node, &token.id)? == TokenState::Unspent;
             if !is_unspent {
-                // Also where it was spent since it was looked at first: who did so is the only one it serves.
+                // This also covers a token that was spent after the first check. It is only valid for the node that
+                // spent it.
                 registry::ensure_spent_by(node, &token.id, &name, key)?;
             }
             is_unspent
         }
     };
     if is_first {
-        never_member(node, &decision)?;
+        ensure_not_offline_member(node, &decision)?;
     }
-    // Who only asks again needs nothing to be written.
+    // A repeated request writes nothing, so it does not need the audit log.
     if is_first || !decision.admit.is_empty() {
         ensure_audited(node, spender.map(|(token, _)| token))?;
     }
@@ -285,12 +293,12 @@ fn admit_alone(
     let recorded = match spender {
         Some((token, key)) if is_first => {
             registry::spend(node, &token.id, &name, key)?;
-            record(node, cluster_name, "spend_token", token.kind().as_str(), Some(token.id.clone()), &name)
+            append_audit_entry(node, cluster_name, "spend_token", token.kind().as_str(), Some(token.id.clone()), &name)
         }
-        None if is_first => record(node, cluster_name, "admit_by_sudo", "ssh", None, &name),
+        None if is_first => append_audit_entry(node, cluster_name, "admit_by_sudo", "ssh", None, &name),
         _ => Ok(()),
     };
-    // It is done: the node learns that the trail does not have it.
+    // It is too late to refuse, so the joining node is warned that the audit log lacks this entry.
     admitted.warnings.extend(recorded.err().map(|error| audit::not_audited_message(&error)));
     if !decision.admit.is_empty() {
         admitted.warnings.extend(perform(node, request)?.warnings);
@@ -298,31 +306,33 @@ fn admit_alone(
     Ok(admitted)
 }
 
-/// A listed node that is off is an admission that did not end, or a member: that one's name is nobody's to take, with the
-/// cluster's key.
-fn never_member(node: &Node, decision: &Decision) -> anyhow::Result<()> {
-    let has_been = |name: &&String| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
-    let Some(name) = decision.pending.iter().find(has_been) else { return Ok(()) };
+/// Refuses the name of an offline member. A node that is in the node list but offline is either an unfinished admission
+/// or a member. No other host may take over a member's name, and obtain the cluster's key with it.
+fn ensure_not_offline_member(node: &Node, decision: &Decision) -> anyhow::Result<()> {
+    let has_certificate = |name: &&String| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
+    let Some(name) = decision.pending.iter().find(has_certificate) else { return Ok(()) };
     anyhow::bail!(
-        "node {name:?} is a member that is off: start it, or ask an administrator to remove it first (sddc.pve.remove -e \
-         pve_remove={name})"
+        "node {name:?} is an existing member that is offline: start it, or ask an administrator to remove it first \
+         (sddc.pve.remove -e pve_remove={name})"
     )
 }
 
-/// Whoever issued the token has said what an audit trail that can't be written means: the joiner is not asked.
+/// Ensures that the audit log is writable, unless the token makes it optional. The token's issuer decides this, not the
+/// joining node.
 fn ensure_audited(node: &Node, token: Option<&Registered>) -> anyhow::Result<()> {
     match token {
         Some(token) if token.is_audit_optional => Ok(()),
         Some(_) => {
-            audit::ensure_writable_or(node, "a token that is issued with audit=best_effort continues without")
+            audit::ensure_writable_or(node, "to join without it, use a token issued with audit=best_effort")
         }
-        None => audit::ensure_writable_or(node, "or let another member admit the node"),
+        None => audit::ensure_writable_or(node, "alternatively, let another member admit the node"),
     }
 }
 
-/// An operation; that another one has the member is told apart from one that failed.
+/// Runs an operation. Returns `Busy` if another operation occupies the member, to distinguish that from a failure of
+/// this one.
 fn perform(node: &Node, work: impl Operation) -> anyhow::Result<Report> {
-    operation::perform(node, work, ADMISSION_TIME).map_err(|error| match error.is::<operation::Failed>() {
+    operation::perform(node, work, ADMISSION_TIMEOUT).map_err(|error| match error.is::<operation::Failed>() {
         true => error,
         false => Busy(format!("{error:#}")).into(),
     })
@@ -331,7 +341,7 @@ fn perform(node: &Node, work: impl Operation) -> anyhow::Result<Report> {
 fn withdraw(
     node: &Node,
     question: &Question,
-    ensure_own: &dyn Fn(&Node, &Question) -> anyhow::Result<()>,
+    ensure_allowed: &dyn Fn(&Node, &Question) -> anyhow::Result<()>,
 ) -> anyhow::Result<Reply> {
     let request = withdrawal::Request {
         cluster_name: question.cluster_name.clone(),
@@ -341,19 +351,19 @@ fn withdraw(
         also_stopped: Vec::new(),
         nodes_before: None,
     };
-    operation::recover_previous(node, withdrawal::Request::KIND, &request.target(), ADMISSION_TIME, false)
+    operation::recover_previous(node, withdrawal::Request::KIND, &request.target(), ADMISSION_TIMEOUT, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
     let warnings = match withdrawal::decide(node, &request)? {
         withdrawal::Verdict::NotListed => Vec::new(),
         _ => {
-            ensure_own(node, question)?;
+            ensure_allowed(node, question)?;
             perform(node, request)?.warnings
         }
     };
     Ok(Reply { ok: true, warnings, ..Reply::default() })
 }
 
-fn record(
+fn append_audit_entry(
     node: &Node,
     cluster: &str,
     operation: &str,

@@ -1,6 +1,8 @@
-//! What one `pvecm add --use_ssh` asks of a member over ssh (`PVE/CLI/pvecm.pm`): whether the key is there, the version,
-//! the admission of its node, two files. Its key may ask for these and nothing else, for one node, while that node is not
-//! a member. The admission is ours: `pvecm addnode --force` would overwrite a name that is taken.
+//! Handles the commands that a single `pvecm add --use_ssh` runs on a member over SSH (`PVE/CLI/pvecm.pm`): a login
+//! test, the version query, the admission of its node, and the download of two files.
+//!
+//! The key permits these commands and no others, for one node, and only while that node is not a member. The admission
+//! uses this crate's implementation, because `pvecm addnode --force` would overwrite an existing node of the same name.
 
 use std::net::IpAddr;
 
@@ -11,96 +13,98 @@ use host::{Cmd, Node};
 use crate::admission::NewNode;
 use crate::credential::registry::{self, TokenState};
 
-/// Where sshd reports what was asked of a key that may do one thing only (sshd(8)).
-const ASKED: &str = "SSH_ORIGINAL_COMMAND";
-/// What the joiner asks in its own words, on standard input.
-const QUESTION: &str = "join";
-/// Far more than a look at a version takes.
-const TOOL_TIME: std::time::Duration = std::time::Duration::from_secs(30);
+/// The environment variable in which sshd passes the client's command when a key has a forced command (sshd(8)).
+const ORIGINAL_COMMAND: &str = "SSH_ORIGINAL_COMMAND";
+/// The command that the joining node sends when it passes a request of its own on standard input.
+const REQUEST_COMMAND: &str = "join";
+/// Timeout for the commands that are run here. It is far longer than a version query takes.
+const TOOL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// What is done about what was asked.
-pub enum Served {
-    /// It was done, and this is reported.
+/// How a command from pvecm is answered.
+pub enum Response {
+    /// The command has been handled, and this is its output.
     Output(String),
-    /// This program goes on in place of this one, with its standard input and output.
-    Becomes(Cmd),
+    /// This command replaces the current process and inherits its standard input and output.
+    Exec(Cmd),
 }
 
-/// One thing that pvecm asks for.
+/// A command that pvecm is allowed to run on the member.
 #[derive(Debug, PartialEq, Eq)]
-enum Demand {
-    Nothing,
+enum PvecmCommand {
+    LoginTest,
     Version,
     Admission(NewNode),
     Files(String),
 }
 
-/// Serves what came in with a key for pvecm; nothing when it is a question, or another key's.
-pub fn serve(node: &Node, id: &str) -> Option<anyhow::Result<Served>> {
-    let asked = node.env_var(ASKED).filter(|asked| asked != QUESTION)?;
+/// Handles a command that was authenticated with a key for pvecm. Returns `None` for a request of the joining node
+/// itself, and for any other kind of key.
+pub fn serve(node: &Node, id: &str) -> Option<anyhow::Result<Response>> {
+    let command = node.env_var(ORIGINAL_COMMAND).filter(|command| command != REQUEST_COMMAND)?;
     match registry::find(node, id) {
-        Ok(Some(token)) if token.for_pvecm => Some(serve_line(node, id, &asked)),
+        Ok(Some(token)) if token.for_pvecm => Some(serve_command(node, id, &command)),
         _ => None,
     }
 }
 
-fn serve_line(node: &Node, id: &str, asked: &str) -> anyhow::Result<Served> {
-    let token = super::known(node, id)?;
-    super::ensure_in_time(node, &token)?;
-    let bound = token.node.as_deref().context("the key is for no node")?;
-    match read(asked)? {
-        Demand::Nothing => Ok(Served::Output(String::new())),
-        Demand::Version => Ok(Served::Output(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIME))?.stdout)),
-        Demand::Admission(newcomer) => {
+fn serve_command(node: &Node, id: &str, command: &str) -> anyhow::Result<Response> {
+    let token = super::find_token(node, id)?;
+    super::ensure_not_expired(node, &token)?;
+    let bound_node = token.node.as_deref().context("the key is not bound to a node")?;
+    match parse_command(command)? {
+        PvecmCommand::LoginTest => Ok(Response::Output(String::new())),
+        PvecmCommand::Version => Ok(Response::Output(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIMEOUT))?.stdout)),
+        PvecmCommand::Admission(newcomer) => {
             ensure!(
-                newcomer.name.eq_ignore_ascii_case(bound),
-                "this key is for node {bound:?}, not {:?}",
+                newcomer.name.eq_ignore_ascii_case(bound_node),
+                "this key is for node {bound_node:?}, not {:?}",
                 newcomer.name
             );
             let spender = Some((&token, token.public_key.as_str()));
             super::admit(node, &token.cluster_name, newcomer, &token.public_key, spender)?;
-            Ok(Served::Output(String::new()))
+            Ok(Response::Output(String::new()))
         }
-        Demand::Files(flags) => {
+        PvecmCommand::Files(flags) => {
             ensure!(
                 matches!(registry::state(node, id)?, TokenState::Spent(_)),
-                "node {bound:?} was not admitted with this key"
+                "node {bound_node:?} was not admitted with this key"
             );
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
             let standing = observe::membership_state::MembershipState::query(node, &conf)?;
-            ensure!(conf.node(bound).is_some(), "node {bound:?} is not listed");
-            ensure!(!standing.online.contains(bound), "node {bound:?} is a member already");
+            ensure!(conf.node(bound_node).is_some(), "node {bound_node:?} is not in the cluster's node list");
+            ensure!(!standing.online.contains(bound_node), "node {bound_node:?} is already a member");
             let args = ["--server", "--sender", &flags, ".", AUTHKEY, SHARED_CONF];
-            Ok(Served::Becomes(Cmd::new("rsync", args, TOOL_TIME)))
+            Ok(Response::Exec(Cmd::new("rsync", args, TOOL_TIMEOUT)))
         }
     }
 }
 
-/// Reads a line word by word; what is not known is refused.
-fn read(asked: &str) -> anyhow::Result<Demand> {
-    let words: Vec<&str> = asked.split(' ').collect();
+/// Parses a command line argument by argument, and rejects anything unknown.
+fn parse_command(command: &str) -> anyhow::Result<PvecmCommand> {
+    let words: Vec<&str> = command.split(' ').collect();
     match words.as_slice() {
-        // ssh-copy-id looks whether it gets in.
-        ["exit"] => Ok(Demand::Nothing),
-        ["pvecm", "apiver"] => Ok(Demand::Version),
-        ["pvecm", "addnode", name, options @ ..] => Ok(Demand::Admission(newcomer(name, options)?)),
-        ["rsync", "--server", "--sender", flags, ".", AUTHKEY, SHARED_CONF] if is_plain(flags) => {
-            Ok(Demand::Files((*flags).to_owned()))
+        // ssh-copy-id tests whether it can log in.
+        ["exit"] => Ok(PvecmCommand::LoginTest),
+        ["pvecm", "apiver"] => Ok(PvecmCommand::Version),
+        ["pvecm", "addnode", name, options @ ..] => Ok(PvecmCommand::Admission(parse_addnode(name, options)?)),
+        ["rsync", "--server", "--sender", flags, ".", AUTHKEY, SHARED_CONF] if are_allowed_flags(flags) => {
+            Ok(PvecmCommand::Files((*flags).to_owned()))
         }
-        _ => bail!("this key serves one pvecm add --use_ssh and nothing else: {asked:?} is refused"),
+        _ => bail!("this key is only valid for a single \"pvecm add --use_ssh\": the command {command:?} is not allowed"),
     }
 }
 
-/// `-logpqe.LsfxCIvu` and its like: attributes of the files, then what rsync's protocol can do (rsync: `options.c`).
-fn is_plain(flags: &str) -> bool {
-    let Some((kept, protocol)) = flags.strip_prefix('-').and_then(|rest| rest.split_once("e.")) else {
+/// Returns whether rsync's flags have the form of `-logpqe.LsfxCIvu`: the file attributes to preserve, followed by
+/// protocol capabilities (rsync: `options.c`).
+fn are_allowed_flags(flags: &str) -> bool {
+    let Some((preserved, protocol)) = flags.strip_prefix('-').and_then(|rest| rest.split_once("e.")) else {
         return false;
     };
-    kept.bytes().all(|letter| b"lpgoq".contains(&letter))
+    preserved.bytes().all(|letter| b"lpgoq".contains(&letter))
         && protocol.bytes().all(|letter| letter.is_ascii_alphanumeric() || letter == b'.')
 }
 
-fn newcomer(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
+fn parse_addnode(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
     let mut newcomer = NewNode { name: name.to_owned(), ..NewNode::default() };
     let mut fallback = None;
     let number = |value: &str| -> anyhow::Result<u32> {
@@ -109,20 +113,20 @@ fn newcomer(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
     let address = |value: &str| -> anyhow::Result<String> {
         let address = value.split(',').next().unwrap_or_default();
         let address = address.strip_prefix("address=").unwrap_or(address);
-        let address: IpAddr = address.parse().with_context(|| format!("{value:?} is not an address"))?;
+        let address: IpAddr = address.parse().with_context(|| format!("{value:?} is not an IP address"))?;
         Ok(address.to_string())
     };
     for pair in options.chunks(2) {
-        let [option, value] = pair else { bail!("{:?} has no value", pair[0]) };
+        let [option, value] = pair else { bail!("option {:?} has no value", pair[0]) };
         match *option {
-            // Ours never overwrites a name.
+            // These options are ignored, because this admission never overwrites an existing node.
             "--force" | "--apiversion" => {}
             "--nodeid" => newcomer.nodeid = Some(number(value)?),
             "--votes" => newcomer.votes = Some(number(value)?),
             "--new_node_ip" => fallback = Some(address(value)?),
             other => {
                 let link = other.strip_prefix("--link").and_then(|number| number.parse().ok());
-                let link = link.with_context(|| format!("option {other:?} is refused"))?;
+                let link = link.with_context(|| format!("option {other:?} is not allowed"))?;
                 newcomer.links.insert(link, address(value)?);
             }
         }
@@ -138,29 +142,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_pvecm_add_asks_for_is_read() {
-        // As OpenSSH's ssh-copy-id, PVE 9.1 and rsync 3.4 send it.
-        assert_eq!(read("exit").unwrap(), Demand::Nothing);
-        assert_eq!(read("pvecm apiver").unwrap(), Demand::Version);
+    fn commands_of_pvecm_add_are_parsed() {
+        // These are the commands as sent by OpenSSH's ssh-copy-id, PVE 9.1 and rsync 3.4.
+        assert_eq!(parse_command("exit").unwrap(), PvecmCommand::LoginTest);
+        assert_eq!(parse_command("pvecm apiver").unwrap(), PvecmCommand::Version);
         let line = "pvecm addnode pve2 --force 1 --nodeid 7 --votes 2 --link1 10.89.0.12 --link0 10.88.0.12,priority=20";
-        let wanted = NewNode {
+        let expected = NewNode {
             name: "pve2".into(),
             links: [(0, "10.88.0.12".into()), (1, "10.89.0.12".into())].into(),
             nodeid: Some(7),
             votes: Some(2),
         };
-        assert_eq!(read(line).unwrap(), Demand::Admission(wanted));
-        let Demand::Admission(found) = read("pvecm addnode pve2 --force 1 --new_node_ip 10.88.0.12").unwrap()
+        assert_eq!(parse_command(line).unwrap(), PvecmCommand::Admission(expected));
+        let PvecmCommand::Admission(found) = parse_command("pvecm addnode pve2 --force 1 --new_node_ip 10.88.0.12").unwrap()
         else {
             panic!()
         };
         assert_eq!(found.links[&0], "10.88.0.12");
         let line = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
-        assert_eq!(read(line).unwrap(), Demand::Files("-logpqe.LsfxCIvu".into()));
+        assert_eq!(parse_command(line).unwrap(), PvecmCommand::Files("-logpqe.LsfxCIvu".into()));
     }
 
     #[test]
-    fn whatever_else_is_asked_for_is_refused() {
+    fn all_other_commands_are_rejected() {
         let files = "/etc/corosync/authkey /etc/pve/corosync.conf";
         for line in [
             "",
@@ -183,7 +187,7 @@ mod tests {
             &format!("rsync --server --sender -logpqe.LsfxCIvu . {files} /etc/shadow"),
             &format!("rsync --server --sender -logpqe.LsfxCIvu .  {files}"),
         ] {
-            assert!(read(line).is_err(), "{line:?} is let through");
+            assert!(parse_command(line).is_err(), "{line:?} was accepted");
         }
     }
 }

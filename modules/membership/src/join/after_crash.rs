@@ -1,5 +1,7 @@
-//! What the next run does with a join whose process was killed. If the node is a quorate member by now, the join is finished.
-//! If it had become a member and lacks quorum, the run refuses. Otherwise `rollback` undoes the join.
+//! Recovers a join whose process was killed, during the next run.
+//!
+//! If the node is a quorate member by then, the join is finished. If it had become a member but has no quorum, the run
+//! refuses to continue. Otherwise `rollback` rolls the join back.
 
 use std::time::Duration;
 
@@ -10,55 +12,57 @@ use operation::{Journal, Run};
 use serde_json::Value;
 use tools::names;
 
-use super::finish::{self, Api};
+use super::finish::{self, ApiRestart};
 use super::{api, conclude, token};
 use crate::guests::staging;
 
-/// How long a corosync that runs may take to find the others.
-const SETTLING: Duration = Duration::from_secs(10);
-/// How long a node that has been a member may take to see quorum again, as after it booted.
-const QUORUM_TIME: Duration = Duration::from_secs(30);
+/// How long a running corosync may take to find the other members.
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node that has been a member may take to regain quorum, for example after a reboot.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether a join whose process was killed can be settled now. Without quorum it could not be finished, and undoing it would
-/// take from a member what may be the last copy of the cluster's configuration. That is what leaving the cluster is about,
-/// but for guests, whose configuration must be named.
-pub fn may_settle(node: &Node, journal: &Journal, is_to_leave: bool) -> anyhow::Result<()> {
-    let Some(cluster) = journal.marks.get(finish::MEMBER) else { return Ok(()) };
-    let is_being_undone = journal.marks.get("pmxcfs").is_some_and(|mark| mark == "restored");
-    if is_being_undone || !node.exists(LOCAL_CONF) {
+/// Fails unless a join whose process was killed can be resumed or rolled back now.
+///
+/// A member without quorum cannot finish its join, and a rollback would remove what may be the last copy of the
+/// cluster's configuration. That is intended when the node is to leave the cluster, unless it has guests, whose
+/// configuration must be specified explicitly.
+pub fn ensure_recoverable(node: &Node, journal: &Journal, is_leaving: bool) -> anyhow::Result<()> {
+    let Some(cluster) = journal.marks.get(finish::MEMBER_MARK) else { return Ok(()) };
+    let is_rolling_back = journal.marks.get("pmxcfs").is_some_and(|mark| mark == "restored");
+    if is_rolling_back || !node.exists(LOCAL_CONF) {
         return Ok(());
     }
     let name = names::own_name(node)?;
-    if is_to_leave && !staging::is_pending(node) && observe::guests(node, &name)?.is_empty() {
+    if is_leaving && !staging::is_pending(node) && observe::guests(node, &name)?.is_empty() {
         return Ok(());
     }
-    let soon = Deadline::after(node, QUORUM_TIME);
-    observe::wait_until_quorate(node, cluster, &[], soon).map(drop).with_context(|| {
+    let deadline = Deadline::after(node, QUORUM_TIMEOUT);
+    observe::wait_until_quorate(node, cluster, &[], deadline).map(drop).with_context(|| {
         format!(
             "{} was interrupted after this node became a member, and needs quorum to finish: run \"systemctl start \
-             pve-cluster\" here, start the other members, and run again\n  only if all others are off for good: \"pvecm \
-             expected 1\" here, which otherwise splits the cluster",
+             pve-cluster\" here, start the other members, and run again\n  only if all others are permanently lost: \
+             run \"pvecm expected 1\" here (otherwise it splits the cluster)",
             journal.title()
         )
     })
 }
 
-/// Finishes a join whose process was killed, when corosync has made the node a quorate member meanwhile: the others
-/// count on it already.
+/// Finishes a join whose process was killed, if corosync has made the node a quorate member in the meantime. The other
+/// members already depend on it.
 pub(super) fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
     let Some(cluster_name) = run.mark_value("cluster_name").map(str::to_owned) else { return Ok(None) };
     if run.mark_value("pvecm").is_some() {
-        api::stop_what_runs(run.node);
+        api::kill_unit_processes(run.node);
     }
-    let soon = run.deadline.within(run.node, SETTLING);
+    let deadline = run.deadline.within(run.node, MEMBERSHIP_TIMEOUT);
     if !run.node.exists(LOCAL_CONF)
-        || observe::wait_until_quorate(run.node, &cluster_name, &[], soon).is_err()
+        || observe::wait_until_quorate(run.node, &cluster_name, &[], deadline).is_err()
     {
         return Ok(None);
     }
     let name = names::own_name(run.node)?;
     finish::wait_for_membership(run, &cluster_name, &name)?;
-    finish::complete(run, &name, Api::Awaited)?;
-    token::forget(run)?;
+    finish::complete(run, &name, ApiRestart::Awaited)?;
+    token::revoke_spent(run)?;
     conclude(run, &cluster_name, &name).map(Some)
 }

@@ -1,4 +1,5 @@
-//! What stays of pmxcfs' database when it makes way: beside PVE's own backups, under names of the same kind, the newest few.
+//! Backs up the pmxcfs database before it is replaced. The backups are stored next to PVE's own and named in the same
+//! way, and only the newest few are kept.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
@@ -10,59 +11,61 @@ use operation::{safety_copy, journal};
 use super::DATABASE;
 use crate::belongings::BACKUP_DIR as DIR;
 
-const BEGINNING: &str = "config-";
-/// A dump's ending, and those of the files themselves.
-const DUMP: &str = ".sql.gz";
-const FILES: [&str; 2] = [".db", ".db-wal"];
-const TOOL_TIME: Duration = Duration::from_secs(60);
+const PREFIX: &str = "config-";
+/// File name suffixes of a dump and of the raw database files.
+const DUMP_SUFFIX: &str = ".sql.gz";
+const FILE_SUFFIXES: [&str; 2] = [".db", ".db-wal"];
+const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A dump of the database, which stays where it is; in words.
-pub fn of_database(node: &Node) -> anyhow::Result<String> {
-    let kept = new(node)?;
-    let name = format!("{kept}.sql");
-    let dump = node.run(&Cmd::new("sqlite3", [DATABASE[0], ".dump"], TOOL_TIME));
+/// Writes a dump of the database and leaves the database in place. Returns a description of the backup.
+pub fn dump_database(node: &Node) -> anyhow::Result<String> {
+    let backup_path = new_backup_path(node)?;
+    let name = format!("{backup_path}.sql");
+    let dump = node.run(&Cmd::new("sqlite3", [DATABASE[0], ".dump"], TOOL_TIMEOUT));
     let dump = dump.ok().filter(|output| output.is_success() && output.stdout.contains("COMMIT"));
     let Some(dump) = dump else {
-        // The snapshot's time ends with the join: without a dump the files themselves stay, the log beside them too.
-        for (path, ending) in DATABASE.iter().zip(FILES) {
+        // The snapshot is discarded after the join. Without a dump, the database file and its write-ahead log are kept
+        // instead.
+        for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES) {
             if let Some(bytes) = node.read_bytes(path)? {
-                node.write(&format!("{kept}{ending}"), &bytes, FileMode::Private)?;
+                node.write(&format!("{backup_path}{suffix}"), &bytes, FileMode::Private)?;
             }
         }
-        forget_old(node)?;
-        return Ok(format!("{kept}.db, as it is: sqlite3 can't read it"));
+        prune(node)?;
+        return Ok(format!("{backup_path}.db, a plain copy because sqlite3 cannot read the database"));
     };
     node.write(&name, dump.stdout.as_bytes(), FileMode::Private)?;
-    node.run_ok(&Cmd::new("gzip", ["-f", name.as_str()], TOOL_TIME))?;
-    forget_old(node)?;
+    node.run_ok(&Cmd::new("gzip", ["-f", name.as_str()], TOOL_TIMEOUT))?;
+    prune(node)?;
     Ok(format!("{name}.gz"))
 }
 
-/// Moves the database out of the way, which needs no room on the disk.
+/// Moves the database into the backup directory, which needs no free disk space.
 pub(super) fn move_database(node: &Node) -> anyhow::Result<()> {
-    let kept = new(node)?;
-    for (path, ending) in DATABASE.iter().zip(FILES).filter(|(path, _)| node.exists(path)) {
-        let to = format!("{kept}{ending}");
+    let backup_path = new_backup_path(node)?;
+    for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES).filter(|(path, _)| node.exists(path)) {
+        let to = format!("{backup_path}{suffix}");
         std::fs::rename(node.path(path), node.path(&to))
             .with_context(|| format!("cannot move {path:?} to {to:?}"))?;
     }
-    forget_old(node)
+    prune(node)
 }
 
-/// A dump has all keys of the node, and Proxmox VE leaves its mode and that of the folder to the umask.
-pub(super) fn prepare(node: &Node) -> anyhow::Result<()> {
+/// Creates the backup directory and makes it private. A dump contains all of the node's keys, and Proxmox VE leaves the
+/// mode of both the dump and the directory to the umask.
+pub(super) fn create_directory(node: &Node) -> anyhow::Result<()> {
     node.create_private_dir(DIR)?;
     std::fs::set_permissions(node.path(DIR), PermissionsExt::from_mode(0o700))
-        .with_context(|| format!("cannot close {DIR:?} to others"))
+        .with_context(|| format!("cannot restrict the permissions of {DIR:?}"))
 }
 
-fn new(node: &Node) -> anyhow::Result<String> {
-    prepare(node)?;
-    Ok(format!("{DIR}/{BEGINNING}{}", journal::unix_seconds(node)))
+fn new_backup_path(node: &Node) -> anyhow::Result<String> {
+    create_directory(node)?;
+    Ok(format!("{DIR}/{PREFIX}{}", journal::unix_seconds(node)))
 }
 
-fn forget_old(node: &Node) -> anyhow::Result<()> {
-    [DUMP, FILES[0], FILES[1]].iter().try_for_each(|ending| safety_copy::prune(node, DIR, BEGINNING, ending))
+fn prune(node: &Node) -> anyhow::Result<()> {
+    [DUMP_SUFFIX, FILE_SUFFIXES[0], FILE_SUFFIXES[1]].iter().try_for_each(|suffix| safety_copy::prune(node, DIR, PREFIX, suffix))
 }
 
 #[cfg(test)]
@@ -85,22 +88,22 @@ mod tests {
     }
 
     #[test]
-    fn a_database_that_sqlite3_cant_read_is_kept_as_it_is_and_the_newest_ten_stay() {
+    fn unreadable_database_is_copied_unchanged_and_the_newest_ten_backups_are_kept() {
         let fake = without_sqlite3();
         let node = fake.node();
-        let message = of_database(&node).unwrap();
+        let message = dump_database(&node).unwrap();
         assert_eq!(contents(&node), ["everything that this node had", "and its log"], "{message}");
         for second in 10..30 {
             fake.write(&format!("{DIR}/config-17000000{second}.db"), "older");
         }
-        of_database(&node).unwrap();
+        dump_database(&node).unwrap();
         let kept = node.list(DIR).unwrap();
         assert_eq!(kept.iter().filter(|name| name.ends_with(".db")).count(), safety_copy::MAX_COPIES, "{kept:?}");
         assert!(contents(&node).contains(&"everything that this node had".to_owned()), "{kept:?}");
     }
 
     #[test]
-    fn a_database_that_makes_way_is_moved() {
+    fn replaced_database_is_moved_to_the_backup_directory() {
         let fake = without_sqlite3();
         let node = fake.node();
         move_database(&node).unwrap();

@@ -1,5 +1,5 @@
-//! Whether this node may join, on plain facts and on the material: everything that PVE would notice too late or
-//! not at all. Nothing here changes anything.
+//! Checks whether this node may join, based on its facts and the join data. The checks cover everything that PVE would
+//! notice too late or not at all, and they change nothing.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,151 +16,156 @@ use tools::api::{Peer, PeerCluster};
 use crate::admission::{self, NewNode};
 use crate::credential::seal::JoinData;
 
-/// Every reason why this node can't join a cluster or be made into one; empty when it may.
-/// `ignores_guests`: it is the first node of a cluster, or takes its guests along.
-pub fn node_faults(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: bool) -> Vec<String> {
-    let mut faults = Vec::new();
+/// Returns every reason why this node cannot join or create a cluster. The list is empty if it can.
+///
+/// Set `ignores_guests` if the node is the first of a cluster or imports its guests.
+pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: bool) -> Vec<String> {
+    let mut problems = Vec::new();
     let name = &facts.node;
     if facts.version.is_none() {
-        faults.push("Proxmox VE is not installed on this node".to_owned());
+        problems.push("Proxmox VE is not installed on this node".to_owned());
     }
     if !facts.pmxcfs.mounted {
-        faults.push("/etc/pve is not mounted: see \"systemctl status pve-cluster\"".to_owned());
+        problems.push("/etc/pve is not mounted: see \"systemctl status pve-cluster\"".to_owned());
     }
-    faults.extend(facts.ensure_known(&["guests"]).err().map(|error| error.to_string()));
+    problems.extend(facts.ensure_known(&["guests"]).err().map(|error| error.to_string()));
     if !facts.guests.is_empty() && !ignores_guests {
         let ids: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
-        faults.push(format!(
-            "this node has guests ({}), whose configuration a join would replace by the cluster's: take them along \
-             (with_guests), or move them away",
+        problems.push(format!(
+            "this node has guests ({}), and joining would replace their configuration with the cluster's: import \
+             them (with_guests), or move them to another node",
             ids.join(", ")
         ));
     }
-    for remnant in facts.remnants.iter().filter(|remnant| remnant.id != "unfinished-operation") {
-        let remedy = match remnant.id == FORMER_NAME {
+    for leftover in facts.remnants.iter().filter(|leftover| leftover.id != "unfinished-operation") {
+        let remedy = match leftover.id == FORMER_NAME {
             true => "move them first",
-            false => "separate the node as pvecm's manual says",
+            false => "separate the node as described in the pvecm manual",
         };
-        faults.push(format!("{} is left of an earlier cluster: {}; {remedy}", remnant.path, remnant.detail));
+        problems.push(format!("{} is left over from an earlier cluster: {}; {remedy}", leftover.path, leftover.detail));
     }
     if facts.quorum.is_some() && facts.cluster.is_none() {
-        faults.push("corosync is running on this node though it is not in a cluster: stop it".to_owned());
+        problems.push("corosync is running although this node is not in a cluster: stop corosync".to_owned());
     }
-    faults.extend(link_faults(facts, links));
+    problems.extend(link_problems(facts, links));
     let is_own =
         |address: &&String| facts.addresses.iter().any(|own| network::addresses_equal(&own.address, address));
     let usable = facts.name_addresses.iter().find(is_own);
     if usable.is_none() || facts.name_addresses.iter().any(|address| is_loopback(address)) {
-        faults.push(format!(
-            "the node's own name {name:?} resolves to [{}], not to an address of this node only: correct /etc/hosts \
-             (no 127.0.1.1)",
+        problems.push(format!(
+            "the node name {name:?} resolves to [{}], but must resolve to a non-loopback address of this node: \
+             correct /etc/hosts, and do not use 127.0.1.1",
             facts.name_addresses.join(", ")
         ));
     }
-    faults
+    problems
 }
 
-/// What is wrong with the links themselves: each address is on an interface of this node, each used once.
-pub fn link_faults(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
-    let mut faults = Vec::new();
+/// Returns the problems with the links themselves. Each address must be configured on an interface of this node and
+/// used only once.
+pub fn link_problems(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
+    let mut problems = Vec::new();
     if links.is_empty() {
-        faults.push("no link is given: name at least link 0 with an address of this node".to_owned());
+        problems.push("no link is specified: specify at least link 0 with an address of this node".to_owned());
     }
     for (index, link) in links.iter().enumerate() {
         let number = link.number;
         if number > formats::corosync_conf::MAX_LINK {
-            faults.push(format!(
-                "link {number} does not exist: links are 0 to {}",
+            problems.push(format!(
+                "link {number} is invalid: link numbers range from 0 to {}",
                 formats::corosync_conf::MAX_LINK
             ));
         }
         if !facts.addresses.iter().any(|own| network::addresses_equal(&own.address, &link.address)) {
-            faults.push(format!(
-                "address {} of link {number} is on no interface of this node: its addresses are {}",
+            problems.push(format!(
+                "address {} of link {number} is not configured on any interface of this node, whose addresses are {}",
                 link.address,
                 facts.addresses.iter().map(|own| own.address.as_str()).collect::<Vec<_>>().join(", ")
             ));
         }
         let is_used = |other: &LinkAddress| network::addresses_equal(&other.address, &link.address);
         if links[..index].iter().any(|other| other.number == number) {
-            faults.push(format!("link {number} is given twice"));
+            problems.push(format!("link {number} is specified twice"));
         } else if links[..index].iter().any(is_used) {
-            faults.push(format!("address {} is given to two links", link.address));
+            problems.push(format!("address {} is used for two links", link.address));
         }
     }
-    faults
+    problems
 }
 
-/// What rules out the material for this node.
-pub fn material_faults(material: &JoinData, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
-    let conf = CorosyncConf::parse(&material.corosync_conf).context("corosync.conf in the join material")?;
+/// Fails unless the join data is for this cluster and lists this node with the given links.
+pub fn validate_join_data(material: &JoinData, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
+    let conf = CorosyncConf::parse(&material.corosync_conf).context("cannot parse corosync.conf in the join data")?;
     ensure!(
         material.cluster_name == cluster_name && conf.cluster_name() == Some(cluster_name),
-        "the join material is for cluster {:?}, not {cluster_name:?}: ask a member of the right cluster",
+        "the join data is for cluster {:?}, not {cluster_name:?}: request it from a member of the correct cluster",
         material.cluster_name
     );
     let findings = conf.problems();
-    ensure!(findings.is_empty(), "the cluster's corosync.conf is not in order: {}", findings.join("; "));
+    ensure!(findings.is_empty(), "the cluster's corosync.conf is invalid: {}", findings.join("; "));
     let listed = conf.node(&material.node).with_context(|| {
-        format!("the join material does not list node {:?}: ask pve_cluster_member again", material.node)
+        format!("the join data does not list node {:?}: request new join data with pve_cluster_member", material.node)
     })?;
-    let wanted = corosync_conf::by_number(links);
+    let requested = corosync_conf::by_number(links);
     ensure!(
-        listed.links == wanted,
-        "the cluster lists this node with links {:?}, and {wanted:?} are given: remove it from the cluster with \
-         pve_cluster_member state=absent, or correct the links",
+        listed.links == requested,
+        "the cluster lists this node with links {:?}, but {requested:?} were specified: remove the node from the \
+         cluster with pve_cluster_member state=absent, or correct the links",
         listed.links
     );
     Ok(())
 }
 
-/// How a node can get into a cluster that would take it.
+/// When a node can join a cluster that is able to accept it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Opening {
-    /// At once.
-    Free,
-    /// After these nodes, which are joining or did not finish.
-    Behind(Vec<String>),
-    /// Once the entry is removed that an earlier join of this node has left.
-    ListedBefore,
+pub enum Readiness {
+    /// The node can join immediately.
+    Ready,
+    /// The node must wait for these nodes, which are joining or have not finished their join.
+    WaitingFor(Vec<String>),
+    /// The node can join once the entry left by its own earlier join has been removed.
+    StaleEntry,
 }
 
-/// The peer's cluster. One that is without quorum although nobody joins has a short while to get it back.
-pub fn settled_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<PeerCluster>> {
+/// Queries the peer's cluster. If the cluster has no quorum although no node is joining, it is given a short time to
+/// regain quorum.
+pub fn stable_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<PeerCluster>> {
     let deadline = Deadline::after(node, admission::join_lock::STABILISATION_TIMEOUT);
     deadline.wait(node, "the peer's quorum", Duration::from_secs(1), || {
         let cluster = peer.cluster()?;
-        let is_unsettled =
+        let is_unstable =
             cluster.as_ref().is_some_and(|cluster| !cluster.is_quorate && !cluster.has_pending_node);
-        Ok(match is_unsettled && !deadline.is_expired(node) {
-            true => Progress::Pending("there is none".to_owned()),
+        Ok(match is_unstable && !deadline.is_expired(node) {
+            true => Progress::Pending("the peer has no quorum".to_owned()),
             false => Progress::Done(cluster),
         })
     })
 }
 
-/// How a node can get into the cluster that a peer's API shows; the error is what prevents it.
-pub fn opening(
+/// Determines when a node can join the cluster that a peer's API reports. Fails with the reason if it cannot join at
+/// all.
+pub fn readiness(
     peer: IpAddr,
     cluster: Option<&PeerCluster>,
     cluster_name: &str,
     newcomer: &NewNode,
-) -> anyhow::Result<Opening> {
+) -> anyhow::Result<Readiness> {
     let Some(cluster) = cluster else {
-        bail!("peer {peer} is not in a cluster: create {cluster_name:?} there first, or name a member of it");
+        bail!("peer {peer} is not in a cluster: create {cluster_name:?} there first, or specify a member of that \
+             cluster");
     };
     ensure!(
         cluster.name == cluster_name,
-        "peer {peer} is in cluster {:?}, not {cluster_name:?}: name a member of the right one",
+        "peer {peer} is in cluster {:?}, not {cluster_name:?}: specify a member of the correct cluster",
         cluster.name
     );
     ensure!(
         !cluster.is_ha_active,
-        "high availability is active on peer {peer}, which could be fenced when it loses quorum during the join: \
-         disarm it there first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
+        "high availability is active on peer {peer}, which could be fenced if it loses quorum during the join: \
+         disarm HA there first (pve_ha_disarm, or sddc.pve.site with -e pve_ha_disarm=true)"
     );
     let offline = cluster.nodes.iter().map(|node| &node.name).filter(|name| !cluster.online.contains(name));
-    let standing = MembershipState {
+    let membership = MembershipState {
         pending: match &cluster.node_without_certificate {
             Some(name) => [name.clone()].into(),
             None => offline.filter(|_| cluster.has_pending_node).cloned().collect(),
@@ -172,60 +177,62 @@ pub fn opening(
         ..MembershipState::default()
     };
     let name = &newcomer.name;
-    let decide = |standing: &MembershipState| {
-        admission::decide(standing, std::slice::from_ref(newcomer))
-            .map_err(|faults| anyhow::anyhow!(faults.join("; ")))
+    let decide = |membership: &MembershipState| {
+        admission::decide(membership, std::slice::from_ref(newcomer))
+            .map_err(|problems| anyhow::anyhow!(problems.join("; ")))
     };
     if cluster.has_node(name) {
         ensure!(
-            decide(&standing)?.online.is_empty(),
-            "node {name:?} is a member already, and this node is not that one"
+            decide(&membership)?.online.is_empty(),
+            "another host is already a member under the name {name:?}"
         );
         ensure_removable(peer, cluster, name)
-            .with_context(|| format!("node {name:?} is listed in {cluster_name:?} already"))?;
+            .with_context(|| format!("node {name:?} is already in the node list of {cluster_name:?}"))?;
     }
     let holders = cluster.join_locks.iter().filter(|turn| turn.blocks(name, cluster.now)).map(|turn| &turn.node);
     let mut ahead: Vec<String> = holders.cloned().collect();
     if ahead.is_empty() {
-        ahead.extend(standing.pending.iter().filter(|pending| *pending != name).cloned());
+        ahead.extend(membership.pending.iter().filter(|pending| *pending != name).cloned());
     }
-    decide(&standing.after_joining(&ahead))?;
+    decide(&membership.after_joining(&ahead))?;
     Ok(match (ahead.is_empty(), cluster.has_node(name)) {
-        (false, _) => Opening::Behind(ahead),
-        (true, true) => Opening::ListedBefore,
-        (true, false) => Opening::Free,
+        (false, _) => Readiness::WaitingFor(ahead),
+        (true, true) => Readiness::StaleEntry,
+        (true, false) => Readiness::Ready,
     })
 }
 
-/// Whether the API may take a listed node off the list: as `withdrawal` decides it on a member, by what the API shows.
+/// Fails unless a node may be removed from the node list through the API. This applies the rules that `withdrawal`
+/// applies on a member, to the state that the API reports.
 pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) -> anyhow::Result<()> {
-    let is_never_up = cluster.node_without_certificate.as_deref() == Some(name);
-    let is_only_one_off =
+    let was_never_online = cluster.node_without_certificate.as_deref() == Some(name);
+    let are_others_online =
         cluster.nodes.iter().all(|node| node.name == name || cluster.online.contains(&node.name));
     ensure!(
-        cluster.is_quorate || !is_never_up || cluster.nodes.len() > 2,
-        "the cluster has no quorum without this node, so its API can't remove it: on {peer} run \"pvecm expected 1\" and \
-         \"pvecm delnode {name}\", then run this again"
+        cluster.is_quorate || !was_never_online || cluster.nodes.len() > 2,
+        "the cluster has no quorum without this node, so the node cannot be removed through the API: on {peer} run \
+         \"pvecm expected 1\" and \"pvecm delnode {name}\", then run the join again"
     );
-    // PVE has corosync kill the node's id.
+    // PVE tells corosync to kill the node by its ID, which would also hit another node with the same ID.
     let ids = || cluster.nodes.iter().map(|node| (node.name == name, node.nodeid));
     let shares_id = ids().any(|(is_own, id)| is_own && ids().any(|other| other == (false, id)));
     ensure!(
-        cluster.is_quorate && is_never_up && is_only_one_off && !shares_id,
-        "only a member can check whether it may be removed: use sddc.pve.remove -e pve_remove={name}, or pve_cluster_member \
-         state=absent on {peer}"
+        cluster.is_quorate && was_never_online && are_others_online && !shares_id,
+        "only a member can check whether the node may be removed: use sddc.pve.remove -e pve_remove={name}, or \
+         pve_cluster_member state=absent on {peer}"
     );
     Ok(())
 }
 
-/// This node's links for a cluster in which a member has these: for each one, the only address of this node in the same network.
-pub fn links_like(member: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
-    let link = |(number, theirs): (&u8, &String)| {
-        let is_near = |own: &&Address| {
-            Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(theirs))
+/// Derives this node's links from a member's. Each link gets this node's address in the same network. Returns `None`
+/// unless every link has exactly one such address.
+pub fn matching_links(member: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
+    let link = |(number, member_address): (&u8, &String)| {
+        let is_in_same_network = |own: &&Address| {
+            Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(member_address))
         };
-        let near: Vec<&Address> = facts.addresses.iter().filter(is_near).collect();
-        let [own] = near[..] else { return None };
+        let candidates: Vec<&Address> = facts.addresses.iter().filter(is_in_same_network).collect();
+        let [own] = candidates[..] else { return None };
         Some(LinkAddress { number: *number, address: own.address.clone(), priority: None })
     };
     member.iter().map(link).collect::<Option<Vec<_>>>().filter(|links| !links.is_empty())

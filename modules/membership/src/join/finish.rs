@@ -1,5 +1,5 @@
-//! What makes a quorate member complete: its certificate of the cluster's CA, root's keys as PVE sets them up,
-//! the API restarted with the new certificate. Also what a join leaves undone when it dies late.
+//! Completes the join of a quorate member: a certificate from the cluster's CA, root's keys as PVE sets them up, and a
+//! restart of the API with the new certificate. These are also the steps that remain when a join is interrupted late.
 
 use std::time::Duration;
 
@@ -10,38 +10,39 @@ use operation::Run;
 use operation::snapshot::Snapshot;
 use tools::{names, services};
 
-use super::{logins, watch};
+use super::{root_keys, watch};
 use crate::belongings;
 use crate::guests::staging;
 
-/// How often PVE's certificate run is repeated: it loses races on /etc/pve/priv/authorized_keys with the other
-/// nodes, and then leaves a member without certificate.
-const CERTIFICATE_TRIES: u32 = 3;
-/// What is restarted once the node is a member: the second one shows the certificate.
-pub(super) const UNITS: [&str; 2] = ["pvedaemon", "pveproxy"];
-/// systemd takes a job that nobody waits for at once.
-const QUEUED: Duration = Duration::from_secs(30);
+/// How often `pvecm updatecerts` is attempted. It can lose a race with other nodes on /etc/pve/priv/authorized_keys,
+/// and then leaves the member without a certificate.
+const CERTIFICATE_ATTEMPTS: u32 = 3;
+/// The units that are restarted once the node is a member. The second one serves the certificate.
+pub(super) const API_UNITS: [&str; 2] = ["pvedaemon", "pveproxy"];
+/// Timeout for commands that do not wait for their effect. systemd accepts such a job immediately.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts";
-const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
+const ROOT_CA: &str = "/etc/pve/pve-root-ca.pem";
 const PROXY_PID: &str = "/run/pveproxy/pveproxy.pid";
 
-/// Mark of a node that has been a quorate member in this join: its database is the cluster's, and others count on it.
-pub(super) const MEMBER: &str = "member";
+/// The journal mark for a node that has been a quorate member during this join. From then on it has the cluster's
+/// database, and other members depend on it.
+pub(super) const MEMBER_MARK: &str = "member";
 
-/// How far the API's restart belongs to the join.
+/// Whether the join waits for the API to restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Api {
-    /// To its end.
+pub(super) enum ApiRestart {
+    /// The join waits until the restart has finished.
     Awaited,
-    /// To its beginning: others may join meanwhile, and validation sees how it ended.
-    Begun,
+    /// The join only triggers the restart. Other nodes can join in the meantime, and validation checks the result.
+    Triggered,
 }
 
-/// Whether a member has its guests, and what the last step of PVE's own join leaves behind.
+/// Returns whether a member has imported its guests and has the files that the last step of PVE's own join creates.
 pub fn is_complete(node: &Node, name: &str) -> bool {
     let own = format!("/etc/pve/nodes/{name}");
-    // updatecerts writes the certificate first and the known hosts last (`updatecerts_and_ssh`); PVE 7 knows no
-    // ssh_known_hosts of a node, so there only the certificate counts.
+    // updatecerts writes the certificate first and the known hosts last (`updatecerts_and_ssh`). PVE 7 has no per-node
+    // ssh_known_hosts, so only the certificate is checked there.
     let has_others = node
         .list("/etc/pve/nodes")
         .unwrap_or_default()
@@ -57,27 +58,27 @@ pub(super) fn wait_for_membership(run: &mut Run<'_>, cluster_name: &str, name: &
     run.step("wait for quorum", |run| {
         let view = wait_until_quorate(run.node, cluster_name, run.deadline)?;
         let others = wait_for_files(run, name)?;
-        run.mark(MEMBER, cluster_name)?;
+        run.mark(MEMBER_MARK, cluster_name)?;
         Ok(((), format!("config version {}, files of {}", view.config_version, others.join(", "))))
     })?;
-    logins::let_in(run)
+    root_keys::unblock(run)
 }
 
-/// Waits until corosync, which has been started, and pmxcfs have quorum.
+/// Waits until corosync and pmxcfs have quorum. corosync must already have been started.
 pub(super) fn wait_until_quorate(
     node: &Node,
     cluster_name: &str,
     deadline: Deadline,
 ) -> anyhow::Result<observe::ClusterView> {
-    watch::while_running(node, deadline, |soon| observe::wait_until_quorate(node, cluster_name, &[], soon))
+    watch::while_running(node, deadline, |short_deadline| observe::wait_until_quorate(node, cluster_name, &[], short_deadline))
 }
 
 fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {
     let node = run.node;
-    run.deadline.wait(node, "/etc/pve to show the cluster's files", Duration::from_millis(100), || {
-        // Nodes that join together may have quorum among themselves for a moment, with corosync.conf and nothing else.
-        if let Some(lacking) = [SHARED_CONF, AUTHORITY].into_iter().find(|path| !node.exists(path)) {
-            return Ok(Progress::Pending(format!("no {lacking}")));
+    run.deadline.wait(node, "the cluster's files to appear in /etc/pve", Duration::from_millis(100), || {
+        // Nodes that join together may briefly have quorum among themselves, with no file other than corosync.conf.
+        if let Some(missing) = [SHARED_CONF, ROOT_CA].into_iter().find(|path| !node.exists(path)) {
+            return Ok(Progress::Pending(format!("{missing} is missing")));
         }
         let mut others = node.list("/etc/pve/nodes")?;
         others.retain(|name| name != own);
@@ -88,16 +89,17 @@ fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {
     })
 }
 
-/// Gives the member its guests, certificate and keys, and the API the new certificate.
-pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Result<()> {
+/// Imports the member's guests, creates its certificate and keys, and restarts the API with the new certificate.
+pub(super) fn complete(run: &mut Run<'_>, name: &str, api: ApiRestart) -> anyhow::Result<()> {
     staging::import(run)?;
     let known_hosts = linked_known_hosts(run.node)?;
-    // It shows no certificate, so it need not wait for one. Refused, it is asked again with the proxy.
+    // pvedaemon does not serve a certificate, so it can be reloaded before there is one. If that fails, it is retried
+    // along with pveproxy.
     run.mark("api", "restarted")?;
-    let is_begun = begin_reload(run.node, "pvedaemon").is_ok();
+    let is_triggered = trigger_reload(run.node, "pvedaemon").is_ok();
     run.step("pvecm updatecerts --force", |run| {
         let mut last = String::new();
-        for attempt in 1..=CERTIFICATE_TRIES {
+        for attempt in 1..=CERTIFICATE_ATTEMPTS {
             observe::wait_until_writable(run.node, run.deadline)?;
             let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
             let output = run.node.run(&cmd)?;
@@ -108,26 +110,26 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: Api) -> anyhow::Resul
         }
         ensure!(
             is_complete(run.node, name),
-            "this node has no certificate of the cluster after {CERTIFICATE_TRIES} runs of \"pvecm updatecerts \
-             --force\": {last}"
+            "this node still has no certificate from the cluster's CA after {CERTIFICATE_ATTEMPTS} runs of \"pvecm \
+             updatecerts --force\": {last}"
         );
         Ok(((), last))
     })?;
     if let Some(text) = known_hosts {
-        // PVE takes its link out of the way (`ssh_unmerge_known_hosts`): the list belongs to this node again.
+        // PVE removes its symlink (`ssh_unmerge_known_hosts`), so the known hosts become a local file again.
         run.node.remove(KNOWN_HOSTS)?;
         run.node.write(KNOWN_HOSTS, text.as_bytes(), FileMode::Public)?;
     }
-    put_back(run, name)?;
-    let units = if is_begun { &UNITS[1..] } else { &UNITS };
+    restore_own_files(run, name)?;
+    let units = if is_triggered { &API_UNITS[1..] } else { &API_UNITS };
     match api {
-        Api::Awaited => restart_api(run, units),
-        Api::Begun => begin_restart(run, units),
+        ApiRestart::Awaited => restart_api(run, units),
+        ApiRestart::Triggered => trigger_restart(run, units),
     }
 }
 
-/// Gives the member the files again that were its own. Returns whether the API has another certificate by that.
-pub(super) fn put_back(run: &mut Run<'_>, name: &str) -> anyhow::Result<bool> {
+/// Restores the node's own files from the snapshot. Returns whether this changed the API's certificate.
+pub(super) fn restore_own_files(run: &mut Run<'_>, name: &str) -> anyhow::Result<bool> {
     let Some(snapshot) = Snapshot::open(run.node, run.id())? else { return Ok(false) };
     let mut files = Vec::new();
     for path in belongings::own_files(name) {
@@ -138,7 +140,7 @@ pub(super) fn put_back(run: &mut Run<'_>, name: &str) -> anyhow::Result<bool> {
     }
     run.step("put this node's own files back", |run| {
         observe::wait_until_writable(run.node, run.deadline)?;
-        // pmxcfs gives them their mode.
+        // pmxcfs determines the mode of these files.
         files
             .iter()
             .try_for_each(|(path, content)| run.node.write(path, content, FileMode::Private).map(drop))?;
@@ -147,51 +149,55 @@ pub(super) fn put_back(run: &mut Run<'_>, name: &str) -> anyhow::Result<bool> {
     })
 }
 
-fn begin_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
+fn trigger_restart(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
     run.step("begin to restart the API", |run| {
-        // The node is a member, and validation looks at what the API serves.
-        for error in units.iter().filter_map(|unit| begin_reload(run.node, unit).err()) {
+        // A failure is only a warning: the node is a member, and validation checks which certificate the API serves.
+        for error in units.iter().filter_map(|unit| trigger_reload(run.node, unit).err()) {
             run.warn(format!("the API may not have been restarted: {error:#}"));
         }
-        let late = retire_workers(run.node).err().map(|error| format!(" | its old workers stay: {error:#}"));
-        Ok(((), units.join(", ") + &late.unwrap_or_default()))
+        let worker_error = retire_workers(run.node).err().map(|error| format!(" | cannot stop the old pveproxy workers: {error:#}"));
+        Ok(((), units.join(", ") + &worker_error.unwrap_or_default()))
     })
 }
 
-/// Tells the workers of a pveproxy that restarts to finish their connections and take no more. It would do that itself five seconds
-/// after its restart (PVE/Daemon.pm, `$terminate_old_workers`), and until then they show the former certificate now and then. New
-/// connections wait at its socket.
+/// Tells the workers of a restarting pveproxy to finish their connections and accept no new ones.
+///
+/// pveproxy would do this itself five seconds after its restart (PVE/Daemon.pm, `$terminate_old_workers`), but until
+/// then the workers would occasionally serve the old certificate. New connections queue at the socket.
 fn retire_workers(node: &Node) -> anyhow::Result<()> {
     let Some(pid) = node.read(PROXY_PID)? else { return Ok(()) };
     let output =
-        node.run(&Cmd::new("pkill", ["--parent", pid.trim(), "--full", "^pveproxy worker"], QUEUED))?;
-    // With 1 there was none (pkill(1)).
+        node.run(&Cmd::new("pkill", ["--parent", pid.trim(), "--full", "^pveproxy worker"], COMMAND_TIMEOUT))?;
+    // Exit code 1 means that no process matched (pkill(1)).
     ensure!(matches!(output.code, Some(0 | 1)), "{}", output.tail());
     Ok(())
 }
 
-/// Has a daemon of the API restart, and does not wait for it. To reload one that runs, systemd would load all of the API's Perl once
-/// more only to send this signal (PVE/Daemon.pm, `$reload_daemon`), and for pveproxy only after pvedaemon.
-fn begin_reload(node: &Node, unit: &str) -> anyhow::Result<()> {
-    match services::query(node, &[unit], QUEUED)?[unit].is_active() {
-        // systemd 247 of PVE 7 has no `--kill-whom`; later ones take this as short for it.
-        true => services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], QUEUED),
-        false => services::systemctl(node, &["reload-or-restart", "--no-block", unit], QUEUED),
+/// Triggers the restart of an API daemon without waiting for it.
+///
+/// A running daemon is signalled directly. A reload through systemd would load all of the API's Perl code again just to
+/// send this signal (PVE/Daemon.pm, `$reload_daemon`), and would not reload pveproxy until pvedaemon is done.
+fn trigger_reload(node: &Node, unit: &str) -> anyhow::Result<()> {
+    match services::query(node, &[unit], COMMAND_TIMEOUT)?[unit].is_active() {
+        // systemd 247 in PVE 7 does not have `--kill-whom`. Later versions accept this option as an abbreviation of it.
+        true => services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], COMMAND_TIMEOUT),
+        false => services::systemctl(node, &["reload-or-restart", "--no-block", unit], COMMAND_TIMEOUT),
     }
 }
 
 /// Restarts the API and waits until it serves the certificate that is in /etc/pve.
 pub(super) fn restart_api(run: &mut Run<'_>, units: &[&str]) -> anyhow::Result<()> {
-    let complaint = run.step("restart the API", |run| {
+    let reload_error = run.step("restart the API", |run| {
         run.mark("api", "restarted")?;
         let args = std::iter::once("reload-or-restart").chain(units.iter().copied());
         let output = run.node.run(&Cmd::new("systemctl", args, run.deadline.remaining(run.node)))?;
-        // What counts is which certificate is served in the end, and a failed reload may be over by then.
-        let complaint = (!output.is_success()).then(|| output.tail().replace('\n', " | "));
-        Ok((complaint.clone(), complaint.unwrap_or_else(|| units.join(", "))))
+        // Only the certificate that is eventually served matters, and the API may have recovered from a failed reload
+        // by then.
+        let reload_error = (!output.is_success()).then(|| output.tail().replace('\n', " | "));
+        Ok((reload_error.clone(), reload_error.unwrap_or_else(|| units.join(", "))))
     })?;
     wait_for_api(run)
-        .with_context(|| complaint.unwrap_or_else(|| "pvedaemon and pveproxy were restarted".to_owned()))
+        .with_context(|| reload_error.unwrap_or_else(|| "pvedaemon and pveproxy were restarted".to_owned()))
 }
 
 /// Waits until the API serves the certificate that is in /etc/pve.
@@ -202,7 +208,7 @@ pub(super) fn wait_for_api(run: &mut Run<'_>) -> anyhow::Result<()> {
     })
 }
 
-/// The known hosts where they are a link into pmxcfs, as older versions made it.
+/// Returns the known hosts if their file is a symlink into pmxcfs, as older PVE versions set it up.
 fn linked_known_hosts(node: &Node) -> anyhow::Result<Option<String>> {
     let is_link = std::fs::symlink_metadata(node.path(KNOWN_HOSTS)).is_ok_and(|meta| meta.is_symlink());
     if !is_link {

@@ -1,6 +1,7 @@
-//! Makes this node a member of a cluster, wholly or not at all: a snapshot first, then one of the methods, then
-//! what makes a member complete, and the way back when any of it fails. Which nodes may join, and when, is
-//! decided before (`join::check`).
+//! The join operation, which makes this node a member of a cluster either completely or not at all.
+//!
+//! It takes a snapshot, runs one of the join methods and then completes the membership. If any step fails, it rolls
+//! back. Whether and when a node may join is decided beforehand, in `join::check`.
 
 mod after_crash;
 mod api;
@@ -9,11 +10,11 @@ mod brokered;
 pub mod check;
 mod expect;
 mod finish;
-mod logins;
+mod root_keys;
 mod rollback;
 mod ssh;
 mod token;
-mod turn;
+mod lock;
 mod watch;
 mod withdraw;
 
@@ -37,22 +38,23 @@ use crate::credential::seal;
 use crate::guests::{restart, staging};
 use crate::leave::reset;
 use crate::{admission, belongings, effects};
-use finish::Api;
+use finish::ApiRestart;
 pub use finish::is_complete;
-pub use ssh::{SshJoin, user_faults};
+pub use ssh::{SshJoin, check_user_key};
 pub use token::{TokenJoin, question};
 
-/// What is left of a join from the moment that a member is asked.
-const MAY_BE_LISTED: &str = "the cluster may still list it: run this again, or remove it on a member with pve_cluster_member state=absent";
+/// Describes what a failed join may leave in the cluster once the admission has been requested from a member.
+const MAY_BE_LISTED: &str = "the cluster may still list this node: run the join again, or remove the node by running pve_cluster_member \
+     state=absent on a member";
 
-/// pmxcfs' database, with what SQLite keeps beside it.
+/// The pmxcfs database, with SQLite's write-ahead log and shared-memory index.
 const DATABASE: [&str; 3] = [
     "/var/lib/pve-cluster/config.db",
     "/var/lib/pve-cluster/config.db-wal",
     "/var/lib/pve-cluster/config.db-shm",
 ];
 const COROSYNC_FILES: [&str; 2] = ["/etc/corosync", "/var/lib/corosync"];
-/// What a join changes for corosync and PVE's services, outside /etc/pve (`PVE/Cluster/Setup.pm`).
+/// The files outside /etc/pve that a join changes for corosync and the PVE services (`PVE/Cluster/Setup.pm`).
 const SYSTEM_FILES: [&str; 5] = [
     COROSYNC_FILES[0],
     COROSYNC_FILES[1],
@@ -60,80 +62,80 @@ const SYSTEM_FILES: [&str; 5] = [
     "/etc/cron.d/vzdump",
     "/root/etc_cron_vzdump.org",
 ];
-/// What lets root in: brought back last, when everything else is as it was.
+/// The files that control root's SSH access. A rollback restores them last, when everything else is back in place.
 const ACCESS_FILES: [&str; 3] = ["/etc/ssh/sshd_config", sshd::DROP_IN, "/root/.ssh"];
-/// PVE moves root's keys here before it even logs in to the other side.
+/// PVE moves root's authorised keys to this file even before it logs in to the peer.
 const PVE_KEYS: &str = "/etc/pve/priv/authorized_keys";
 
-/// The membership that is wanted.
+/// A request to join this node to a cluster.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster to join.
     pub cluster_name: String,
-    /// This node's name.
+    /// Name of this node.
     pub node: String,
-    /// Its links.
+    /// The corosync links of this node.
     pub links: Vec<LinkAddress>,
-    /// Nodes the cluster had before.
+    /// Number of nodes in the cluster before the join.
     pub nodes_before: usize,
-    /// Whether the join ends only when the API serves the new certificate.
+    /// Whether the join waits until the API serves the new certificate.
     pub wait_for_api: bool,
-    /// Whether its guests come along.
+    /// Whether the node's guests are imported into the cluster.
     #[serde(default)]
     pub with_guests: bool,
-    /// The way in.
-    pub how: How,
+    /// The join method and its parameters.
+    pub how: JoinMethod,
 }
 
-/// Ways into a cluster.
+/// The methods by which a node can join a cluster.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum How {
-    /// With material that a member sealed to this node's key.
+pub enum JoinMethod {
+    /// Joins with join data that a member has encrypted for this node's public key.
     Brokered {
-        /// The sealed text.
+        /// The encrypted join data.
         material: String,
     },
-    /// With a token, which a member takes over ssh.
+    /// Joins with a token, which is presented to a member over SSH.
     Token(TokenJoin),
-    /// Over ssh.
+    /// Joins over SSH, as root or as the dedicated user.
     Ssh(SshJoin),
-    /// With root's password or a ticket, proved before, over a member's API.
+    /// Joins through a member's API, with root's password or a ticket that has already been verified.
     Api {
-        /// Which of them.
+        /// The kind of secret in `password`.
         secret: ApiSecret,
-        /// The member.
+        /// Address of the member.
         peer: IpAddr,
-        /// Its certificate.
+        /// Pinned fingerprint of the member's certificate.
         fingerprint: Fingerprint,
-        /// Id of the credential that the password or ticket came as.
+        /// ID of the credential that contained the password or ticket, if any.
         credential: Option<String>,
-        /// Root's password there, or a ticket in its place.
+        /// Root's password on the member, or a ticket in its place.
         #[serde(serialize_with = "expose")]
         password: SecretString,
-        /// Node id; the lowest free one when none is given.
+        /// Node ID. Defaults to the lowest free ID.
         nodeid: Option<u32>,
-        /// Votes; 1 when none are given.
+        /// Number of votes. Defaults to 1.
         votes: Option<u32>,
     },
-    /// It is a member already, and what makes a member complete is missing.
+    /// Completes the join of a node that is already a member but still lacks its certificate, keys or guests.
     Finish,
 }
 
-/// What proves root to a member's API.
+/// How root authenticates to a member's API.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum ApiSecret {
-    /// Root's password.
+    /// Root's password, passed on standard input.
     Password,
-    /// A ticket.
+    /// A ticket, passed in place of the password.
     Ticket,
-    /// Root's password, typed at a terminal where it is asked for.
+    /// Root's password, typed at the prompt on a terminal.
     Dialogue,
 }
 
-impl How {
-    /// What a join over the API has beside its password or ticket, and that.
+impl JoinMethod {
+    /// Returns the options and the password or ticket of a join through the API, or `None` for other methods.
     fn api(&self) -> Option<(api::Options, &SecretString)> {
         let Self::Api { secret, peer, fingerprint, ref password, nodeid, votes, .. } = *self else {
             return None;
@@ -143,31 +145,31 @@ impl How {
 }
 
 impl Request {
-    /// Name of the credential, for the records.
+    /// Returns the ID of the credential that this join uses, for the audit log.
     pub fn credential(&self) -> Option<String> {
         match &self.how {
-            How::Token(how) => crate::credential::token::Token::parse(&how.token).ok().map(|token| token.id),
-            How::Ssh(how) => how.credential(),
-            How::Api { credential, .. } => credential.clone(),
+            JoinMethod::Token(how) => crate::credential::token::Token::parse(&how.token).ok().map(|token| token.id),
+            JoinMethod::Ssh(how) => how.credential(),
+            JoinMethod::Api { credential, .. } => credential.clone(),
             _ => None,
         }
     }
 
-    /// The method's word.
+    /// Returns the name of the join method, as recorded in the audit log.
     pub fn method(&self) -> &'static str {
         match self.how {
-            How::Brokered { .. } => "brokered",
-            How::Token(_) => "token",
-            How::Ssh(_) => "ssh",
-            How::Api { secret: ApiSecret::Password, .. } => "api",
-            How::Api { secret: ApiSecret::Ticket, .. } => "ticket",
-            How::Api { secret: ApiSecret::Dialogue, .. } => "expect",
-            How::Finish => "finish",
+            JoinMethod::Brokered { .. } => "brokered",
+            JoinMethod::Token(_) => "token",
+            JoinMethod::Ssh(_) => "ssh",
+            JoinMethod::Api { secret: ApiSecret::Password, .. } => "api",
+            JoinMethod::Api { secret: ApiSecret::Ticket, .. } => "ticket",
+            JoinMethod::Api { secret: ApiSecret::Dialogue, .. } => "expect",
+            JoinMethod::Finish => "finish",
         }
     }
 }
 
-/// What a join of a node into a cluster is called.
+/// Returns the operation target that identifies the join of a node to a cluster.
 pub fn target(node: &str, cluster_name: &str) -> String {
     format!("{node} into {cluster_name:?}")
 }
@@ -178,7 +180,7 @@ impl Operation for Request {
     const KIND: &'static str = "join";
     const MAY_WAIT: bool = true;
 
-    /// What the operation is about: the same for every method, since it is the same join.
+    /// The target does not depend on the method, because all methods perform the same join.
     fn target(&self) -> String {
         target(&self.node, &self.cluster_name)
     }
@@ -199,13 +201,13 @@ impl Operation for Request {
 
     fn ensure_recoverable(node: &Node, journal: &Journal, kind: &str, target: &str) -> anyhow::Result<()> {
         let cluster = journal.marks.get("cluster_name").map(String::as_str).unwrap_or_default();
-        let is_to_leave =
+        let is_leaving =
             kind == reset::Request::KIND && target == reset::target(&tools::names::own_name(node)?, cluster);
-        after_crash::may_settle(node, journal, is_to_leave)
+        after_crash::ensure_recoverable(node, journal, is_leaving)
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        if matches!(self.how, How::Brokered { .. }) {
+        if matches!(self.how, JoinMethod::Brokered { .. }) {
             run.set_remote_leftovers(Some(withdraw::IS_LISTED));
         }
         run.mark("nodes_before", &self.nodes_before.to_string())?;
@@ -213,20 +215,21 @@ impl Operation for Request {
         if self.with_guests {
             run.mark("with_guests", "yes")?;
         }
-        let api = if self.wait_for_api { Api::Awaited } else { Api::Begun };
-        if !matches!(self.how, How::Finish) {
+        let api = if self.wait_for_api { ApiRestart::Awaited } else { ApiRestart::Triggered };
+        if !matches!(self.how, JoinMethod::Finish) {
             run.step("take a snapshot", |run| {
                 let id = run.id().to_owned();
-                // Known before it is there, so that it goes whenever this is cut off.
+                // The snapshot is recorded before it exists, so that it is removed no matter when the join is
+                // interrupted.
                 run.mark("snapshot", &id)?;
-                // Of a node that has been reset since.
+                // Staged guests may be left over from an earlier join, if the node has been reset since.
                 staging::discard(run.node)?;
                 let mut snapshot = Snapshot::begin(run.node, &id)?;
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;
                 snapshot.take(&[PVE_KEYS])?;
                 snapshot.take(&belongings::own_files(&self.node).each_ref().map(String::as_str))?;
-                Ok(((), "corosync's, sshd's and root's files".to_owned()))
+                Ok(((), "files of corosync, sshd and root".to_owned()))
             })?;
             run.step("keep root's keys on this node", |run| {
                 run.mark("access", "kept")?;
@@ -234,14 +237,14 @@ impl Operation for Request {
             })?;
         }
         match &self.how {
-            How::Brokered { material } => brokered::run(run, &self, material, api)?,
-            How::Token(how) => token::run(run, &self, how, api)?,
-            How::Ssh(how) => ssh::run(run, &self, how, api)?,
-            how @ How::Api { .. } => {
-                let (options, password) = how.api().context("the join is not over the API")?;
+            JoinMethod::Brokered { material } => brokered::run(run, &self, material, api)?,
+            JoinMethod::Token(how) => token::run(run, &self, how, api)?,
+            JoinMethod::Ssh(how) => ssh::run(run, &self, how, api)?,
+            how @ JoinMethod::Api { .. } => {
+                let (options, password) = how.api().context("this join does not use the API")?;
                 api::run(run, &self, &options, password, api)?;
             }
-            How::Finish => {
+            JoinMethod::Finish => {
                 finish::wait_for_membership(run, &self.cluster_name, &self.node)?;
                 finish::complete(run, &self.node, api)?;
             }
@@ -254,26 +257,26 @@ impl Operation for Request {
     }
 
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        let is_undone = rollback::undo(run)?;
+        let is_rolled_back = rollback::undo(run)?;
         restart::after_reboot(run);
-        Ok(is_undone)
+        Ok(is_rolled_back)
     }
 }
 
-/// Looks once more, and clears away what only the join needed.
+/// Verifies the membership one last time, and removes what was only needed for the join.
 fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<Value> {
-    // PVE writes the shared keys again for each node that joins, and may have brought back what was taken out.
-    logins::let_in(run)?;
-    logins::report_commands(run)?;
+    // PVE rewrites the shared keys for every joining node, and may have restored lines that were removed.
+    root_keys::unblock(run)?;
+    root_keys::report_forced_commands(run)?;
     effects::keep_root_login(run)?;
     if let Err(error) = admission::join_lock::release(run.node, name, run.deadline) {
-        run.warn(format!("other nodes may wait until this node's turn is obsolete: {error:#}"));
+        run.warn(format!("cannot release the join lock, so other nodes may have to wait until it expires: {error:#}"));
     }
     let result = run.step("look from this side", |run| {
         let view = observe::wait_until_quorate(run.node, cluster_name, &[], run.deadline)?;
         ensure!(
             view.members.iter().any(|member| member == name),
-            "pmxcfs shows {} online and not this node",
+            "pmxcfs does not report this node as online, only {}",
             view.members.join(", ")
         );
         let fingerprint = observe::own_certificate(run.node)?;
@@ -287,31 +290,33 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
         });
         Ok((result, detail))
     })?;
-    // The key has served its one join, and the snapshot holds keys of a node that is no more.
+    // The key was valid for this join only, and the snapshot contains the keys of the former standalone node.
     seal::remove_keys(run.node)?;
-    ssh::forget(run.node)?;
-    ssh::forget_files(run.node)?;
+    ssh::remove_config_section(run.node)?;
+    ssh::remove_key_files(run.node)?;
     snapshot::discard(run.node, run.id())?;
-    // The node is a member either way, and the check `sdn-loaded` repeats the warning.
+    // The node is a member even if this fails, and the check `sdn-loaded` repeats the warning.
     if let Err(error) = tools::sdn::load(run.node) {
         run.warn(format!("{error:#}"));
     }
-    // Last, so that the guests start on a complete node.
+    // This comes last, so that the guests start on a fully joined node.
     restart::after_reboot(run);
     Ok(result)
 }
 
-/// A node that has waited for its turn may have got guests since it was checked.
+/// Fails if the node has guests. They may have been created after the pre-checks, while the node waited for the join
+/// lock.
 fn ensure_no_guests(node: &Node, name: &str) -> anyhow::Result<()> {
     let guests = observe::guests(node, name)?;
     ensure!(
         guests.is_empty(),
-        "this node has guests by now ({guests:?}): move them away, or back them up and remove them"
+        "this node has guests that were created after the pre-checks ({guests:?}): move them to another node, or \
+         back them up and remove them"
     );
     Ok(())
 }
 
-/// The address of a peer that is given as an address or a name.
+/// Returns the IP address of a peer that is specified by address or by host name.
 pub fn peer_address(node: &Node, peer: &str) -> anyhow::Result<IpAddr> {
     if let Ok(address) = peer.parse() {
         return Ok(address);
@@ -319,40 +324,43 @@ pub fn peer_address(node: &Node, peer: &str) -> anyhow::Result<IpAddr> {
     let addresses = tools::names::resolve(node, peer, Duration::from_secs(10))?;
     let address = addresses.iter().find_map(|text| text.parse().ok());
     address.with_context(|| {
-        format!("peer {peer:?} does not resolve: give its address, or put it into /etc/hosts")
+        format!("cannot resolve peer {peer:?}: specify its IP address, or add it to /etc/hosts")
     })
 }
 
-/// What this node shows after a join that failed, so that a member may take it off its list.
+/// Evidence from this node that its corosync is down after a failed join, so that a member may remove it from the node
+/// list.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
-pub struct StoppedProof {
-    /// Node name.
+pub struct StoppedEvidence {
+    /// Name of the node whose join failed.
     pub node: String,
-    /// corosync does not run.
+    /// Whether corosync is stopped.
     pub is_corosync_stopped: bool,
-    /// Neither corosync.conf nor authkey are there.
+    /// Whether both corosync.conf and the authkey are absent.
     pub is_configuration_gone: bool,
 }
 
-/// Looks whether corosync of this node is stopped and has nothing to start with.
-pub fn stopped_proof(node: &Node, name: &str) -> anyhow::Result<StoppedProof> {
+/// Checks whether corosync is stopped on this node and has no configuration to start with.
+pub fn stopped_evidence(node: &Node, name: &str) -> anyhow::Result<StoppedEvidence> {
     let status = tools::quorumtool::query(node, Duration::from_secs(10))?;
     let files = [LOCAL_CONF, formats::corosync_conf::AUTHKEY];
-    Ok(StoppedProof {
+    Ok(StoppedEvidence {
         node: name.to_owned(),
         is_corosync_stopped: status.is_none(),
         is_configuration_gone: !files.iter().any(|path| node.exists(path)),
     })
 }
 
-/// Number of nodes that the cluster had before the join that has just failed here, by its journal.
+/// Returns the number of nodes that the cluster had before the join that has just failed on this node, according to its
+/// journal.
 pub fn nodes_before(node: &Node, name: &str) -> Option<usize> {
     let last = Journal::all(node).ok()?.pop()?;
-    let is_it = last.kind == Request::KIND && last.target.starts_with(&format!("{name} into "));
-    last.marks.get("nodes_before").filter(|_| is_it)?.parse().ok().filter(|count| *count > 0)
+    let is_this_join = last.kind == Request::KIND && last.target.starts_with(&format!("{name} into "));
+    last.marks.get("nodes_before").filter(|_| is_this_join)?.parse().ok().filter(|count| *count > 0)
 }
 
-/// Into the file that only root reads and that the unit removes at once, and nowhere else.
+/// Serialises a secret in clear text. It is written only to the file that root alone can read and that the unit removes
+/// immediately.
 fn expose<S: serde::Serializer>(secret: &SecretString, serializer: S) -> Result<S::Ok, S::Error> {
     use secrecy::ExposeSecret;
     serializer.serialize_str(secret.expose_secret())

@@ -1,6 +1,8 @@
-//! The way in over ssh, under the member's pinned host keys. As root it is `pvecm add --use_ssh` with a key that serves
-//! this one join; as the dedicated user it is the one command that sudo lets it run, and goes on as a brokered join.
-//! pvecm starts ssh itself, so key and pins reach it by a section of root's ssh configuration that goes with the join.
+//! Joins over SSH, with the member's host keys pinned.
+//!
+//! As root, it runs `pvecm add --use_ssh` with a key that is valid for this join only. As the dedicated user, it runs
+//! the one command that sudo allows and then continues as a brokered join. Because pvecm starts `ssh` itself, the key
+//! and the pins are passed through a temporary section in root's SSH configuration.
 
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -13,7 +15,7 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use tools::ssh_keys;
 
-use super::finish::Api;
+use super::finish::ApiRestart;
 use super::{Request, api, brokered, expose, token};
 use crate::answer;
 use crate::credential::client::{SshAccess, SshFiles, Key};
@@ -22,38 +24,39 @@ use crate::credential::token::pin::Pin;
 use crate::credential::token::{Member, Token};
 use crate::credential::{issue, seal};
 
-/// The program as the dedicated user's sudo rule has it: one path for all versions of it.
+/// Path of the `pve` binary in the dedicated user's sudo rule. It is the same for all versions.
 const PROGRAM: &str = "/usr/local/lib/sddc-pve/admin/pve";
 const CONFIG: &str = "/root/.ssh/config";
 const BEGIN: &str = "# sddc.pve, for the time of a join: begin";
 const END: &str = "# sddc.pve, for the time of a join: end";
 
-/// A join over ssh.
+/// The parameters of a join over SSH.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct SshJoin {
-    /// The member.
+    /// Address of the member.
     pub peer: IpAddr,
-    /// The host keys that it may show, as `<algorithm> <base64>`.
+    /// The member's accepted host keys, as `<algorithm> <base64>`.
     pub host_keys: Vec<String>,
-    /// The dedicated user; root when none is given.
+    /// The dedicated user, or `None` for root.
     pub user: Option<String>,
-    /// For root what the member issued for one `pvecm add`, for the user the file of its key on this node.
+    /// For root, the key that the member issued for a single `pvecm add`. For the dedicated user, the path of its
+    /// private key on this node.
     #[serde(serialize_with = "expose")]
     pub key: SecretString,
-    /// Node id; the lowest free one when none is given.
+    /// Node ID. Defaults to the lowest free ID.
     pub nodeid: Option<u32>,
-    /// Votes; 1 when none are given.
+    /// Number of votes. Defaults to 1.
     pub votes: Option<u32>,
 }
 
 impl SshJoin {
-    /// Id of the key that was issued for this join.
+    /// Returns the ID of the key that was issued for this join.
     pub fn credential(&self) -> Option<String> {
         self.user.is_none().then(|| Token::parse(&self.key).ok().map(|token| token.id)).flatten()
     }
 
-    /// How the member is asked.
-    pub fn door(&self) -> anyhow::Result<SshAccess> {
+    /// Returns the SSH connection details for the member.
+    pub fn ssh_access(&self) -> anyhow::Result<SshAccess> {
         let pins = self.host_keys.iter().cloned().map(Pin::Key).collect();
         let members = vec![Member { address: self.peer, port: None, pins }];
         Ok(match &self.user {
@@ -67,7 +70,8 @@ impl SshJoin {
         })
     }
 
-    /// What is asked, but for the action. In a run that must not change anything the key for material is only simulated.
+    /// Builds the request to the member, with the default action. In check mode, the key for the join data is only
+    /// simulated.
     pub fn question(
         &self,
         node: &Node,
@@ -89,38 +93,41 @@ impl SshJoin {
     }
 }
 
-/// Whether the key of a user is there and its secret one; ssh itself says so only in other words.
-pub fn user_faults(node: &Node, key: &str) -> anyhow::Result<()> {
+/// Checks that the dedicated user's private key exists and that only root can read it. The errors of `ssh` itself are
+/// less clear.
+pub fn check_user_key(node: &Node, key: &str) -> anyhow::Result<()> {
     ensure!(
         node.exists(key) && node.is_private(key)?,
-        "ssh_key {key:?} is missing, or others than root can read it: run the role cluster_admin on this node"
+        "ssh_key {key:?} is missing or readable by users other than root: run the role cluster_admin on this node"
     );
     ssh_keys::repaired_private_key(node, key).map(drop)
 }
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> anyhow::Result<()> {
+pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiRestart) -> anyhow::Result<()> {
     match how.user {
         None => with_pvecm(run, request, how, api),
-        Some(_) => by_sudo(run, request, how, api),
+        Some(_) => with_sudo(run, request, how, api),
     }
 }
 
-fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> anyhow::Result<()> {
-    let door = how.door()?;
-    // pvecm can't wait for a turn: it finds this node listed, which its key allows.
+fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiRestart) -> anyhow::Result<()> {
+    let access = how.ssh_access()?;
+    // pvecm cannot wait for the join lock, so the node is admitted first. pvecm then finds it in the node list, which
+    // its key permits.
     run.step("ask a member over ssh", |run| {
-        let asked = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
-        let question = Question { lists_for_pvecm: true, ..asked };
-        let reply = token::admission(run, &door, &question, &how.credential().unwrap_or_default())?;
-        Ok(((), format!("admitted beside {} nodes", reply.nodes)))
+        let base_request = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let question = Question { lists_for_pvecm: true, ..base_request };
+        let reply = token::request_admission(run, &access, &question, &how.credential().unwrap_or_default())?;
+        Ok(((), format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
     api::add(run, request, api, &mut |run, has_exited| {
-        // Both go when pvecm has ended; the snapshot and the next run see to it where this process is killed.
-        let mut files = SshFiles::write(run.node, "ssh", &door)?;
-        door.members.iter().try_for_each(|member| files.trust_member(member))?;
+        // The key files and the section are removed when pvecm exits. If this process is killed, the next run removes
+        // them with the help of the snapshot.
+        let mut files = SshFiles::write(run.node, "ssh", &access)?;
+        access.members.iter().try_for_each(|member| files.trust_member(member))?;
         let section = Section::write(run.node, how.peer, &files.options())?;
         let extra = ["--use_ssh".to_owned(), "1".to_owned()];
-        let args = api::command(request, how.peer, &extra, how.nodeid, how.votes);
+        let args = api::pvecm_add_args(request, how.peer, &extra, how.nodeid, how.votes);
         let output =
             run.node.run(&Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited));
         section.remove()?;
@@ -128,37 +135,38 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> 
     })?;
     run.step("forget the key", |run| {
         let ids: Vec<String> = how.credential().into_iter().collect();
-        // It serves nobody but this node, which needs it no more, and ends by itself.
+        // A failure is harmless: the key is only valid for this node, which no longer needs it, and it expires
+        // automatically.
         let detail = issue::revoke_in(run, &ids);
-        Ok(((), detail.map_or_else(|error| format!("not yet: {error:#}"), |ids| ids.join(", "))))
+        Ok(((), detail.map_or_else(|error| format!("postponed: {error:#}"), |ids| ids.join(", "))))
     })
 }
 
-fn by_sudo(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: Api) -> anyhow::Result<()> {
+fn with_sudo(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiRestart) -> anyhow::Result<()> {
     let material = run.step("ask a member over ssh", |run| {
-        let asked = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
-        let question = Question { action: Action::Join, ..asked };
-        // With a key of its own, which no join uses up.
-        let reply = token::admission(run, &how.door()?, &question, "")?;
-        let material = reply.material.context("the member gave no join material")?;
-        Ok((material, format!("admitted beside {} nodes", reply.nodes)))
+        let base_request = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let question = Question { action: Action::Join, ..base_request };
+        // There is no credential ID, because the user has a permanent key that a join does not spend.
+        let reply = token::request_admission(run, &how.ssh_access()?, &question, "")?;
+        let material = reply.material.context("the member did not return any join data")?;
+        Ok((material, format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
     brokered::run(run, request, &material, api)
 }
 
-/// Our section of root's ssh configuration.
+/// The temporary section that a join adds to root's SSH configuration.
 struct Section<'a> {
     node: &'a Node,
 }
 
 impl<'a> Section<'a> {
-    /// Puts it first, since the first value counts (ssh_config(5)).
+    /// Inserts the section at the top of the file, because `ssh` uses the first value that it finds (ssh_config(5)).
     fn write(node: &'a Node, peer: IpAddr, options: &[String]) -> anyhow::Result<Self> {
-        forget(node)?;
+        remove_config_section(node)?;
         let before = node.read(CONFIG)?;
         let mut text = format!("{BEGIN}\nHost {peer}\n");
         options.iter().for_each(|option| text.extend([option.as_str(), "\n"]));
-        // What follows was for every host before.
+        // The existing content must continue to apply to all hosts.
         text.extend(["Host *\n", END, "\n", before.as_deref().unwrap_or_default()]);
         node.create_private_dir("/root/.ssh")?;
         rewrite(node, &text)?;
@@ -166,21 +174,21 @@ impl<'a> Section<'a> {
     }
 
     fn remove(self) -> anyhow::Result<()> {
-        forget(self.node)
+        remove_config_section(self.node)
     }
 }
 
 impl Drop for Section<'_> {
     fn drop(&mut self) {
-        // Said where it is removed on purpose; here something else has failed already.
-        let _ = forget(self.node);
+        // `remove` reports errors on the normal path. On any other path, something else has already failed.
+        let _ = remove_config_section(self.node);
     }
 }
 
-/// Removes what a process that was killed has left of a key.
-pub(super) fn forget_files(node: &Node) -> anyhow::Result<()> {
+/// Removes the key files that a killed process left behind.
+pub(super) fn remove_key_files(node: &Node) -> anyhow::Result<()> {
     let names = node.list(paths::RUNTIME_DIR)?;
-    // Also what was cut off before it had its name.
+    // This includes temporary files that were not yet renamed.
     let is_key = |name: &str| name.starts_with("ssh-") || name.starts_with("token-");
     for name in names.iter().filter(|name| is_key(name.trim_start_matches('.'))) {
         node.remove(&format!("{}/{name}", paths::RUNTIME_DIR))?;
@@ -188,8 +196,8 @@ pub(super) fn forget_files(node: &Node) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Removes our section where there is one.
-pub(super) fn forget(node: &Node) -> anyhow::Result<()> {
+/// Removes the temporary section from root's SSH configuration, if it is present.
+pub(super) fn remove_config_section(node: &Node) -> anyhow::Result<()> {
     let text = node.read(CONFIG)?.unwrap_or_default();
     let Some((head, rest)) = text.split_once(&format!("{BEGIN}\n")) else { return Ok(()) };
     let tail = rest.split_once(&format!("{END}\n")).map_or("", |(_, tail)| tail);
@@ -199,7 +207,7 @@ pub(super) fn forget(node: &Node) -> anyhow::Result<()> {
     }
 }
 
-/// Writes it with the mode that it had.
+/// Writes root's SSH configuration and preserves its mode.
 fn rewrite(node: &Node, text: &str) -> anyhow::Result<()> {
     let path = node.path(CONFIG);
     let mode = std::fs::metadata(&path).map(|meta| meta.permissions().mode() & 0o777).ok();
@@ -218,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_section_comes_first_and_leaves_the_file_as_it_was() {
+    fn section_is_inserted_first_and_its_removal_restores_the_file() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let node = fake.node();
         fake.write(CONFIG, "Ciphers aes128-ctr\n");
@@ -226,20 +234,20 @@ mod tests {
         let peer = "10.88.0.11".parse().unwrap();
         let section = Section::write(&node, peer, &["IdentityFile=/run/x".to_owned()]).unwrap();
         let text = node.read(CONFIG).unwrap().unwrap();
-        let wanted =
+        let expected =
             format!("{BEGIN}\nHost 10.88.0.11\nIdentityFile=/run/x\nHost *\n{END}\nCiphers aes128-ctr\n");
-        assert_eq!(text, wanted);
-        // Killed in between, the next one makes it again rather than twice.
+        assert_eq!(text, expected);
+        // If the process is killed here, the next run replaces the section instead of adding a second one.
         std::mem::forget(section);
         let section = Section::write(&node, peer, &["IdentityFile=/run/x".to_owned()]).unwrap();
-        assert_eq!(node.read(CONFIG).unwrap().unwrap(), wanted);
+        assert_eq!(node.read(CONFIG).unwrap().unwrap(), expected);
         section.remove().unwrap();
         assert_eq!(node.read(CONFIG).unwrap().unwrap(), "Ciphers aes128-ctr\n");
         assert_eq!(std::fs::metadata(fake.path(CONFIG)).unwrap().permissions().mode() & 0o777, 0o640);
     }
 
     #[test]
-    fn a_file_that_was_not_there_goes_again() {
+    fn config_file_is_removed_if_it_did_not_exist_before() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let node = fake.node();
         let peer = "10.88.0.11".parse().unwrap();
@@ -248,12 +256,12 @@ mod tests {
     }
 
     #[test]
-    fn no_key_of_a_process_that_was_killed_stays() {
+    fn key_files_of_a_killed_process_are_removed() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         for name in ["token-7.key", "ssh-7.hosts", ".token-7.key.sddc.7", "operation.lock"] {
             fake.write(&format!("{}/{name}", paths::RUNTIME_DIR), "");
         }
-        forget_files(&fake.node()).unwrap();
+        remove_key_files(&fake.node()).unwrap();
         assert_eq!(fake.node().list(paths::RUNTIME_DIR).unwrap(), ["operation.lock"]);
     }
 }

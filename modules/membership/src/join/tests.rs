@@ -1,4 +1,4 @@
-//! What prevents a node or its material, on plain facts; whole joins are tested where the module is.
+//! Tests the checks of a node's facts and its join data. Complete joins are tested with the module.
 
 use fake::{Fake, golden};
 use formats::facts::{Address, ClusterState, NodeFacts, PveVersion};
@@ -28,23 +28,23 @@ fn link(number: u8, address: &str) -> LinkAddress {
 }
 
 #[test]
-fn a_healthy_node_may_join_and_each_fault_is_reported() {
+fn healthy_node_may_join_and_every_problem_is_reported() {
     let links = [link(0, "10.88.0.12")];
-    assert_eq!(check::node_faults(&facts(), &links, false), Vec::<String>::new());
+    assert_eq!(check::node_problems(&facts(), &links, false), Vec::<String>::new());
     let mut broken = facts();
     broken.version = None;
     broken.name_addresses = vec!["127.0.1.1".into(), "10.88.0.12".into()];
     broken.guests = vec![formats::facts::Guest { vmid: 100, kind: "qemu".into() }];
-    let faults = check::node_faults(&broken, &[link(0, "10.88.0.12"), link(0, "10.88.0.13")], false);
-    let text = faults.join("\n");
-    for reason in ["not installed", "guests (100)", "127.0.1.1", "on no interface", "link 0 is given twice"] {
-        assert!(text.contains(reason), "{reason} in {text}");
+    let problems = check::node_problems(&broken, &[link(0, "10.88.0.12"), link(0, "10.88.0.13")], false);
+    let text = problems.join("\n");
+    for reason in ["not installed", "guests (100)", "127.0.1.1", "not configured on any interface", "link 0 is specified twice"] {
+        assert!(text.contains(reason), "expected {reason} in {text}");
     }
-    assert!(!check::node_faults(&broken, &links, true).join("\n").contains("guests"));
+    assert!(!check::node_problems(&broken, &links, true).join("\n").contains("guests"));
 }
 
 #[test]
-fn material_must_be_of_the_cluster_and_list_the_node_with_its_links() {
+fn join_data_must_match_the_cluster_and_list_the_node_with_its_links() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let material = |name: &str| {
@@ -52,19 +52,19 @@ fn material_must_be_of_the_cluster_and_list_the_node_with_its_links() {
         JoinData::new(&fake.node(), "oracle", name, &conf, 3, key)
     };
     let links = [link(0, "10.88.0.12")];
-    assert!(check::material_faults(&material("pve2"), "oracle", &links).is_ok());
-    let wrong = |material: &JoinData, cluster: &str, links: &[LinkAddress]| {
-        check::material_faults(material, cluster, links).unwrap_err().to_string()
+    assert!(check::validate_join_data(&material("pve2"), "oracle", &links).is_ok());
+    let error_of = |material: &JoinData, cluster: &str, links: &[LinkAddress]| {
+        check::validate_join_data(material, cluster, links).unwrap_err().to_string()
     };
-    assert!(wrong(&material("pve2"), "prod", &links).contains("is for cluster \"oracle\", not \"prod\""));
-    assert!(wrong(&material("pve9"), "oracle", &links).contains("does not list node \"pve9\""));
+    assert!(error_of(&material("pve2"), "prod", &links).contains("is for cluster \"oracle\", not \"prod\""));
+    assert!(error_of(&material("pve9"), "oracle", &links).contains("does not list node \"pve9\""));
     let other = [link(0, "10.88.0.12"), link(1, "10.89.0.12")];
-    assert!(wrong(&material("pve2"), "oracle", &other).contains("lists this node with links"));
+    assert!(error_of(&material("pve2"), "oracle", &other).contains("lists this node with links"));
 }
 
 #[test]
-fn a_password_is_in_the_orders_of_the_unit_and_in_no_debug_output() {
-    let how = How::Api {
+fn password_is_serialised_for_the_unit_but_hidden_from_debug_output() {
+    let how = JoinMethod::Api {
         credential: None,
         secret: ApiSecret::Password,
         peer: "10.88.0.11".parse().unwrap(),
@@ -76,6 +76,6 @@ fn a_password_is_in_the_orders_of_the_unit_and_in_no_debug_output() {
     assert!(!format!("{how:?}").contains("Very-Secret"));
     let text = serde_json::to_string(&how).unwrap();
     assert!(text.contains("Very-Secret-9!"));
-    let How::Api { password, .. } = serde_json::from_str(&text).unwrap() else { panic!() };
+    let JoinMethod::Api { password, .. } = serde_json::from_str(&text).unwrap() else { panic!() };
     assert_eq!(secrecy::ExposeSecret::expose_secret(&password), "Very-Secret-9!");
 }

@@ -1,5 +1,5 @@
-//! The way in with a token alone: a member that the token names is asked over ssh, admits this node and seals the
-//! join material to the key that this node made; from there on it is a brokered join.
+//! Joins with a token alone. This node contacts one of the members listed in the token over SSH. The member admits it
+//! and encrypts the join data for the key that this node generated. The rest is a brokered join.
 
 use anyhow::Context;
 use formats::corosync_conf::LinkAddress;
@@ -8,30 +8,30 @@ use operation::Run;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 
-use super::finish::Api;
+use super::finish::ApiRestart;
 use super::{MAY_BE_LISTED, Request, brokered, ensure_no_guests, expose};
 use crate::credential::client::{PendingRequest, SshAccess};
 use crate::credential::question::{Action, Question, Reply};
 use crate::credential::token::Token;
 use crate::credential::{issue, seal};
 
-/// Note that a member may have admitted this node, and by which token or key of one join.
-pub(super) const ASKED: &str = "token_asked";
+/// The journal mark recording that a member may have admitted this node. Its value is the ID of the token or single-use
+/// key.
+pub(super) const REQUESTED_MARK: &str = "token_asked";
 
-/// A token and what is asked with it.
+/// The parameters of a join with a token.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct TokenJoin {
-    /// The token.
+    /// The token as issued by a member.
     #[serde(serialize_with = "expose")]
     pub token: SecretString,
-    /// Node id; the lowest free one when none is given.
+    /// Node ID. Defaults to the lowest free ID.
     pub nodeid: Option<u32>,
-    /// Votes; 1 when none are given.
+    /// Number of votes. Defaults to 1.
     pub votes: Option<u32>,
 }
 
-/// The question that a node asks with a token. In a run that must not change anything, a key that was not made yet
-/// is only simulated.
+/// Builds the request that a node sends with a token. In check mode, a key that does not exist yet is only simulated.
 pub fn question(
     node: &Node,
     token: &Token,
@@ -51,7 +51,7 @@ pub fn question(
     })
 }
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: Api) -> anyhow::Result<()> {
+pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: ApiRestart) -> anyhow::Result<()> {
     let token = Token::parse(&how.token)?;
     let question = Question {
         action: Action::Join,
@@ -60,40 +60,41 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: Ap
         ..question(run.node, &token, &request.node, &request.links, false)?
     };
     let material = run.step("ask a member with the token", |run| {
-        let reply = admission(run, &SshAccess::from_token(&token), &question, &token.id)?;
-        let material = reply.material.context("the member gave no join material")?;
-        Ok((material, format!("token {}: admitted beside {} nodes", token.id, reply.nodes)))
+        let reply = request_admission(run, &SshAccess::from_token(&token), &question, &token.id)?;
+        let material = reply.material.context("the member did not return any join data")?;
+        Ok((material, format!("token {}: admitted to a cluster of {} nodes", token.id, reply.nodes)))
     })?;
     brokered::run(run, request, &material, api)?;
-    forget(run)
+    revoke_spent(run)
 }
 
-/// Asks members to admit this node until it is its turn. `id` is that of the token or key of one join.
-pub(super) fn admission(
+/// Requests this node's admission from the members, and retries while other nodes are joining. `id` identifies the
+/// token or single-use key.
+pub(super) fn request_admission(
     run: &mut Run<'_>,
-    door: &SshAccess,
+    access: &SshAccess,
     question: &Question,
     id: &str,
 ) -> anyhow::Result<Reply> {
     run.set_remote_leftovers(Some(MAY_BE_LISTED));
-    run.mark(ASKED, id)?;
-    let mut asking = PendingRequest::begin(run.node, door, question)?;
+    run.mark(REQUESTED_MARK, id)?;
+    let mut requester = PendingRequest::begin(run.node, access, question)?;
     let mut reply = run.wait_for_other_nodes(|run| {
         ensure_no_guests(run.node, &question.node)?;
-        asking.try_members(run.deadline)
+        requester.try_members(run.deadline)
     })?;
     run.mark("nodes_before", &reply.nodes.to_string())?;
     reply.warnings.drain(..).for_each(|warning| run.warn(warning));
     Ok(reply)
 }
 
-/// Takes the token that this join spent off the cluster, if it was one by token.
-pub(super) fn forget(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(id) = run.mark_value(ASKED).filter(|id| !id.is_empty()).map(str::to_owned) else { return Ok(()) };
+/// Revokes the token that this join spent, if it used one.
+pub(super) fn revoke_spent(run: &mut Run<'_>) -> anyhow::Result<()> {
+    let Some(id) = run.mark_value(REQUESTED_MARK).filter(|id| !id.is_empty()).map(str::to_owned) else { return Ok(()) };
     run.step("forget the spent token", |run| {
-        let forgotten = issue::revoke_in(run, std::slice::from_ref(&id));
-        // It is of no more use to anybody but this node, and pruning removes it later.
-        let detail = forgotten.map_or_else(|error| format!("not yet: {error:#}"), |ids| ids.join(", "));
+        let revoked = issue::revoke_in(run, std::slice::from_ref(&id));
+        // A failure is harmless: no other node can use the token, and pruning removes it later.
+        let detail = revoked.map_or_else(|error| format!("postponed: {error:#}"), |ids| ids.join(", "));
         Ok(((), detail))
     })
 }

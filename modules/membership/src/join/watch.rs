@@ -1,4 +1,5 @@
-//! Notices that corosync has exited while this node waits for quorum. Nothing starts it again, so quorum would never come.
+//! Detects that corosync has exited while this node waits for quorum. Nothing restarts corosync, so the wait would
+//! never succeed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,22 +10,22 @@ use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use tools::{corosync_log, services};
 
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// corosync does not run any more, for this reason.
+/// The error for a corosync that has exited, with the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("corosync has exited: {0}")]
 pub(super) struct Exited(String);
 
-/// Waits as `wait` does, unless corosync, which has been started, exits meanwhile.
+/// Calls `wait` until it succeeds, but fails early if corosync exits. corosync must already have been started.
 pub(super) fn while_running<T>(
     node: &Node,
     deadline: Deadline,
     wait: impl Fn(Deadline) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     deadline.wait(node, "this node to have quorum", Duration::ZERO, || {
-        match wait(deadline.within(node, LOOK)).map_err(anyhow::Error::downcast::<Expired>) {
+        match wait(deadline.within(node, POLL_INTERVAL)).map_err(anyhow::Error::downcast::<Expired>) {
             Ok(value) => Ok(Progress::Done(value)),
             Err(Err(error)) => Err(error),
             Err(Ok(_)) if ended_run(node).is_some() => Err(exited(node)),
@@ -33,8 +34,9 @@ pub(super) fn while_running<T>(
     })
 }
 
-/// Runs a program that starts corosync and then waits for quorum without end. The flag is raised when corosync has exited.
-pub(super) fn beside<T>(
+/// Runs a program that starts corosync and then waits for quorum indefinitely. Sets the program's cancellation flag if
+/// corosync exits.
+pub(super) fn cancel_on_exit<T>(
     node: &Node,
     program: impl FnOnce(&Arc<AtomicBool>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
@@ -46,16 +48,17 @@ pub(super) fn beside<T>(
             }
         }
     };
-    let (outcome, ()) = node.run_with_watcher(LOOK, watch, || program(&has_exited));
+    let (outcome, ()) = node.run_with_watcher(POLL_INTERVAL, watch, || program(&has_exited));
     if has_exited.load(Ordering::SeqCst) { Err(exited(node)) } else { outcome }
 }
 
-/// Says that corosync has exited, and why.
+/// Returns an error that reports that corosync has exited, and why.
 pub(super) fn exited(node: &Node) -> anyhow::Error {
     Exited(corosync_log::exit_reason(node, TOOL_TIMEOUT)).into()
 }
 
-/// Of a systemd that does not answer nothing follows: the deadline still ends the wait.
+/// Identifies corosync's last run if that run has ended. If systemd does not respond, this returns `None`, and the
+/// deadline still ends the wait.
 fn ended_run(node: &Node) -> Option<u64> {
     services::last_start_if_stopped(node, "corosync", TOOL_TIMEOUT).ok().flatten()
 }

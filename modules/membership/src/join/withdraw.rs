@@ -1,5 +1,7 @@
-//! Takes this node off the cluster's list after its join was undone here, by the way that it came: a member is asked over ssh,
-//! or its API. Until that is done, the journal says that something is left of the join.
+//! Removes this node from the cluster's node list after its join was rolled back locally.
+//!
+//! It contacts a member in the same way as the join did, over SSH or through the API. Until the removal succeeds, the
+//! journal records that the join has left something behind.
 
 use std::time::Duration;
 
@@ -11,65 +13,67 @@ use secrecy::SecretString;
 use tools::api::Peer;
 
 use super::api::Options;
-use super::{How, Request, SshJoin, TokenJoin, check, stopped_proof, token, turn};
+use super::{JoinMethod, Request, SshJoin, TokenJoin, check, stopped_evidence, token, lock};
 use crate::credential::client::{self, SshAccess};
 use crate::credential::question::{Action, Question};
 use crate::credential::token::Token;
 
-const TIME: Duration = Duration::from_secs(60);
-/// The same where a member has listed the node before its join.
-pub(super) const IS_LISTED: &str = "the cluster still lists it: join with new material, or remove it on a member with pve_cluster_member state=absent";
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Describes what a failed join leaves in the cluster if a member admitted the node before the join began.
+pub(super) const IS_LISTED: &str = "the cluster still lists this node: join with new join data, or remove the node by running pve_cluster_member \
+     state=absent on a member";
 
-/// What undoing needs to know.
+/// The data that is needed to withdraw an admission.
 pub struct Withdrawal {
     cluster_name: String,
     node: String,
     links: Vec<LinkAddress>,
-    how: Asked,
+    channel: Channel,
 }
 
-/// How a member was asked.
-enum Asked {
+/// How the admission was requested from a member.
+enum Channel {
     Token(TokenJoin),
     Ssh(SshJoin),
     Api(Options, SecretString),
 }
 
 impl Withdrawal {
-    /// Nothing where the node has no way to a member.
+    /// Returns `None` if the join method gives the node no access to a member.
     pub(crate) fn of(request: &Request) -> Option<Self> {
         let how = match &request.how {
-            How::Token(how) => Asked::Token(how.clone()),
-            How::Ssh(how) => Asked::Ssh(how.clone()),
-            how => how.api().map(|(options, password)| Asked::Api(options, password.clone()))?,
+            JoinMethod::Token(how) => Channel::Token(how.clone()),
+            JoinMethod::Ssh(how) => Channel::Ssh(how.clone()),
+            how => how.api().map(|(options, password)| Channel::Api(options, password.clone()))?,
         };
         let (cluster_name, node) = (request.cluster_name.clone(), request.node.clone());
-        Some(Self { cluster_name, node, links: request.links.clone(), how })
+        Some(Self { cluster_name, node, links: request.links.clone(), channel: how })
     }
 
-    /// Undoes the admission, if a member was asked for one; says so when the cluster does not list this node afterwards.
+    /// Withdraws the admission, if one was requested. Returns a note for the result if the node is not in the node list
+    /// afterwards.
     pub(crate) fn run(&self, run: &mut Run<'_>) -> Option<String> {
-        run.mark_value(token::ASKED).or(run.mark_value(turn::TAKEN))?;
+        run.mark_value(token::REQUESTED_MARK).or(run.mark_value(lock::ACQUIRED_MARK))?;
         let withdrawn = run.step("undo the admission", |run| {
             let (node, name) = (run.node, self.node.as_str());
-            let deadline = run.deadline.within(node, TIME);
-            let (door, asked) = match &self.how {
-                Asked::Token(how) => {
+            let deadline = run.deadline.within(node, WITHDRAWAL_TIMEOUT);
+            let (access, base_request) = match &self.channel {
+                Channel::Token(how) => {
                     let token = Token::parse(&how.token)?;
                     (SshAccess::from_token(&token), token::question(node, &token, name, &self.links, false)?)
                 }
-                Asked::Ssh(how) => {
-                    (how.door()?, how.question(node, &self.cluster_name, name, &self.links, false)?)
+                Channel::Ssh(how) => {
+                    (how.ssh_access()?, how.question(node, &self.cluster_name, name, &self.links, false)?)
                 }
-                Asked::Api(options, password) => {
+                Channel::Api(options, password) => {
                     let peer = options.login(node, password)?;
-                    return self.over_the_api(run, &peer, deadline).map(|()| ((), String::new()));
+                    return self.withdraw_through_api(run, &peer, deadline).map(|()| ((), String::new()));
                 }
             };
-            let proof = stopped_proof(node, name)?;
-            let is_stopped = proof.is_corosync_stopped && proof.is_configuration_gone;
-            let question = Question { action: Action::Withdraw, is_stopped, ..asked };
-            let reply = client::send(node, &door, &question, deadline)?;
+            let evidence = stopped_evidence(node, name)?;
+            let is_stopped = evidence.is_corosync_stopped && evidence.is_configuration_gone;
+            let question = Question { action: Action::Withdraw, is_stopped, ..base_request };
+            let reply = client::send(node, &access, &question, deadline)?;
             reply.warnings.into_iter().for_each(|warning| run.warn(warning));
             Ok(((), String::new()))
         });
@@ -78,35 +82,35 @@ impl Withdrawal {
                 run.set_remote_leftovers(None);
                 Some("the cluster does not list this node".to_owned())
             }
-            // Nobody was asked to list it.
+            // No member was asked to add the node.
             Err(_) if !run.has_remote_leftovers() => None,
             Err(error) => {
-                run.set_remote_leftovers(Some(&format!("the cluster may still list it: {error:#}")));
+                run.set_remote_leftovers(Some(&format!("the cluster may still list this node: {error:#}")));
                 None
             }
         }
     }
 
-    fn over_the_api(&self, run: &mut Run<'_>, peer: &Peer<'_>, deadline: Deadline) -> anyhow::Result<()> {
-        // Where the entry stays, so does the turn: nobody else may join beside it.
+    fn withdraw_through_api(&self, run: &mut Run<'_>, peer: &Peer<'_>, deadline: Deadline) -> anyhow::Result<()> {
+        // If the entry cannot be removed, the lock is kept too, because no other node may join while the entry exists.
         if run.has_remote_leftovers() {
             self.remove(run, peer, deadline)?;
         }
-        if let Err(error) = turn::end(peer, &self.node) {
-            run.warn(format!("other nodes wait until this node's turn is obsolete: {error:#}"));
+        if let Err(error) = lock::release(peer, &self.node) {
+            run.warn(format!("cannot release the join lock, so other nodes have to wait until it expires: {error:#}"));
         }
         Ok(())
     }
 
     fn remove(&self, run: &Run<'_>, peer: &Peer<'_>, deadline: Deadline) -> anyhow::Result<()> {
         let name = &self.node;
-        let look = || peer.cluster()?.context("the peer is not in a cluster any more");
+        let query_cluster = || peer.cluster()?.context("the peer is no longer in a cluster");
         let cluster =
-            deadline.wait(run.node, "the cluster to miss this node", Duration::from_secs(1), || {
-                let cluster = look()?;
+            deadline.wait(run.node, "the cluster to report this node as offline", Duration::from_secs(1), || {
+                let cluster = query_cluster()?;
                 let is_online = cluster.online.contains(name);
                 Ok(if is_online {
-                    Progress::Pending("it is online".to_owned())
+                    Progress::Pending("this node is still online".to_owned())
                 } else {
                     Progress::Done(cluster)
                 })
@@ -117,8 +121,8 @@ impl Withdrawal {
         check::ensure_removable(peer.address(), &cluster, name)?;
         peer.remove_node(name)?;
         ensure!(
-            !look()?.has_node(name),
-            "the member did not remove it: use pve_cluster_member state=absent there"
+            !query_cluster()?.has_node(name),
+            "the member did not remove the node: run pve_cluster_member state=absent on that member"
         );
         Ok(())
     }

@@ -51,7 +51,7 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         None => {}
     }
     let mut faults: Vec<String> = create::name_fault(&args.cluster_name).into_iter().collect();
-    faults.extend(check::node_faults(facts, &links, true));
+    faults.extend(check::node_problems(facts, &links, true));
     if args.votes == 0 {
         faults.push("the first node needs at least one vote, or there is never quorum".to_owned());
     }

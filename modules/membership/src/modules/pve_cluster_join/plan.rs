@@ -1,22 +1,22 @@
-//! What joining means for a node with these facts. Pure.
+//! Decides from a node's facts what the join has to do. The code is pure.
 
 use formats::corosync_conf::LinkAddress;
 use formats::facts::{ClusterState, NodeFacts};
 
 use crate::join::check;
 
-/// What is to be done.
+/// The action that the module takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Plan {
-    /// It is a member, and complete.
+    /// The node is already a complete member.
     Keep,
-    /// It is a member without certificate or keys: an earlier join died late.
+    /// The node is a member but lacks its certificate or keys, because an earlier join was interrupted late.
     Finish,
-    /// It joins.
+    /// The node joins the cluster.
     Join,
 }
 
-/// Decides; the error is every reason against it.
+/// Chooses the action, or returns every reason why the node cannot join.
 pub(super) fn plan(
     facts: &NodeFacts,
     cluster_name: &str,
@@ -26,19 +26,19 @@ pub(super) fn plan(
 ) -> Result<Plan, Vec<String>> {
     match &facts.cluster {
         Some(cluster) if cluster.name != cluster_name => Err(vec![format!(
-            "it is a member of another cluster, {:?}: remove it there and reset this node first",
+            "it is a member of another cluster, {:?}: remove it from that cluster and reset it first",
             cluster.name
         )]),
         Some(_) if facts.state == ClusterState::Member && is_complete => Ok(Plan::Keep),
         Some(_) if facts.state == ClusterState::Member => Ok(Plan::Finish),
         Some(_) if facts.state == ClusterState::NoQuorum => Err(vec![
-            "it is in this cluster already, but sees no quorum: bring the other members up, and see \"journalctl -u \
+            "it is already in this cluster but has no quorum: start the other members, and see \"journalctl -u \
              corosync\" on this node"
                 .to_owned(),
         ]),
         _ => {
-            let faults = check::node_faults(facts, links, with_guests);
-            if faults.is_empty() { Ok(Plan::Join) } else { Err(faults) }
+            let problems = check::node_problems(facts, links, with_guests);
+            if problems.is_empty() { Ok(Plan::Join) } else { Err(problems) }
         }
     }
 }

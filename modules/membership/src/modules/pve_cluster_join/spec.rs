@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_join`.
+//! The options, return values and documentation of `pve_cluster_join`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, OrDefault, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
@@ -12,113 +12,120 @@ use module_support::shared_spec::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) makes this node a member. V(requested) creates the key for a join. V(recovered) finishes or rolls back an
-    /// interrupted join. V(settled) is the former name of V(recovered).
+    /// V(present) makes this node a member. V(requested) creates the key for a join. V(recovered) finishes or rolls
+    /// back an interrupted join. V(settled) is the former name of V(recovered).
     ///
-    /// V(requested) makes a key for one join and returns its public half. The private half stays on this node, below
-    /// C(/run), readable by root only, and is removed by the join.
+    /// V(requested) generates a key pair for a single join and returns the public key. The private key stays on this
+    /// node under C(/run), is readable only by root, and is removed by the join.
     ///
-    /// V(recovered) never starts a join. It waits for a join that is in progress. Afterwards the node is either a member or
-    /// able to join.
+    /// V(recovered) never starts a join. If a join is in progress, it waits for it. Afterwards the node is either a
+    /// member or able to join.
     #[option(default = "present")]
     pub state: State,
-    /// V(brokered) takes O(material) from M(sddc.pve.pve_cluster_member). Nothing but corosync speaks between the nodes,
-    /// and no password is needed.
+    /// V(brokered) joins with the O(material) returned by M(sddc.pve.pve_cluster_member). It needs no password, and
+    /// corosync is the only traffic between the nodes.
     ///
-    /// V(ticket) takes O(credential), a ticket that root on a member made, and gives it to C(pvecm add) in place of the
-    /// password: also where root has a second factor or no password at all.
+    /// V(ticket) passes O(credential), a ticket that root created on a member, to C(pvecm add) in place of the
+    /// password. This also works if root has a second factor or no password at all.
     ///
-    /// V(api) proves root's password to O(peer) under its pinned certificate and then gives it to C(pvecm add) on
+    /// V(api) verifies root's password with O(peer), whose certificate is pinned, and then passes it to C(pvecm add) on
     /// standard input.
     ///
-    /// V(expect) is V(api) with C(pvecm add) at a terminal of its own: the password is typed where it is asked for, the
-    /// fingerprint that is shown is compared with O(fingerprint) before the yes, and any other question ends the join.
+    /// V(expect) is like V(api), but runs C(pvecm add) on its own terminal. The password is typed at the prompt, the
+    /// displayed fingerprint is confirmed only if it matches O(fingerprint), and any other prompt aborts the join.
     ///
-    /// V(token) takes a token of M(sddc.pve.pve_join_credential), in O(token) or sealed in O(credential), asks the
-    /// members that it names over ssh under the host keys that it carries, and goes on as V(brokered). It needs no
-    /// controller: C(pve pve_cluster_join --token-file FILE) does the same.
+    /// V(token) uses a token from M(sddc.pve.pve_join_credential), passed in O(token) or encrypted in O(credential). It
+    /// contacts the members listed in the token over SSH, verifies them against the host keys in the token, and
+    /// continues like V(brokered). It needs no controller: C(pve pve_cluster_join --token-file FILE) does the same.
     ///
-    /// V(ssh) is C(pvecm add --use_ssh) to O(peer), under O(host_keys) and with a key that serves this one join, in
-    /// O(credential). With another O(ssh_user) than root, that user's sudo rule admits this node, and the join goes on as
-    /// V(brokered).
+    /// V(ssh) runs C(pvecm add --use_ssh) against O(peer), with O(host_keys) pinned and the single-use key in
+    /// O(credential). If O(ssh_user) is not root, this node is admitted through that user's sudo rule, and the join
+    /// continues like V(brokered).
     ///
-    /// When not given, O(password) implies V(api), and O(token) implies V(token).
+    /// If this option is omitted, O(password) implies V(api), and O(token) implies V(token).
     #[option(default = "brokered")]
     pub method: OrDefault<Method>,
-    /// Corosync links of this node, the same numbers as those of the cluster. When not given, link 0 on the address of
-    /// the node's own name; or, if the cluster has other links than that, this node's address in the network of each.
+    /// The corosync links of this node, which must use the same link numbers as the cluster. The default is link 0 on
+    /// the address that the node's name resolves to. If the cluster has other links, the default is this node's address
+    /// in the network of each link.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
-    /// RV(sddc.pve.pve_cluster_member#module:join_material) for this node, sealed to its key. Needed by
-    /// O(method=brokered), except in check mode.
+    /// The join data for this node, encrypted for its key, from RV(sddc.pve.pve_cluster_member#module:join_material).
+    /// Required for O(method=brokered), except in check mode.
     #[option(not_secret)]
     pub material: Option<String>,
-    /// Address or name of a member. Its API answers on port 8006, or its sshd on port 22 for O(method=ssh).
+    /// Address or name of a member. Its API must be reachable on port 8006, or its sshd on port 22 for O(method=ssh).
     pub peer: Option<String>,
-    /// SHA-256 fingerprint of the certificate that the API of O(peer) serves, as C(pvenode cert info), C(openssl x509
-    /// -fingerprint -sha256) and RV(sddc.pve.pve_cluster_info#module:info) show it. The password is sent to no other.
+    /// SHA-256 fingerprint of the certificate that the API of O(peer) serves, as shown by C(pvenode cert info),
+    /// C(openssl x509 -fingerprint -sha256) and RV(sddc.pve.pve_cluster_info#module:info). The password is never sent
+    /// to a server with a different certificate.
     pub fingerprint: Option<String>,
-    /// Password of C(root@pam) on O(peer). O(method=api) and O(method=expect) need it or O(credential), except in check
-    /// mode.
+    /// Password of C(root@pam) on O(peer). O(method=api) and O(method=expect) require either this option or
+    /// O(credential), except in check mode.
     #[option(kind = Str, no_log)]
     pub password: Option<SecretString>,
-    /// RV(sddc.pve.pve_join_credential#module:credential), sealed to the key of this node's RV(ignore:join_request).
-    /// Needed by O(method=ticket), and by O(method=ssh) as root, except in check mode. For O(method=api) and
-    /// O(method=expect) it is a temporary password.
+    /// The value of RV(sddc.pve.pve_join_credential#module:credential), encrypted for the key in this node's
+    /// RV(ignore:join_request). Required for O(method=ticket) and for O(method=ssh) as root, except in check mode. For
+    /// O(method=api) and O(method=expect), it contains a temporary password.
     #[option(not_secret)]
     pub credential: Option<String>,
-    /// RV(sddc.pve.pve_join_credential#module:join_string). O(method=token) needs it or O(credential), except in check
-    /// mode. Line breaks, quotes and a label from copying and pasting are ignored.
+    /// The value of RV(sddc.pve.pve_join_credential#module:join_string). O(method=token) requires either this option or
+    /// O(credential), except in check mode. Line breaks, quotes and a label picked up by copying and pasting are
+    /// ignored.
     #[option(kind = Str, no_log)]
     pub token: Option<SecretString>,
-    /// ssh host keys that O(peer) may show, as C(ssh-keyscan), C(known_hosts) or a C(.pub) file has them:
-    /// RV(sddc.pve.pve_cluster_info#module:info) has them, too. Another one is refused before anything is sent. Needed by
-    /// O(method=ssh).
+    /// The accepted SSH host keys of O(peer), in the format of C(ssh-keyscan), C(known_hosts) or a C(.pub) file. They
+    /// are also returned in RV(sddc.pve.pve_cluster_info#module:info). Any other host key is rejected before anything
+    /// is sent. Required for O(method=ssh).
     #[option(not_secret)]
     pub host_keys: Option<Vec<String>>,
-    /// Account on O(peer) for O(method=ssh). Any other than root is one that the role P(sddc.pve.cluster_admin#role) has
-    /// made, and needs O(ssh_key).
+    /// The account on O(peer) for O(method=ssh). An account other than root must have been created by the role
+    /// P(sddc.pve.cluster_admin#role), and requires O(ssh_key).
     #[option(default = "root")]
     pub ssh_user: String,
-    /// File on this node with the private key of O(ssh_user), which only root may read.
+    /// Path of the private key of O(ssh_user) on this node. The file must be readable only by root.
     #[option(not_secret)]
     pub ssh_key: Option<String>,
-    /// corosync's node id of this node, for every O(method) but V(brokered). The lowest free one when not given. A taken
-    /// one is refused.
+    /// The corosync node ID of this node, for every O(method) except V(brokered). The default is the lowest free ID. An
+    /// ID that is already in use is refused.
     #[option(range = NODE_IDS)]
     pub nodeid: Option<u32>,
-    /// Votes of this node, for every O(method) but V(brokered). 1 when not given.
+    /// The number of votes of this node, for every O(method) except V(brokered). The default is 1.
     #[option(range = VOTES)]
     pub votes: Option<u32>,
-    /// Whether the node's guests are carried over, and keep running: their configurations, snapshots, firewall rules and
-    /// SDN leases, the storages that they need, and the node's backup jobs. Without it a node with guests is refused. Needs
-    /// O(method=brokered).
+    /// Whether to import the node's guests into the cluster while they keep running. This covers their configurations,
+    /// snapshots, firewall rules and SDN leases, the storages that they need, and the node's backup jobs. Without this
+    /// option, a node with guests is refused. Requires O(method=brokered).
     ///
-    /// A guest ID that is in use is a conflict. So is a storage, mapping, CPU model, firewall object or VNet that the guests
-    /// need and that the cluster defines differently. This module sees conflicts only once the node is in the cluster, and
-    /// then rolls the join back. The role P(sddc.pve.cluster#role) finds them before anything changes.
+    /// A guest ID that is already in use in the cluster is a conflict. So is a storage, mapping, CPU model, firewall
+    /// object or VNet that the guests need and that the cluster defines differently. This module only detects conflicts
+    /// once the node is in the cluster, and then rolls the join back. The role P(sddc.pve.cluster#role) detects them
+    /// before anything changes.
     #[option(default = false)]
     pub with_guests: bool,
-    /// Whether to wait until the API of this node serves its new certificate. Without, the restart is begun and the next
-    /// node may join meanwhile; M(sddc.pve.pve_cluster_validate) sees whether it ended well.
+    /// Whether to wait until the API of this node serves its new certificate. If false, the restart is only triggered,
+    /// and the next node can join in the meantime. M(sddc.pve.pve_cluster_validate) checks whether the restart
+    /// succeeded.
     #[option(default = "true")]
     pub wait_for_api: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole join. After that it is undone, and the end of corosync's log is in the error.
+    /// Timeout for the whole join, in seconds. When it expires, the join is rolled back, and the error includes the
+    /// last lines of corosync's log.
     ///
-    /// Waiting for other joins does not count. Each of those may take a third longer than this, and all of them an hour.
+    /// Time spent waiting for other joins does not count. The module waits up to a third longer than this timeout for
+    /// each of them, and up to an hour in total.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
 impl Args {
-    /// A password or a token says how the node joins.
+    /// Returns the method that a password or token implies, or the default method if neither is set.
     pub(super) fn implied_method(&self) -> Method {
         match (&self.password, &self.token) {
             (Some(_), _) => Method::Api,
@@ -128,7 +135,7 @@ impl Args {
     }
 }
 
-/// Wanted state.
+/// The desired state of the node.
 #[derive(Clone, Copy, Debug, Deserialize, Choices)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -138,7 +145,7 @@ pub enum State {
     Recovered,
 }
 
-/// The way in.
+/// The join method.
 #[derive(Clone, Copy, Deserialize, Choices, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Method {
@@ -150,7 +157,7 @@ pub enum Method {
     Ssh,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -172,9 +179,9 @@ const TABLE: Spec = Spec {
     },
     supports_check_mode: true,
     check_mode_details: &[
-        "Runs all checks that only read, including the login and a look at the cluster where a credential is given, \
-         which is not spent by that. With \
-         O(state=requested) the key that is returned is a sample and is kept nowhere.",
+        "Runs all read-only checks. If a credential is passed, they include logging in and querying the cluster, \
+         which does not spend the credential. With O(state=requested), the returned key is a sample and is not \
+         stored.",
     ],
     supports_diff: true,
     examples: EXAMPLES,
@@ -182,64 +189,69 @@ const TABLE: Spec = Spec {
         MSG,
         JOIN_REQUEST,
         Ret::new("node", Kind::Str, &["Name of this node."]).returned("with O(state=present) and V(recovered)"),
-        Ret::new("cluster", Kind::Str, &["Name of the cluster; null for a node that is in none."])
+        Ret::new("cluster", Kind::Str, &["Name of the cluster, or null if the node is not in a cluster."])
             .returned("with O(state=present) and V(recovered)"),
         MEMBERS,
         CONFIG_VERSION,
         FINGERPRINT,
         ATTACHED,
         OPERATION,
-        Ret::new("rolled_back", Kind::Bool, &["This node is as it was before."]).returned("on failure of the join"),
+        Ret::new("rolled_back", Kind::Bool, &["Whether this node was restored to its previous state."]).returned("when the join fails"),
         Ret::new(
             "cause",
             Kind::Str,
-            &["Why the join failed: RV(msg) without what it says of the node's entry in the cluster."],
+            &["The reason why the join failed. This is RV(msg) without the part about the node's entry in the \
+                 cluster."],
         )
-        .returned("on failure of the join, if the cluster may still list this node"),
+        .returned("when the join fails and the cluster may still list this node"),
         Ret::new(
             "stopped",
             Kind::Bool,
-            &["corosync of this node is stopped and has no configuration to start with, so a member may remove the node from \
-               the cluster."],
+            &["Whether corosync is stopped on this node and has no configuration to start with. If so, a member \
+                 may remove the node from the cluster."],
         )
-        .returned("on failure of the join, and with O(state=recovered)"),
+        .returned("when the join fails, and with O(state=recovered)"),
         Ret::new("nodes_before", Kind::Int, &["Number of nodes that the cluster had before the join."])
-            .returned("on failure of the join, and with O(state=recovered) after one that failed"),
+            .returned("when the join fails, and with O(state=recovered) after a failed join"),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "Run it on any number of nodes at once: the joins take turns. Over the API, the node whose turn it is keeps an empty \
-         group C(sddc-pve-join-N) in the cluster meanwhile. With O(method=brokered), the nodes that \
-         M(sddc.pve.pve_cluster_member) admitted in one call join together.",
-        "A join that fails takes the node off the cluster's list again, or says that it is still listed. Two cases need \
-         M(sddc.pve.pve_cluster_member) on a member for that: O(method=brokered), and the second node of a cluster over the \
-         API, which has no quorum until then. With a token or over ssh, the member restores its quorum by itself.",
-        "The join is transactional: a snapshot of C(config.db), C(/etc/corosync), C(sshd_config) and C(/root/.ssh) \
-         is taken, and restored when anything fails or O(timeout) is over.",
-        "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a connection that \
-         is cut does not stop it; a second run attaches to it, and undoes first what a crash has left.",
-        "Keys that are authorised for root on this node stay valid throughout, in C(/root/.ssh/authorized_keys2), \
-         and never enter the cluster's. C(pvecm add) alone loses them.",
-        "C(pvecm add) exits 0 on every failure of its worker and waits for quorum forever. Success is what this node shows \
-         afterwards.",
+        "The module can run on any number of nodes concurrently, because the joins are serialised. During a join \
+         through the API, the joining node holds a lock in the form of an empty group C(sddc-pve-join-N) in the \
+         cluster. With O(method=brokered), the nodes that M(sddc.pve.pve_cluster_member) admitted in one call join \
+         together.",
+        "A failed join removes the node from the cluster's node list again, or reports that it is still listed. In \
+         two cases the removal requires M(sddc.pve.pve_cluster_member) on a member: with O(method=brokered), and when \
+         the second node joins through the API, because the cluster has no quorum until that node is removed. With a \
+         token or over SSH, the member restores its quorum automatically.",
+        "The join is transactional. The module takes a snapshot of C(config.db), C(/etc/corosync), C(sshd_config) \
+         and C(/root/.ssh), and restores it if any step fails or O(timeout) expires.",
+        "The join runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a lost \
+         connection does not stop it. A second run attaches to a running join, and first rolls back whatever a crash \
+         has left behind.",
+        "Keys that are authorised for root on this node stay valid throughout the join. They are kept in \
+         C(/root/.ssh/authorized_keys2) and are never added to the cluster's keys. A plain C(pvecm add) loses them.",
+        "C(pvecm add) exits with 0 whenever its worker fails, and waits for quorum indefinitely. The module \
+         therefore determines success from the node's state afterwards.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_member", "Admits this node on a member and gives the material."),
+        SeeAlso::Module("sddc.pve.pve_cluster_member", "Admits this node on a member and returns the join data."),
         SeeAlso::Module("sddc.pve.pve_join_credential", "Issues tickets, tokens and keys on a member."),
         SeeAlso::Module("sddc.pve.pve_cluster_validate", "Checks the cluster from every member afterwards."),
-        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "Proxmox VE's cluster manager."),
+        SeeAlso::Link("pvecm(1)", "https://pve.proxmox.com/pve-docs/pvecm.1.html", "The Proxmox VE cluster manager."),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_join",
-        "Make a node a member of a Proxmox VE cluster",
+        "Join a node to a Proxmox VE cluster",
         &[
-            "Joins this node to an existing cluster and waits until it is quorate, C(/etc/pve) is the cluster's and the API \
-             answers with a certificate of the cluster's CA; or leaves the node as it was and says why.",
-            "A node that is a member already is left alone; one whose join was interrupted before it had a \
-             certificate is completed.",
+            "Joins this node to an existing cluster. The module waits until the node is quorate, C(/etc/pve) \
+             contains the cluster's files, and the API serves a certificate from the cluster's CA. If the join fails, \
+             it restores the node's previous state and reports the reason.",
+            "A node that is already a member is left unchanged. If a join was interrupted before the node got its \
+             certificate, the module completes it.",
         ],
     )
 };
@@ -247,17 +259,18 @@ const TABLE: Spec = Spec {
 const JOIN_REQUEST: Ret = Ret::new(
     "join_request",
     Kind::Dict,
-    &["What a member needs to admit this node: an element of O(sddc.pve.pve_cluster_member#module:nodes)."],
+    &["The data that a member needs to admit this node. Pass it as an element of \
+         O(sddc.pve.pve_cluster_member#module:nodes)."],
 )
 .returned("with O(state=requested)")
 .contains(&[
-    Ret::new("name", Kind::Str, &["Node name."]),
-    Ret::new("public_key", Kind::Str, &["X25519 public key, base64."]),
-    Ret::new("address", Kind::Str, &["The address of the node's own name."])
-        .returned("if that name resolves"),
+    Ret::new("name", Kind::Str, &["Name of this node."]),
+    Ret::new("public_key", Kind::Str, &["X25519 public key, encoded in base64."]),
+    Ret::new("address", Kind::Str, &["The address that the node's name resolves to."])
+        .returned("if the name resolves"),
 ]);
 
-const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, in turn
+const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, one at a time
   sddc.pve.pve_cluster_join:
     cluster_name: sddc-cluster
     method: api
@@ -265,13 +278,13 @@ const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, in tu
     fingerprint: "{{ hostvars['node1'].node.info.fingerprint }}"
     password: "{{ pve_join_password }}"
 
-- name: Ask the joining node for a key
+- name: Generate a key on the joining node
   sddc.pve.pve_cluster_join:
     cluster_name: sddc-cluster
     state: requested
   register: request
 
-- name: Join with the material that a member gave for it
+- name: Join with the join data that a member returned for this key
   sddc.pve.pve_cluster_join:
     cluster_name: sddc-cluster
     links:
@@ -296,7 +309,7 @@ const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, in tu
     fingerprint: "{{ hostvars['node1'].node.info.fingerprint }}"
     credential: "{{ ticket.credential }}"
 
-- name: Issue a key for one pvecm add of the joining node, on a member
+- name: Issue a single-use SSH key for the joining node on a member
   sddc.pve.pve_join_credential:
     cluster_name: sddc-cluster
     type: ssh_key
@@ -307,7 +320,7 @@ const EXAMPLES: &str = r#"- name: Join all new nodes with root's password, in tu
   delegate_to: node1
   register: key
 
-- name: Join over ssh with the key
+- name: Join over SSH with the key
   sddc.pve.pve_cluster_join:
     cluster_name: sddc-cluster
     method: ssh

@@ -1,16 +1,16 @@
-//! Joining over a fake node: the four promises of a changing module for both methods, refusals, the way back, and
-//! that no secret is written down.
+//! Tests brokered and API joins on a fake node: the four guarantees of a module that makes changes, refusals, rollback,
+//! and that no secret is recorded.
 
 mod conflicts;
 mod credentials;
 mod guests;
 mod handover;
 mod issuing;
-mod logins;
+mod root_keys;
 mod peer;
 mod ssh;
-mod turns;
-mod undone;
+mod concurrency;
+mod rollback;
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{
@@ -34,12 +34,13 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
-/// Asks the joiner for a key and a member for material, as a play does.
+/// Requests a key from the joining node and join data from a member, as a play does. Returns the arguments for the
+/// join.
 fn brokered(fake: &Fake) -> Value {
-    let asked = call(fake, json!({"cluster_name": "oracle", "state": "requested"}));
-    assert_eq!((&asked["changed"], &asked["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
+    let requested = call(fake, json!({"cluster_name": "oracle", "state": "requested"}));
+    assert_eq!((&requested["changed"], &requested["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
     let member = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
-    let key = asked["join_request"]["public_key"].as_str().unwrap();
+    let key = requested["join_request"]["public_key"].as_str().unwrap();
     let material = encrypted_join_data(&member.node(), "pve2", key).unwrap();
     json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}], "material": material})
 }
@@ -50,23 +51,23 @@ fn api() -> Value {
 }
 
 #[test]
-fn a_node_keeps_its_own_files_and_reports_what_else_it_loses() {
+fn node_keeps_its_own_files_and_reports_the_settings_that_it_loses() {
     for method in ["brokered", "api"] {
         let fake = joiner();
         with_peer(&fake, one_node().0, one_node().1);
         fake.write("/etc/pve/nodes/pve2/host.fw", "[OPTIONS]\n");
         fake.write("/etc/pve/storage.cfg", "dir: tank\n\tpath /srv/tank\n");
         let args = if method == "api" { api() } else { brokered(&fake) };
-        let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
-        assert!(foretold["msg"].to_string().contains("and lose storage tank; a copy"), "{foretold:?}");
+        let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
+        assert!(preview["msg"].to_string().contains("and lose storage tank; a copy"), "{preview:?}");
         let result = call(&fake, args);
-        assert!(result["warnings"].to_string().contains("has lost by joining: storage tank."), "{result:?}");
+        assert!(result["warnings"].to_string().contains("lost these settings when it joined: storage tank."), "{result:?}");
         assert_eq!(fake.machine().read("/etc/pve/nodes/pve2/host.fw"), "[OPTIONS]\n", "{method}");
     }
 }
 
 #[test]
-fn sshd_ends_as_strict_as_a_member_s_can_be() {
+fn root_login_stays_as_restricted_as_membership_allows() {
     const CONFIG: &str = "/etc/ssh/sshd_config";
     for (before, after, is_warned) in
         [("prohibit-password", "prohibit-password", false), ("no", "prohibit-password", true)]
@@ -119,14 +120,14 @@ fn api_joiner() -> Fake {
 }
 
 #[test]
-fn brokered_joins_once_and_then_finds_the_member() {
+fn brokered_join_succeeds_and_is_idempotent() {
     let fake = joiner();
     let args = brokered(&fake);
     let first = call(&fake, args.clone());
     assert_eq!((&first["changed"], &first["members"]), (&json!(true), &json!(["pve1", "pve2"])), "{first:?}");
     assert_eq!(fake.machine().read("/etc/corosync/corosync.conf"), conf_with_second_node());
     assert!(fake.path("/var/lib/pve-cluster/backup").read_dir().unwrap().count() == 1);
-    // The key was good for one join.
+    // The key was valid for one join only.
     assert!(!fake.node().exists("/run/sddc-pve/join-key.json"));
     let after = state(&fake);
     let second = call(&fake, args);
@@ -135,7 +136,7 @@ fn brokered_joins_once_and_then_finds_the_member() {
 }
 
 #[test]
-fn without_waiting_for_the_api_its_restart_is_begun() {
+fn api_restart_is_only_triggered_without_wait_for_api() {
     let fake = joiner();
     let mut args = brokered(&fake);
     args["wait_for_api"] = json!(false);
@@ -145,14 +146,15 @@ fn without_waiting_for_the_api_its_restart_is_begun() {
     let steps: Vec<&str> =
         result["steps"].as_array().unwrap().iter().filter_map(|step| step["name"].as_str()).collect();
     assert!(steps.contains(&"begin to restart the API") && !steps.contains(&"wait for the API"), "{steps:?}");
-    let place = |call: &str| fake.calls().iter().position(|made| made.starts_with(call)).expect(call);
-    // Before the signal, pveproxy would start workers with the former certificate in their place.
-    assert!(place("systemctl kill --signal=HUP --kill-who=main pveproxy") < place("pkill --parent 237 "));
-    assert!(place("systemctl start --no-block corosync") < place("systemctl stop pve-cluster"));
+    let position = |call: &str| fake.calls().iter().position(|made| made.starts_with(call)).expect(call);
+    // If the workers were stopped before the signal, pveproxy would replace them with workers that serve the old
+    // certificate.
+    assert!(position("systemctl kill --signal=HUP --kill-who=main pveproxy") < position("pkill --parent 237 "));
+    assert!(position("systemctl start --no-block corosync") < position("systemctl stop pve-cluster"));
 }
 
 #[test]
-fn api_joins_with_the_password_on_standard_input_only() {
+fn api_join_passes_the_password_on_standard_input_only() {
     let fake = api_joiner();
     let first = call(&fake, api());
     assert_eq!((&first["changed"], &first["members"]), (&json!(true), &json!(["pve1", "pve2"])), "{first:?}");
@@ -163,17 +165,17 @@ fn api_joins_with_the_password_on_standard_input_only() {
 }
 
 #[test]
-fn check_mode_touches_nothing_and_takes_absent_material() {
+fn check_mode_changes_nothing_and_accepts_missing_join_data() {
     let fake = api_joiner();
     let before = read_tree(&fake.path("/"));
     let node = fake.node();
-    let asked = run_module(
+    let requested = run_module(
         run,
         &node,
         &with_check_mode(invocation(&MODULE, json!({"cluster_name": "oracle", "state": "requested"})), true),
     );
-    let asked = fields(asked);
-    assert!(seal::parse_public_key(asked["join_request"]["public_key"].as_str().unwrap()).is_ok());
+    let requested = fields(requested);
+    assert!(seal::parse_public_key(requested["join_request"]["public_key"].as_str().unwrap()).is_ok());
     for args in [json!({"cluster_name": "oracle"}), api()] {
         let result = fields(run_module(run, &node, &with_check_mode(invocation(&MODULE, args), true)));
         assert_eq!(result["changed"], true, "{result:?}");
@@ -182,27 +184,27 @@ fn check_mode_touches_nothing_and_takes_absent_material() {
 }
 
 #[test]
-fn killed_at_any_program_a_rerun_converges_and_the_controller_is_never_locked_out() {
+fn rerun_converges_after_a_kill_at_any_command_and_never_locks_out_the_controller() {
     for is_api in [false, true] {
         for number in 1.. {
             let fake = api_joiner();
             let args = if is_api { api() } else { brokered(&fake) };
-            let ended =
+            let finished =
                 killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
             let may_log_in = |fake: &Fake| {
                 let own = fake.machine().read("/root/.ssh/authorized_keys2");
                 own.contains(CONTROLLER_KEY)
                     || fake.machine().read("/etc/pve/priv/authorized_keys").contains(CONTROLLER_KEY)
             };
-            assert!(may_log_in(&fake), "killed at program {number}");
-            // A play that is run again asks for a key and for material again.
+            assert!(may_log_in(&fake), "killed at command {number}");
+            // A rerun of the play requests a new key and new join data.
             let args = if is_api { api() } else { brokered(&fake) };
             let rerun = call(&fake, args.clone());
-            assert_eq!(rerun["cluster"], "oracle", "api {is_api}, killed at program {number}: {rerun:?}");
+            assert_eq!(rerun["cluster"], "oracle", "api {is_api}, killed at command {number}: {rerun:?}");
             assert_eq!(call(&fake, args)["changed"], false);
-            assert!(may_log_in(&fake), "after the rerun of one killed at program {number}");
-            if ended.is_some() {
-                assert!(number > 3, "only {number} programs were killed");
+            assert!(may_log_in(&fake), "after the rerun of a join killed at command {number}");
+            if finished.is_some() {
+                assert!(number > 3, "the join was killed at only {number} commands");
                 break;
             }
         }
@@ -210,7 +212,7 @@ fn killed_at_any_program_a_rerun_converges_and_the_controller_is_never_locked_ou
 }
 
 #[test]
-fn a_join_without_quorum_leaves_the_node_as_it_was() {
+fn join_without_quorum_is_rolled_back() {
     for is_api in [false, true] {
         let fake = api_joiner();
         let args = if is_api { api() } else { brokered(&fake) };
@@ -220,7 +222,7 @@ fn a_join_without_quorum_leaves_the_node_as_it_was() {
         assert_eq!((&result["failed"], &result["rolled_back"]), (&json!(true), &json!(true)), "{result:?}");
         let msg = result["msg"].as_str().unwrap();
         assert!(
-            msg.contains("1 of 2 votes, no quorum") && msg.contains("last log lines of corosync"),
+            msg.contains("1 of 2 votes and no quorum") && msg.contains("last log lines of corosync"),
             "{msg}"
         );
         assert_eq!((&result["stopped"], &result["nodes_before"]), (&json!(true), &json!(1)), "{result:?}");
@@ -234,15 +236,15 @@ fn a_join_without_quorum_leaves_the_node_as_it_was() {
 }
 
 #[test]
-fn a_join_that_was_cut_off_long_ago_is_not_undone_on_a_node_with_guests() {
+fn old_interrupted_join_is_not_rolled_back_on_a_node_with_guests() {
     let killed = |number| {
         let fake = joiner();
         let args = brokered(&fake);
-        let is_over =
+        let is_finished =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
-        (!is_over).then_some(fake)
+        (!is_finished).then_some(fake)
     };
-    // In the midst of it: its files are there, and it is no member yet.
+    // The join is killed midway: the cluster's files are in place, but the node is not a member yet.
     let fake = (1..6).map_while(killed).last().unwrap();
     fake.machine().online = Some([].into());
     let _ = std::fs::remove_file(fake.path("/etc/pve/corosync.conf"));
@@ -255,7 +257,7 @@ fn a_join_that_was_cut_off_long_ago_is_not_undone_on_a_node_with_guests() {
 }
 
 #[test]
-fn corosync_that_refuses_to_start_is_undone_too() {
+fn join_is_rolled_back_when_corosync_fails_to_start() {
     let fake = joiner();
     let args = brokered(&fake);
     let before = state(&fake);
@@ -267,26 +269,26 @@ fn corosync_that_refuses_to_start_is_undone_too() {
 }
 
 #[test]
-fn no_secret_is_written_down_shown_or_put_on_a_command_line() {
+fn secrets_never_appear_in_records_results_or_command_lines() {
     let fake = api_joiner();
     let shown = format!("{:?}", call(&fake, api()));
     let written = records(&fake) + &fake.calls().join("\n") + &shown;
     for secret in [PASSWORD, "TICKET-SECRET", "Very-Secret-9%21"] {
-        assert!(!written.contains(secret), "{secret} in {written}");
+        assert!(!written.contains(secret), "{secret} leaked into {written}");
     }
     let fake = joiner();
     let args = brokered(&fake);
     let shown = format!("{:?}", call(&fake, args));
     let written = records(&fake) + &fake.calls().join("\n") + &shown;
-    // The authkey is 256 bytes of 7.
+    // The authkey consists of 256 bytes with the value 7.
     for secret in ["\u{7}\u{7}\u{7}\u{7}", "BwcHBwcH"] {
-        assert!(!written.contains(secret), "the authkey is in {written}");
+        assert!(!written.contains(secret), "the authkey leaked into {written}");
     }
 }
 
 #[test]
-fn a_node_that_may_not_join_is_left_alone() {
-    let refuse = |change: &dyn Fn(&Fake), args: Value, reason: &str| {
+fn refused_join_leaves_the_node_unchanged() {
+    let assert_refused = |change: &dyn Fn(&Fake), args: Value, reason: &str| {
         let fake = api_joiner();
         change(&fake);
         let before = state(&fake);
@@ -303,13 +305,13 @@ fn a_node_that_may_not_join_is_left_alone() {
             r#"{"version": 1, "ids": {"100": {"node": "pve2", "type": "qemu", "version": 1}}}"#,
         );
     };
-    refuse(&guests, api(), "this node has guests (100)");
-    refuse(
+    assert_refused(&guests, api(), "this node has guests (100)");
+    assert_refused(
         &|fake| fake.write("/etc/corosync/authkey", "x"),
         api(),
-        "/etc/corosync/authkey is left of an earlier cluster",
+        "/etc/corosync/authkey is left over from an earlier cluster",
     );
-    refuse(
+    assert_refused(
         &|fake| {
             fake.machine().names.insert("pve2".into(), vec!["127.0.1.1".into()]);
         },
@@ -321,36 +323,36 @@ fn a_node_that_may_not_join_is_left_alone() {
         args[key] = value;
         args
     };
-    refuse(
+    assert_refused(
         &nothing,
         with("links", json!([{"number": 0, "address": "10.88.0.99"}])),
-        "on no interface of this node",
+        "not configured on any interface of this node",
     );
-    refuse(&nothing, with("password", json!("wrong")), "refuses root@pam's password");
-    refuse(&nothing, with("fingerprint", json!("AA:BB")), "is not SHA-256");
-    refuse(&nothing, with("cluster_name", json!("prod")), "is in cluster \"oracle\", not \"prod\"");
-    refuse(&nothing, with("nodeid", json!(1)), "node id 1 of \"pve2\" is taken by \"pve1\"");
-    refuse(&nothing, with("peer", json!("10.88.0.77")), "cannot connect");
-    refuse(
+    assert_refused(&nothing, with("password", json!("wrong")), "rejected the password of root@pam");
+    assert_refused(&nothing, with("fingerprint", json!("AA:BB")), "is not SHA-256");
+    assert_refused(&nothing, with("cluster_name", json!("prod")), "is in cluster \"oracle\", not \"prod\"");
+    assert_refused(&nothing, with("nodeid", json!(1)), "node ID 1 of \"pve2\" is taken by \"pve1\"");
+    assert_refused(&nothing, with("peer", json!("10.88.0.77")), "cannot connect");
+    assert_refused(
         &|fake| with_peer_and_ha(fake, one_node().0, one_node().1, "active"),
         api(),
         "high availability is active on peer 10.88.0.11",
     );
-    refuse(&nothing, json!({"cluster_name": "oracle"}), "needs material");
+    assert_refused(&nothing, json!({"cluster_name": "oracle"}), "needs material");
     let standalone = json!([{"type": "node", "name": "pve1", "online": 1, "nodeid": 0}]);
-    refuse(&|fake| with_peer(fake, json!([]), standalone.clone()), api(), "is not in a cluster");
+    assert_refused(&|fake| with_peer(fake, json!([]), standalone.clone()), api(), "is not in a cluster");
     let clash = json!([{"name": "pve2", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.55"}]);
     let status = json!([{"type": "cluster", "name": "oracle", "quorate": 1, "version": 1},
                         {"type": "node", "name": "pve2", "online": 1}]);
-    refuse(&|fake| with_peer(fake, clash.clone(), status.clone()), api(), "is a member already");
+    assert_refused(&|fake| with_peer(fake, clash.clone(), status.clone()), api(), "is already a member");
     let address = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.12"}]);
-    refuse(&|fake| with_peer(fake, address.clone(), one_node().1), api(), "is that of link 0 of \"pve1\"");
+    assert_refused(&|fake| with_peer(fake, address.clone(), one_node().1), api(), "is already used by link 0 of \"pve1\"");
     let two_links = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.11", "ring1_addr": "10.89.0.11"}]);
-    refuse(&|fake| with_peer(fake, two_links.clone(), one_node().1), api(), "all nodes need the same links");
+    assert_refused(&|fake| with_peer(fake, two_links.clone(), one_node().1), api(), "all nodes need the same links");
 }
 
 #[test]
-fn a_member_of_another_cluster_stays_there() {
+fn member_of_another_cluster_is_refused() {
     let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     let result = call(&fake, json!({"cluster_name": "prod", "material": "x"}));
@@ -358,19 +360,19 @@ fn a_member_of_another_cluster_stays_there() {
 }
 
 #[test]
-fn a_member_without_certificate_is_completed() {
+fn join_is_completed_for_a_member_without_a_certificate() {
     let fake = joiner();
     let args = brokered(&fake);
     call(&fake, args.clone());
     std::fs::remove_file(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem")).unwrap();
     let result = call(&fake, args.clone());
-    assert_eq!(result["msg"], "node \"pve2\", a member of \"oracle\" already, was completed", "{result:?}");
+    assert_eq!(result["msg"], "node \"pve2\" was already a member of \"oracle\", and its join was completed", "{result:?}");
     assert!(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem").exists());
     assert_eq!(call(&fake, args)["changed"], false);
 }
 
 #[test]
-fn a_refused_join_is_in_the_audit_log_and_one_that_is_only_tried_is_not() {
+fn refused_join_is_audited_except_in_check_mode() {
     let fake = api_joiner();
     let mut args = api();
     args["password"] = json!("wrong");
@@ -387,7 +389,7 @@ fn a_refused_join_is_in_the_audit_log_and_one_that_is_only_tried_is_not() {
 }
 
 #[test]
-fn the_former_state_settled_means_recovered() {
+fn state_settled_is_an_alias_of_recovered() {
     let former = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "settled"}));
     assert!(matches!(former.args::<spec::Args>().unwrap().state, spec::State::Recovered));
 }

@@ -1,4 +1,5 @@
-//! A join with guests against a cluster that has objects of the same names: what is refused, reported and carried over.
+//! Tests what is refused, reported and imported when a node with guests joins a cluster that has objects with the same
+//! names.
 
 use super::*;
 
@@ -11,7 +12,7 @@ const VNET: (&str, &str) = ("sdn/vnets.cfg", "vnet: lan\n\tzone z\n\ttag 10\n");
 const ZONE: (&str, &str) = ("sdn/zones.cfg", "vlan: z\n\tbridge vmbr0\n\tipam pve\n\tdhcp dnsmasq\n");
 const ON_VNET: (&str, &str) = (VM, "net0: virtio=BC:24:11:00:00:02,bridge=lan\n");
 
-/// A standalone node with VM 200 and these files below /etc/pve, and the arguments of its join.
+/// Returns a standalone node with VM 200 and the given files under /etc/pve, and the arguments for its join.
 fn prepared(cluster: Files<'_>, own: Files<'_>) -> (Fake, Value) {
     let fake = joiner();
     fake.machine().put_guest(200, "qemu", "pve2", "name: a\n");
@@ -25,23 +26,24 @@ fn prepared(cluster: Files<'_>, own: Files<'_>) -> (Fake, Value) {
 }
 
 #[track_caller]
-fn assert_has(text: &str, expected: &[&str]) {
-    assert!(expected.iter().all(|words| text.contains(words)), "{expected:?} in {text}");
+fn assert_contains_all(text: &str, expected: &[&str]) {
+    assert!(expected.iter().all(|fragment| text.contains(fragment)), "expected {expected:?} in {text}");
 }
 
-/// The join fails with these words, and leaves the node as it was. Returns the whole result.
+/// Asserts that the join fails with the expected message fragments and leaves the node unchanged. Returns the result
+/// and the node's records as text.
 #[track_caller]
-fn refused(cluster: Files<'_>, own: Files<'_>, expected: &[&str]) -> String {
+fn assert_refused(cluster: Files<'_>, own: Files<'_>, expected: &[&str]) -> String {
     let (fake, args) = prepared(cluster, own);
     let before = state(&fake);
     let result = call(&fake, args);
     assert_eq!(result.get("failed"), Some(&json!(true)), "{}", result["msg"]);
-    assert_has(result["msg"].as_str().unwrap(), expected);
+    assert_contains_all(result["msg"].as_str().unwrap(), expected);
     assert_unchanged(&fake, &before);
     json!(result).to_string() + &records(&fake)
 }
 
-/// The node after a successful join, and the warnings.
+/// Runs a join that must succeed. Returns the node and the warnings.
 #[track_caller]
 fn joined(cluster: Files<'_>, own: Files<'_>) -> (Fake, String) {
     let (fake, args) = prepared(cluster, own);
@@ -59,52 +61,52 @@ fn read(fake: &Fake, file: &str) -> String {
     fake.machine().read(&format!("/etc/pve/{file}"))
 }
 
-fn settle(fake: &Fake) -> Map<String, Value> {
+fn recover(fake: &Fake) -> Map<String, Value> {
     call(fake, json!({"cluster_name": "oracle", "state": "recovered"}))
 }
 
-/// A join that has failed after it began to write to the cluster.
+/// Returns a node whose join failed after it had started writing to the cluster.
 fn half_imported(cluster: Files<'_>, own: Files<'_>) -> Fake {
     let (fake, args) = prepared(cluster, own);
-    // Nothing can be written below a file.
-    let folder = "/etc/pve/nodes/pve2/qemu-server";
-    fake.machine().cluster_files.insert(folder.to_owned(), Vec::new());
+    // A file in place of the directory makes all writes into it fail.
+    let directory = "/etc/pve/nodes/pve2/qemu-server";
+    fake.machine().cluster_files.insert(directory.to_owned(), Vec::new());
     assert_eq!(call(&fake, args)["rolled_back"], false);
-    std::fs::remove_file(fake.path(folder)).unwrap();
+    std::fs::remove_file(fake.path(directory)).unwrap();
     fake
 }
 
 #[test]
-fn another_encryption_key_is_refused_and_not_printed() {
+fn different_encryption_key_is_refused_and_not_printed() {
     let cluster = [("storage.cfg", PBS), ("priv/storage/pbs.enc", "key of A")];
     let own = [("storage.cfg", PBS), ("priv/storage/pbs.enc", PASSWORD), JOB_TO_PBS];
-    let output = refused(&cluster, &own, &["storage pbs", "pbs.enc differs", "under a new ID"]);
+    let output = assert_refused(&cluster, &own, &["storage pbs", "pbs.enc differs", "under a new ID"]);
     assert!(!output.contains(PASSWORD) && !output.contains("key of A"));
 }
 
 #[test]
-fn an_encryption_key_on_one_side_only_is_refused() {
+fn encryption_key_on_one_side_only_is_refused() {
     let with_key = [("storage.cfg", PBS), ("priv/storage/pbs.enc", "key"), JOB_TO_PBS];
-    refused(&[("storage.cfg", PBS)], &with_key, &["pbs.enc exists only on this node"]);
-    refused(&with_key[..2], &[("storage.cfg", PBS), JOB_TO_PBS], &["pbs.enc exists only in the cluster"]);
+    assert_refused(&[("storage.cfg", PBS)], &with_key, &["pbs.enc exists only on this node"]);
+    assert_refused(&with_key[..2], &[("storage.cfg", PBS), JOB_TO_PBS], &["pbs.enc exists only in the cluster"]);
 }
 
 #[test]
-fn a_stale_key_file_in_the_cluster_is_refused() {
-    refused(&[("priv/storage/pbs.enc", "old")], &[("storage.cfg", PBS), JOB_TO_PBS], &["pbs.enc"]);
+fn stale_key_file_in_the_cluster_is_refused() {
+    assert_refused(&[("priv/storage/pbs.enc", "old")], &[("storage.cfg", PBS), JOB_TO_PBS], &["pbs.enc"]);
 }
 
 #[test]
-fn another_login_at_the_backup_server_is_refused() {
+fn different_backup_server_user_is_refused() {
     let other = PBS.replace("a@pbs", "b@pbs");
     let expected = ["username: b@pbs in the cluster, a@pbs on this node"];
-    refused(&[("storage.cfg", &other)], &[("storage.cfg", PBS), JOB_TO_PBS], &expected);
+    assert_refused(&[("storage.cfg", &other)], &[("storage.cfg", PBS), JOB_TO_PBS], &expected);
 }
 
 #[test]
-fn another_retention_is_refused() {
+fn different_backup_retention_is_refused() {
     let cluster = [("storage.cfg", "dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-last=1\n")];
-    refused(
+    assert_refused(
         &cluster,
         &[("jobs.cfg", "vzdump: night\n\tall 1\n")],
         &["keep-last=1 in the cluster", "retention"],
@@ -112,9 +114,9 @@ fn another_retention_is_refused() {
 }
 
 #[test]
-fn an_unknown_storage_property_is_refused_and_its_value_is_not_printed() {
+fn unknown_storage_property_is_refused_and_its_value_is_not_printed() {
     let own = format!("{PBS}\tapi_login {PASSWORD}\n");
-    let output = refused(&[("storage.cfg", PBS)], &[("storage.cfg", &own), JOB_TO_PBS], &["api_login"]);
+    let output = assert_refused(&[("storage.cfg", PBS)], &[("storage.cfg", &own), JOB_TO_PBS], &["api_login"]);
     assert!(!output.contains(PASSWORD));
 }
 
@@ -136,22 +138,22 @@ fn default_installations_join_without_a_warning() {
 }
 
 #[test]
-fn a_cluster_job_that_will_prune_the_new_guests_backups_is_reported() {
+fn cluster_job_that_will_prune_backups_of_imported_guests_is_reported() {
     let job = "vzdump: theirs\n\tall 1\n\tstorage local\n\tprune-backups keep-last=2\n";
-    assert_has(&joined(&[("jobs.cfg", job)], &[]).1, &["backup job theirs", "keep-last=2"]);
+    assert_contains_all(&joined(&[("jobs.cfg", job)], &[]).1, &["backup job theirs", "keep-last=2"]);
 }
 
 #[test]
-fn a_job_does_not_take_over_guests_or_jobs_of_the_cluster() {
+fn imported_job_does_not_take_over_the_clusters_guests_or_jobs() {
     let cluster = "vzdump: a\n\tvmid 100\n\nvzdump: a-pve2\n\tvmid 101\n\n";
     let own = "vzdump: a\n\tvmid 100,200\n\nvzdump: stale\n\tall 1\n\tnode pve1\n";
     let (fake, warnings) = joined(&[("jobs.cfg", cluster)], &[("jobs.cfg", own)]);
     assert_eq!(read(&fake, "jobs.cfg"), format!("{cluster}vzdump: a-pve2-2\n\tvmid 200\n\n"));
-    assert_has(&warnings, &["job stale"]);
+    assert_contains_all(&warnings, &["job stale"]);
 }
 
 #[test]
-fn storages_that_are_used_indirectly_are_carried_over() {
+fn indirectly_used_storages_are_imported() {
     let storages = "dir: state\n\tpath /a\n\ndir: later\n\tpath /b\n\ndir: dumps\n\tpath /c\n\ndir: fleece\n\tpath /d\n\n\
                     nfs: films\n\tserver n\n\ndir: hooks\n\tpath /e\n\nnfs: film\n\tserver n\n";
     let vm = "lock: suspended\nvmstate: state:200/s.raw\nvmstatestorage: later\nargs: -drive file=/mnt/pve/films/a\n\n\
@@ -159,14 +161,14 @@ fn storages_that_are_used_indirectly_are_carried_over() {
     let (fake, args) =
         prepared(&[], &[("storage.cfg", storages), (VM, vm), ("jobs.cfg", "vzdump: a\n\tall 1\n")]);
     fake.write("/etc/vzdump.conf", "#storage: local\nstorage: dumps\nfleecing: enabled=1,storage=fleece\n");
-    assert_has(
+    assert_contains_all(
         call(&fake, args)["msg"].as_str().unwrap(),
         &["storages dumps, films, fleece, hooks, later, state;"],
     );
 }
 
 #[test]
-fn a_running_disk_move_is_refused() {
+fn join_is_refused_while_a_disk_move_is_running() {
     let (fake, args) = prepared(&[], &[]);
     fake.machine().begin_task(7, "qmmove", "200");
     fake.machine().begin_task(8, "vncproxy", "200");
@@ -177,18 +179,18 @@ fn a_running_disk_move_is_refused() {
 }
 
 #[test]
-fn a_stale_lock_is_refused_with_the_command_that_removes_it() {
-    refused(&[], &[(VM, "lock: backup\n")], &["guest 200 is locked (backup)", "\"qm unlock 200\""]);
+fn stale_guest_lock_is_refused_with_the_unlock_command() {
+    assert_refused(&[], &[(VM, "lock: backup\n")], &["guest 200 is locked (backup)", "\"qm unlock 200\""]);
 }
 
 #[test]
-fn a_mapping_without_an_entry_for_the_node_is_refused() {
+fn mapping_without_an_entry_for_the_node_is_refused() {
     let own = [
         (VM, "hostpci0: mapping=gpu\n"),
         ("mapping/pci.cfg", "gpu\n\tmap id=1:2,node=pve2,path=0000:01:00.0\n"),
     ];
     let theirs = "gpu\n\tdescription a\n\tmap id=1:2,node=pve1,path=0000:02:00.0\n";
-    refused(
+    assert_refused(
         &[("mapping/pci.cfg", theirs)],
         &own,
         &["PCI mapping gpu", "map id=1:2,node=pve2,path=0000:01:00.0"],
@@ -205,7 +207,7 @@ fn firewall_objects_are_compared_by_content() {
     for (old, new, object) in
         [("443", "22", "security group web"), ("0.3", "0.4", "IP set admins"), ("0.1", "0.5", "alias office")]
     {
-        refused(&[("firewall/cluster.fw", &file.replace(old, new))], &own, &[object]);
+        assert_refused(&[("firewall/cluster.fw", &file.replace(old, new))], &own, &[object]);
     }
     let same = file.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
     joined(&[("firewall/cluster.fw", &same)], &own);
@@ -214,18 +216,18 @@ fn firewall_objects_are_compared_by_content() {
 #[test]
 fn vnets_and_their_zones_are_compared() {
     let own = [VNET, ZONE, ON_VNET];
-    refused(&[(VNET.0, &VNET.1.replace("10", "20")), ZONE], &own, &["VNet lan", "tag: 20 in the cluster"]);
-    refused(&[VNET, (ZONE.0, &ZONE.1.replace("vmbr0", "vmbr1"))], &own, &["zone z", "bridge"]);
-    refused(&[VNET, (ZONE.0, &format!("{}\tnodes pve1\n", ZONE.1))], &own, &["zone z", "add pve2"]);
+    assert_refused(&[(VNET.0, &VNET.1.replace("10", "20")), ZONE], &own, &["VNet lan", "tag: 20 in the cluster"]);
+    assert_refused(&[VNET, (ZONE.0, &ZONE.1.replace("vmbr0", "vmbr1"))], &own, &["zone z", "bridge"]);
+    assert_refused(&[VNET, (ZONE.0, &format!("{}\tnodes pve1\n", ZONE.1))], &own, &["zone z", "add pve2"]);
     let applied = ("sdn/.running-config", r#"{"vnets":{"ids":{"lan":{"zone":"z","tag":10}}}}"#);
-    refused(&[VNET, ZONE], &[VNET, ZONE, ON_VNET, applied], &["VNet lan", "applied"]);
-    // A plain bridge on the node.
-    refused(&[VNET, ZONE], &[ON_VNET], &["VNet lan"]);
+    assert_refused(&[VNET, ZONE], &[VNET, ZONE, ON_VNET, applied], &["VNet lan", "applied"]);
+    // On the node, "lan" is a plain bridge rather than a VNet.
+    assert_refused(&[VNET, ZONE], &[ON_VNET], &["VNet lan"]);
     joined(&[VNET, (ZONE.0, &format!("{}\tnodes pve1,pve2\n", ZONE.1))], &own);
 }
 
 #[test]
-fn dhcp_leases_are_carried_over_unless_the_address_is_taken() {
+fn dhcp_leases_are_imported_unless_the_address_is_in_use() {
     const IPAM: &str = "sdn/pve-ipam-state.json";
     let state = |ips: Value| json!({"zones": {"z": {"subnets": {"10.0.0.0/24": {"ips": ips}}}}});
     let (ours, theirs) =
@@ -236,51 +238,51 @@ fn dhcp_leases_are_carried_over_unless_the_address_is_taken() {
     let (fake, _) = joined(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.8": theirs})).to_string())], &own);
     assert_eq!(read(&fake, IPAM), state(json!({"10.0.0.8": theirs, "10.0.0.7": ours})).to_string());
     assert_eq!(read(&fake, "sdn/mac-cache.json"), macs);
-    refused(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.7": theirs})).to_string())], &own, &["10.0.0.7"]);
+    assert_refused(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.7": theirs})).to_string())], &own, &["10.0.0.7"]);
 }
 
 #[test]
 fn pending_changes_are_checked_and_snapshots_are_reported() {
     let model = |flags| ("virtual-guest/cpu-models.conf", flags);
     let (ours, theirs) = (model("cpu-model: a\n\tflags +aes\n"), model("cpu-model: a\n\tflags -aes\n"));
-    refused(&[theirs], &[ours, (VM, "[PENDING]\ncpu: custom-a\n")], &["CPU model custom-a"]);
-    assert_has(
+    assert_refused(&[theirs], &[ours, (VM, "[PENDING]\ncpu: custom-a\n")], &["CPU model custom-a"]);
+    assert_contains_all(
         &joined(&[theirs], &[ours, (VM, "[old]\ncpu: custom-a\n")]).1,
         &["snapshot", "CPU model custom-a"],
     );
 }
 
 #[test]
-fn what_the_cluster_still_has_for_a_guest_id_is_refused() {
-    refused(&[("ha/resources.cfg", "vm: 200\n\tstate stopped\n")], &[], &["HA resource vm:200"]);
-    refused(&[("replication.cfg", "local: 200-0\n\ttarget pve1\n")], &[], &["replication job 200-0"]);
-    refused(&[("firewall/200.fw", "[OPTIONS]\nenable: 1\n")], &[], &["/etc/pve/firewall/200.fw"]);
+fn cluster_leftovers_for_the_same_guest_id_are_refused() {
+    assert_refused(&[("ha/resources.cfg", "vm: 200\n\tstate stopped\n")], &[], &["HA resource vm:200"]);
+    assert_refused(&[("replication.cfg", "local: 200-0\n\ttarget pve1\n")], &[], &["replication job 200-0"]);
+    assert_refused(&[("firewall/200.fw", "[OPTIONS]\nenable: 1\n")], &[], &["/etc/pve/firewall/200.fw"]);
 }
 
 #[test]
 fn stray_files_are_listed() {
     let files = ["nodes/pve2/lxc/203.conf.bak-20260916", ".notes", "nodes.txt", "vzdump.cron.old"];
-    assert_has(&joined(&[], &files.map(|file| (file, "a"))).1, &files);
+    assert_contains_all(&joined(&[], &files.map(|file| (file, "a"))).1, &files);
 }
 
 #[test]
-fn the_consequences_of_lost_acme_settings_and_keys_are_stated() {
+fn consequences_of_losing_acme_settings_and_keys_are_reported() {
     let own = [
         ("nodes/pve2/config", "acme: account=le\nacmedomain0: pve2.example.test,plugin=cf1\n"),
         ("priv/acme/le", "{}"),
         ("priv/acme/plugins.cfg", "dns: cf1\n\tapi cf\n"),
         ("priv/storage/unused.enc", "key"),
     ];
-    let expected = ["ACME account le", "plugin cf1", "renewal", "unused.enc can't be restored"];
+    let expected = ["ACME account le", "plugin cf1", "renewal", "unused.enc cannot be restored"];
     let (fake, args) = prepared(&[], &own);
     let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
-    assert_has(preview["msg"].as_str().unwrap(), &expected);
-    assert_has(&warnings(&call(&fake, args)), &expected);
+    assert_contains_all(preview["msg"].as_str().unwrap(), &expected);
+    assert_contains_all(&warnings(&call(&fake, args)), &expected);
 }
 
 #[test]
 fn guests_are_started_after_a_power_loss() {
-    let mut ends = std::collections::BTreeSet::new();
+    let mut outcomes = std::collections::BTreeSet::new();
     for (number, is_configured) in (1..).flat_map(|number| [(number, true), (number, false)]) {
         let (fake, args) = prepared(&[], &[(VM, "onboot: 1\n")]);
         fake.machine().put_guest(201, "lxc", "pve2", "");
@@ -289,7 +291,7 @@ fn guests_are_started_after_a_power_loss() {
         if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some() {
             break;
         }
-        // No program runs between the removal of the database and the writing of corosync's files.
+        // No command runs between removing the database and writing corosync's files, so that state is simulated here.
         if !is_configured {
             if fake.machine().is_active("corosync.service") {
                 continue;
@@ -300,54 +302,54 @@ fn guests_are_started_after_a_power_loss() {
         std::fs::remove_dir_all(fake.path("/run/sddc-pve")).unwrap();
         fake.machine().start("pve-cluster.service");
         fake.machine().start("corosync.service");
-        // Proxmox VE starts the guests that it finds.
+        // If the guests' configuration is present at boot, Proxmox VE starts them itself.
         if !read(&fake, VM).is_empty() {
             continue;
         }
-        // The fake's pmxcfs does not list the guests that arrive.
+        // The fake pmxcfs does not add imported guests to its guest list.
         fake.on(|machine, cmd| {
             if cmd.program == "qm" {
                 machine.write("/etc/pve/.vmlist", r#"{"ids": {"200": {"node": "pve2", "type": "qemu"}}}"#);
             }
             None
         });
-        let result = settle(&fake);
+        let result = recover(&fake);
         assert_eq!(fake.machine().guests.running, [200], "{number}: {result:?}");
-        assert_has(&warnings(&result), &["rebooted", "guests 200 were started; guests 201 are stopped"]);
-        ends.insert(result["cluster"].to_string());
+        assert_contains_all(&warnings(&result), &["rebooted", "guests 200 were started; guests 201 are stopped"]);
+        outcomes.insert(result["cluster"].to_string());
     }
-    assert_eq!(Vec::from_iter(ends), ["\"oracle\"", "null"]);
+    assert_eq!(Vec::from_iter(outcomes), ["\"oracle\"", "null"]);
 }
 
 #[test]
-fn a_resumed_join_writes_no_secret_for_a_conflicting_storage_and_disables_its_jobs() {
+fn resumed_join_skips_secrets_of_a_conflicting_storage_and_disables_its_jobs() {
     let fake = half_imported(&[], &[("storage.cfg", PBS), ("priv/storage/pbs.enc", "key"), JOB_TO_PBS]);
     std::fs::remove_file(fake.path("/etc/pve/priv/storage/pbs.enc")).unwrap();
-    let result = settle(&fake);
+    let result = recover(&fake);
     assert!(!fake.node().exists("/etc/pve/priv/storage/pbs.enc"));
-    assert_has(&warnings(&result), &["pbs.enc exists only on this node", "disabled"]);
-    assert_has(&read(&fake, "jobs.cfg"), &["enabled 0"]);
+    assert_contains_all(&warnings(&result), &["pbs.enc exists only on this node", "disabled"]);
+    assert_contains_all(&read(&fake, "jobs.cfg"), &["enabled 0"]);
 }
 
 #[test]
-fn a_resumed_join_reports_a_new_firewall_conflict() {
+fn resumed_join_reports_a_new_firewall_conflict() {
     let group = ("firewall/cluster.fw", "[group web]\nIN ACCEPT -dport 443\n");
     let fake = half_imported(&[group], &[group, ("firewall/200.fw", "[RULES]\nGROUP web\n")]);
     fake.write("/etc/pve/firewall/cluster.fw", "[group web]\nIN ACCEPT -dport 22\n");
-    let warnings = warnings(&settle(&fake));
+    let warnings = warnings(&recover(&fake));
     assert!(warnings.contains("security group web") && !warnings.contains("200.fw"), "{warnings}");
 }
 
 #[test]
-fn a_resumed_join_keeps_the_node_s_own_files_and_lists_the_others() {
+fn resumed_join_keeps_the_nodes_own_files_and_lists_the_others() {
     let fake = half_imported(&[], &[("nodes/pve2/host.fw", "[OPTIONS]\n"), ("notes", "a")]);
-    let result = settle(&fake);
+    let result = recover(&fake);
     assert_eq!(read(&fake, "nodes/pve2/host.fw"), "[OPTIONS]\n");
-    assert_has(&warnings(&result), &["/etc/pve/notes"]);
+    assert_contains_all(&warnings(&result), &["/etc/pve/notes"]);
 }
 
 #[test]
-fn a_join_that_1_1_0_began_is_resumed() {
+fn join_started_by_version_1_1_0_is_resumed() {
     let fake = half_imported(&[("firewall/cluster.fw", "[group web]\n")], &[]);
     let stored = r#"{"version":1,"luggage":{"node":"pve2","guests":{"200":["/etc/pve/nodes/pve2/qemu-server/200.conf"]},
         "storages":{"nas":{"section":"cifs: nas\n\tserver a","contents":["backup"],"secrets":["/etc/pve/priv/storage/nas.pw"]}},
@@ -355,7 +357,7 @@ fn a_join_that_1_1_0_began_is_resumed() {
         "files":{"/etc/pve/nodes/pve2/qemu-server/200.conf":"bmFtZTogYQo=","/etc/pve/priv/storage/nas.pw":"cHc="},
         "is_arriving":true}"#;
     fake.write("/var/lib/sddc-pve/guests.json", stored);
-    let warnings = warnings(&settle(&fake));
+    let warnings = warnings(&recover(&fake));
     assert!(warnings.contains("mapping gpu") && !warnings.contains("group web"), "{warnings}");
     assert_eq!(
         [VM, "priv/storage/nas.pw", "storage.cfg", "jobs.cfg"].map(|file| read(&fake, file)),
@@ -368,7 +370,7 @@ mod accounting {
 
     use super::*;
 
-    const FOLDERS: [&str; 9] = [
+    const DIRECTORIES: [&str; 9] = [
         "",
         "nodes/pve2/",
         "nodes/pve2/qemu-server/",
@@ -379,7 +381,8 @@ mod accounting {
         "sdn/",
         ".hidden/",
     ];
-    /// Names that get special treatment somewhere. With a suffix or in another folder they must not get it.
+    /// File names that are treated specially in some directory. They must not be treated specially with a suffix or in
+    /// another directory.
     const NAMES: [&str; 14] = [
         "200.conf",
         "200.fw",
@@ -402,15 +405,15 @@ mod accounting {
         #![proptest_config(ProptestConfig { cases: 16, max_shrink_iters: 16, ..ProptestConfig::default() })]
 
         #[test]
-        fn every_file_is_carried_over_regenerated_or_listed(
+        fn every_file_is_imported_regenerated_or_listed(
             files in prop::collection::btree_map(
-                (0..FOLDERS.len(), 0..NAMES.len(), prop::sample::select(vec!["", "", "", ".bak", "~"])),
+                (0..DIRECTORIES.len(), 0..NAMES.len(), prop::sample::select(vec!["", "", "", ".bak", "~"])),
                 ("[a-z]{1,8}", any::<bool>()),
                 1..60,
             )
         ) {
-            let files = Vec::from_iter(files.iter().map(|((folder, name, suffix), (text, is_in_cluster))| {
-                (format!("{}{}{suffix}", FOLDERS[*folder], NAMES[*name]), text.as_str(), *is_in_cluster)
+            let files = Vec::from_iter(files.iter().map(|((directory, name, suffix), (text, is_in_cluster))| {
+                (format!("{}{}{suffix}", DIRECTORIES[*directory], NAMES[*name]), text.as_str(), *is_in_cluster)
             }));
             let mut own = vec![("storage.cfg", PBS), JOB_TO_PBS];
             own.extend(files.iter().map(|(file, text, _)| (file.as_str(), *text)));
@@ -430,7 +433,7 @@ mod accounting {
 }
 
 #[test]
-fn a_node_that_joins_loads_the_applied_sdn_configuration_or_says_why_not() {
+fn joining_node_loads_the_applied_sdn_configuration_or_reports_why_not() {
     let applied = r#"{"version": 3, "zones": {"ids": {"z1": {}, "z2": {"nodes": {"pve1": 1}}}},
         "vnets": {"ids": {"vn1": {"zone": "z1"}, "vn2": {"zone": "z2"}}}}"#;
     // A reload exits with 0 even if it fails.
@@ -452,19 +455,19 @@ fn a_node_that_joins_loads_the_applied_sdn_configuration_or_says_why_not() {
 }
 
 #[test]
-fn the_built_in_ipam_is_the_same_whether_or_not_a_file_has_it() {
+fn built_in_ipam_matches_whether_or_not_it_is_configured_explicitly() {
     joined(&[VNET, ZONE, ("sdn/ipams.cfg", "pve: pve\n")], &[VNET, ZONE, ON_VNET]);
 }
 
 #[test]
 fn raw_and_pending_network_devices_need_their_vnet() {
     for config in ["lxc.net.0.link: lan\n", "[pve:pending]\nnet0: name=eth0,bridge=lan\n"] {
-        refused(&[], &[VNET, ZONE, (VM, config)], &["the VNet lan"]);
+        assert_refused(&[], &[VNET, ZONE, (VM, config)], &["the VNet lan"]);
     }
 }
 
 #[test]
-fn a_storage_with_a_password_has_no_digest_in_a_plan() {
+fn storage_with_a_password_has_no_digest_in_the_plan() {
     let (fake, _) = prepared(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: d\n\tpath /d\n")]);
     let settings = crate::belongings::settings(&fake.node()).unwrap();
     assert!(settings["storage san"].is_none() && settings["storage d"].is_some());

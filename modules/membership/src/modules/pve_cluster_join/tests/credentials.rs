@@ -1,5 +1,5 @@
-//! Joins with credentials, from the member that issues them to the joiner that uses them: two fake nodes, with the
-//! joiner's ssh leading to the member's answer as sshd's forced command would.
+//! Tests joins with credentials, from the member that issues them to the joining node that uses them. Both are fake
+//! nodes, and the joining node's `ssh` calls the member's request handler, as sshd's forced command would.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,21 +11,22 @@ use crate::answer;
 use crate::credential::registry::{self, TokenState};
 use crate::modules::{pve_join_credential, pve_join_credential_info};
 
-/// pve1, alone in its cluster.
+/// Returns pve1 as the only member of its cluster.
 pub(super) fn member() -> Arc<Fake> {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAcluster root@pve1\n");
     Arc::new(fake)
 }
 
-pub(super) fn issue(member: &Fake, more: Value) -> Map<String, Value> {
+pub(super) fn issue(member: &Fake, extra_args: Value) -> Map<String, Value> {
     let mut args = json!({"cluster_name": "oracle", "type": "token"});
-    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
     let module = &pve_join_credential::MODULE;
     fields(run_module(pve_join_credential::run, &member.node(), &invocation(module, args)))
 }
 
-/// The joiner's ssh leads to the member, where sshd runs what the key's line says while the line is there.
+/// Routes the joining node's `ssh` to the member. Like sshd, the member runs the key's forced command as long as the
+/// key is authorised.
 pub(super) fn connect(joiner: &Fake, member: &Arc<Fake>) {
     let member = member.clone();
     joiner.on(move |joiner, cmd| {
@@ -59,14 +60,14 @@ fn with_token(issued: &Map<String, Value>) -> Value {
            "links": [{"number": 0, "address": "10.88.0.12"}]})
 }
 
-pub(super) fn listed(fake: &Fake) -> Vec<Value> {
+pub(super) fn list_tokens(fake: &Fake) -> Vec<Value> {
     let module = &pve_join_credential_info::MODULE;
     let found = fields(run_module(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
     found["tokens"].as_array().unwrap().clone()
 }
 
 #[test]
-fn a_token_lets_one_node_in_without_anybody_else() {
+fn token_joins_one_node_without_further_help() {
     let (member, joiner) = (member(), joiner());
     let issued = issue(&member, json!({}));
     connect(&joiner, &member);
@@ -76,7 +77,7 @@ fn a_token_lets_one_node_in_without_anybody_else() {
         "{keys}"
     );
     assert_eq!(
-        (&listed(&member)[0]["state"], &listed(&member)[0]["is_authorised"]),
+        (&list_tokens(&member)[0]["state"], &list_tokens(&member)[0]["is_authorised"]),
         (&json!("unspent"), &json!(true))
     );
 
@@ -87,11 +88,11 @@ fn a_token_lets_one_node_in_without_anybody_else() {
         "{result:?}"
     );
     assert_eq!(
-        (&listed(&member)[0]["state"], &listed(&member)[0]["spent_by"]),
+        (&list_tokens(&member)[0]["state"], &list_tokens(&member)[0]["spent_by"]),
         (&json!("spent"), &json!("pve2"))
     );
     assert_eq!(call(&joiner, with_token(&issued))["changed"], false);
-    // Neither key file nor join key stay.
+    // Neither the key file nor the join key is left behind.
     assert!(!joiner.node().exists("/var/lib/sddc-pve/token-key.json"));
     assert_eq!(
         joiner.node().list("/run/sddc-pve").unwrap().iter().filter(|name| name.starts_with("token")).count(),
@@ -105,17 +106,17 @@ fn a_token_lets_one_node_in_without_anybody_else() {
     let audit = member.machine().read("/var/log/pve-cluster-audit.jsonl");
     let id = issued["id"].as_str().unwrap();
     for operation in ["issue_token", "spend_token", "admit"] {
-        assert!(audit.contains(&format!("\"operation\":\"{operation}\"")), "{operation} in {audit}");
+        assert!(audit.contains(&format!("\"operation\":\"{operation}\"")), "expected {operation} in {audit}");
     }
     assert!(audit.contains(id) && joiner.machine().read("/var/log/pve-cluster-audit.jsonl").contains(id));
 }
 
 #[test]
-fn a_token_that_is_not_good_for_this_node_is_refused_and_nothing_changes() {
-    let refuse = |more: Value, change: &dyn Fn(&Fake, &Fake, &mut Value), reason: &str| {
+fn token_that_is_invalid_for_this_node_is_refused_and_nothing_changes() {
+    let assert_refused = |extra_args: Value, change: &dyn Fn(&Fake, &Fake, &mut Value), reason: &str| {
         let (member, joiner) = (member(), joiner());
         connect(&joiner, &member);
-        let issued = issue(&member, more);
+        let issued = issue(&member, extra_args);
         let mut args = with_token(&issued);
         change(&member, &joiner, &mut args);
         let before = (state(&member), state(&joiner));
@@ -126,33 +127,33 @@ fn a_token_that_is_not_good_for_this_node_is_refused_and_nothing_changes() {
         assert_unchanged(&joiner, &before.1);
     };
     let nothing = |_: &Fake, _: &Fake, _: &mut Value| {};
-    let later = |fake: &Fake, seconds: u64| fake.machine().booted += Duration::from_secs(seconds);
-    refuse(json!({"node": "pve9"}), &nothing, "the token is for node \"pve9\" only");
-    refuse(
+    let advance_clock = |fake: &Fake, seconds: u64| fake.machine().booted += Duration::from_secs(seconds);
+    assert_refused(json!({"node": "pve9"}), &nothing, "the token is for node \"pve9\" only");
+    assert_refused(
         json!({"ttl": 60}),
         &|member, joiner, _| {
-            later(member, 400);
-            later(joiner, 400);
+            advance_clock(member, 400);
+            advance_clock(joiner, 400);
         },
         "the token expired at",
     );
-    // The joiner's clock is behind: the member knows better.
-    refuse(json!({"ttl": 60}), &|member, _, _| later(member, 61), "expired at 2026-11-22T15:01:00Z");
-    refuse(
+    // The joining node's clock is behind, so only the member detects the expiry.
+    assert_refused(json!({"ttl": 60}), &|member, _, _| advance_clock(member, 61), "expired at 2026-11-22T15:01:00Z");
+    assert_refused(
         json!({}),
         &|_, _, args| args["cluster_name"] = json!("prod"),
         "is for cluster \"oracle\", not \"prod\"",
     );
-    refuse(
+    assert_refused(
         json!({}),
         &|member, _, _| {
-            let id = listed(member)[0]["id"].clone();
+            let id = list_tokens(member)[0]["id"].clone();
             let revoked = issue(member, json!({"state": "absent", "id": id}));
             assert_eq!(revoked["changed"], true, "{revoked:?}");
         },
         "refuses the key",
     );
-    refuse(
+    assert_refused(
         json!({}),
         &|_, _, args| {
             let text = args["token"].as_str().unwrap();
@@ -161,18 +162,18 @@ fn a_token_that_is_not_good_for_this_node_is_refused_and_nothing_changes() {
         },
         "altered or damaged",
     );
-    refuse(
+    assert_refused(
         json!({}),
         &|member, _, _| {
-            let id = listed(member)[0]["id"].as_str().unwrap().to_owned();
+            let id = list_tokens(member)[0]["id"].as_str().unwrap().to_owned();
             registry::spend(&member.node(), &id, "pve7", "AAAA").unwrap();
         },
-        "was used already, by node \"pve7\"",
+        "was already used by node \"pve7\"",
     );
-    refuse(
+    assert_refused(
         json!({}),
         &|member, _, _| {
-            let id = listed(member)[0]["id"].as_str().unwrap().to_owned();
+            let id = list_tokens(member)[0]["id"].as_str().unwrap().to_owned();
             std::fs::create_dir(member.path(&format!("{}/{id}/spent", paths::TOKENS))).unwrap();
         },
         "interrupted: issue another",
@@ -180,7 +181,7 @@ fn a_token_that_is_not_good_for_this_node_is_refused_and_nothing_changes() {
 }
 
 #[test]
-fn of_twenty_that_use_one_token_at_once_exactly_one_wins() {
+fn exactly_one_of_twenty_concurrent_uses_of_a_token_succeeds() {
     let member = member();
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
@@ -199,7 +200,7 @@ fn of_twenty_that_use_one_token_at_once_exactly_one_wins() {
 }
 
 #[test]
-fn a_lost_answer_is_given_again_to_the_same_node_without_a_write() {
+fn lost_reply_is_repeated_for_the_same_node_without_writing() {
     let member = member();
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
@@ -219,7 +220,7 @@ fn a_lost_answer_is_given_again_to_the_same_node_without_a_write() {
     let other = seal::sample_request("pve2").public_key;
     for (node, key) in [("pve3", &key), ("pve2", &other)] {
         let reply = answer::answer(&member.node(), id, &question(node, key));
-        assert!(!reply.ok && reply.error.unwrap().contains("was used already, by node \"pve2\""));
+        assert!(!reply.ok && reply.error.unwrap().contains("was already used by node \"pve2\""));
     }
     for nonsense in ["", "id", "{\"action\": \"shell\"}"] {
         assert!(!answer::answer(&member.node(), id, nonsense).ok);
@@ -227,14 +228,14 @@ fn a_lost_answer_is_given_again_to_the_same_node_without_a_write() {
 }
 
 #[test]
-fn a_token_that_is_spent_while_a_second_one_asks_serves_the_first_only() {
+fn token_spent_during_a_second_request_is_valid_for_the_first_node_only() {
     let member = member();
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
     let keys = ["pve2", "pve9"].map(|name| seal::request(&joiner().node(), name).unwrap().public_key);
     let question = json!({"action": "join", "cluster_name": "oracle", "node": "pve2", "public_key": keys[1],
                           "links": [{"number": 0, "address": "10.88.0.12"}]});
-    // Between the look at the token and the look at the cluster another machine of the same name has spent it.
+    // Another host with the same name spends the token between the token check and the cluster query.
     let spent = member.path(&format!("{}/{id}/spent", paths::TOKENS));
     let by = json!({"node": "pve2", "public_key": keys[0], "time": 1}).to_string();
     member.on(move |_, cmd| {
@@ -246,12 +247,12 @@ fn a_token_that_is_spent_while_a_second_one_asks_serves_the_first_only() {
     });
     let reply = answer::answer(&member.node(), id, &question.to_string());
     assert!(!reply.ok && reply.material.is_none(), "{reply:?}");
-    assert!(reply.error.unwrap().contains("was used already, by node \"pve2\""));
+    assert!(reply.error.unwrap().contains("was already used by node \"pve2\""));
     assert!(!member.machine().read("/etc/pve/corosync.conf").contains("pve2"));
 }
 
 #[test]
-fn a_question_with_anything_but_names_and_addresses_is_refused() {
+fn request_with_an_invalid_name_or_address_is_refused() {
     let member = member();
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
@@ -266,28 +267,28 @@ fn a_question_with_anything_but_names_and_addresses_is_refused() {
         let question = json!({"action": "join", "cluster_name": "oracle", "node": node, "public_key": key,
                               "links": [{"number": 0, "address": address}]});
         let reply = answer::answer(&member.node(), id, &question.to_string());
-        assert!(!reply.ok, "{node:?} at {address:?} was let in");
+        assert!(!reply.ok, "{node:?} at {address:?} was admitted");
         assert_eq!(registry::state(&member.node(), id).unwrap(), TokenState::Unspent);
     }
 }
 
 #[test]
-fn who_issued_a_token_says_whether_it_needs_an_audit_trail_on_the_member() {
-    for (audit, is_let_in) in [("required", false), ("best_effort", true)] {
+fn token_issuer_decides_whether_the_members_audit_log_is_required() {
+    for (audit, is_admitted) in [("required", false), ("best_effort", true)] {
         let (member, joiner) = (member(), joiner());
         connect(&joiner, &member);
         let issued = issue(&member, json!({"audit": audit}));
-        // A directory in its place: no line can be written.
+        // A directory in place of the log makes every write fail.
         let log = member.path(operation::audit::LOG);
         std::fs::remove_file(&log).unwrap();
         std::fs::create_dir(&log).unwrap();
         let result = call(&joiner, with_token(&issued));
-        assert_eq!(result.get("changed") == Some(&json!(true)), is_let_in, "{result:?}");
-        if is_let_in {
+        assert_eq!(result.get("changed") == Some(&json!(true)), is_admitted, "{result:?}");
+        if is_admitted {
             continue;
         }
         assert!(result["msg"].as_str().unwrap().contains("issued with audit=best_effort"), "{result:?}");
-        // What takes a credential away is never kept from it.
+        // An unwritable audit log never prevents revoking a credential.
         let revoke =
             json!({"cluster_name": "oracle", "type": "token", "state": "absent", "id": issued["id"]});
         let revoke = invocation(&pve_join_credential::MODULE, revoke);
@@ -297,7 +298,7 @@ fn who_issued_a_token_says_whether_it_needs_an_audit_trail_on_the_member() {
 }
 
 #[test]
-fn a_token_join_that_fails_is_undone_on_both_sides_and_may_be_tried_again() {
+fn failed_token_join_is_rolled_back_on_both_sides_and_can_be_retried() {
     let (member, joiner) = (member(), joiner());
     connect(&joiner, &member);
     let issued = issue(&member, json!({"ttl": 3600}));
@@ -315,25 +316,25 @@ fn a_token_join_that_fails_is_undone_on_both_sides_and_may_be_tried_again() {
 }
 
 #[test]
-fn killed_at_any_program_a_token_join_converges_with_the_same_token() {
+fn token_join_killed_at_any_command_converges_with_the_same_token() {
     for number in 1.. {
         let (member, joiner) = (member(), joiner());
         connect(&joiner, &member);
         let issued = issue(&member, json!({}));
         let args = with_token(&issued);
-        let ended = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
+        let finished = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
         let rerun = call(&joiner, args.clone());
-        assert_eq!(rerun["cluster"], "oracle", "killed at program {number}: {rerun:?}");
+        assert_eq!(rerun["cluster"], "oracle", "killed at command {number}: {rerun:?}");
         assert_eq!(call(&joiner, args)["changed"], false);
-        if ended.is_some() {
-            assert!(number > 5, "only {number} programs were killed");
+        if finished.is_some() {
+            assert!(number > 5, "the join was killed at only {number} commands");
             break;
         }
     }
 }
 
 #[test]
-fn check_mode_asks_and_spends_nothing() {
+fn check_mode_queries_the_member_but_does_not_spend_the_token() {
     let (member, joiner) = (member(), joiner());
     connect(&joiner, &member);
     let issued = issue(&member, json!({}));
@@ -379,17 +380,17 @@ fn tokens_are_rotated_revoked_and_pruned() {
         (&json!(true), &json!([second["id"]])),
         "{pruned:?}"
     );
-    let left = listed(&member);
-    assert_eq!(left.iter().map(|token| &token["id"]).collect::<Vec<_>>(), [&third["id"]]);
+    let remaining = list_tokens(&member);
+    assert_eq!(remaining.iter().map(|token| &token["id"]).collect::<Vec<_>>(), [&third["id"]]);
     let keys = member.machine().read("/etc/pve/priv/authorized_keys");
     assert_eq!(keys.lines().count(), 2, "{keys}");
     assert_eq!(issue(&member, json!({"state": "absent", "id": first["id"]}))["changed"], false);
     for (args, reason) in [
         (json!({"ttl": 59}), "must be from 60 to 604800"),
         (json!({"ttl": 604_801}), "must be from 60 to 604800"),
-        (json!({"type": "ticket", "ttl": 60}), "not for tickets"),
-        (json!({"type": "ticket", "state": "pruned"}), "stored nowhere"),
-        (json!({"type": "ticket"}), "only handed over sealed"),
+        (json!({"type": "ticket", "ttl": 60}), "does not apply to tickets"),
+        (json!({"type": "ticket", "state": "pruned"}), "is not stored"),
+        (json!({"type": "ticket"}), "only returned encrypted"),
         (json!({"cluster_name": "prod"}), "not \"prod\""),
         (json!({"state": "absent", "id": "../../x"}), "there is no token"),
         (json!({"replaces": ["k3x9mqp2ab"]}), "no token k3x9mqp2ab to be replaced, so none was issued"),

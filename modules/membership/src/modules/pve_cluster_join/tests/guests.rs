@@ -1,4 +1,5 @@
-//! A node joins with its guests: killed anywhere, each of them ends in the cluster or on the lone node.
+//! Tests joins with guests. Wherever the join is killed, each guest ends up either in the cluster or on the standalone
+//! node.
 
 use super::*;
 
@@ -27,15 +28,15 @@ fn assert_has_guest(fake: &Fake, context: &str) {
 }
 
 #[test]
-fn guests_come_along_only_when_asked_for_and_no_password_is_recorded() {
+fn guests_are_imported_only_on_request_and_no_password_is_recorded() {
     let (fake, args) = with_vm();
     let before = state(&fake);
-    let mut unasked = args.clone();
-    unasked["with_guests"] = json!(false);
-    assert!(call(&fake, unasked)["msg"].to_string().contains("take them along (with_guests)"));
+    let mut without_guests = args.clone();
+    without_guests["with_guests"] = json!(false);
+    assert!(call(&fake, without_guests)["msg"].to_string().contains("import them (with_guests)"));
     let mut by_api = api();
     by_api["with_guests"] = json!(true);
-    assert!(call(&fake, by_api)["msg"].to_string().contains("by the method brokered only"));
+    assert!(call(&fake, by_api)["msg"].to_string().contains("only be imported with method=brokered"));
     fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
     assert_unchanged(&fake, &before);
 
@@ -49,7 +50,7 @@ fn guests_come_along_only_when_asked_for_and_no_password_is_recorded() {
 }
 
 #[test]
-fn an_id_that_the_cluster_has_undoes_the_join() {
+fn guest_id_in_use_in_the_cluster_rolls_the_join_back() {
     let (fake, args) = with_vm();
     let theirs = br#"{"ids": {"200": {"node": "pve1", "type": "lxc"}}}"#;
     fake.machine().cluster_files.insert("/etc/pve/.vmlist".to_owned(), theirs.to_vec());
@@ -62,9 +63,9 @@ fn an_id_that_the_cluster_has_undoes_the_join() {
 }
 
 #[test]
-fn killed_at_any_program_the_guest_ends_in_the_cluster_or_on_the_lone_node() {
+fn guest_survives_a_kill_at_any_command_in_the_cluster_or_on_the_standalone_node() {
     let recovered = json!({"cluster_name": "oracle", "state": "recovered"});
-    let mut ends = std::collections::BTreeSet::new();
+    let mut outcomes = std::collections::BTreeSet::new();
     for (number, is_rebooted) in (1..).flat_map(|number| [(number, false), (number, true)]) {
         let (fake, args) = with_vm();
         if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some() {
@@ -76,32 +77,32 @@ fn killed_at_any_program_the_guest_ends_in_the_cluster_or_on_the_lone_node() {
         }
         let result = call(&fake, recovered.clone());
         assert_has_guest(&fake, &format!("{number} {is_rebooted}: {result:?}"));
-        ends.insert(result["cluster"].to_string());
+        outcomes.insert(result["cluster"].to_string());
     }
-    assert_eq!(Vec::from_iter(ends), ["\"oracle\"", "null"]);
+    assert_eq!(Vec::from_iter(outcomes), ["\"oracle\"", "null"]);
 }
 
 #[test]
-fn a_node_whose_guests_have_begun_to_arrive_stays_a_member_and_is_finished_later() {
+fn node_with_partly_imported_guests_stays_a_member_and_is_completed_later() {
     let (fake, args) = with_vm();
-    // Nothing can be written below a file.
-    let folder = "/etc/pve/nodes/pve2/qemu-server";
-    fake.machine().cluster_files.insert(folder.to_owned(), Vec::new());
+    // A file in place of the directory makes all writes into it fail.
+    let directory = "/etc/pve/nodes/pve2/qemu-server";
+    fake.machine().cluster_files.insert(directory.to_owned(), Vec::new());
     let result = call(&fake, args);
     assert_eq!((&result["failed"], &result["rolled_back"]), (&json!(true), &json!(false)), "{result:?}");
-    std::fs::remove_file(fake.path(folder)).unwrap();
+    std::fs::remove_file(fake.path(directory)).unwrap();
     let result = call(&fake, json!({"cluster_name": "oracle", "state": "recovered"}));
     assert_eq!((&result["changed"], &result["cluster"]), (&json!(true), &json!("oracle")), "{result:?}");
     assert_has_guest(&fake, "");
 }
 
 #[test]
-fn a_join_that_goes_on_warns_of_what_collides_by_now_and_not_of_its_own_guests() {
+fn resumed_join_warns_about_new_conflicts_but_not_about_its_own_guests() {
     let (fake, args) = with_vm();
-    let folder = "/etc/pve/nodes/pve2/qemu-server";
-    fake.machine().cluster_files.insert(folder.to_owned(), Vec::new());
+    let directory = "/etc/pve/nodes/pve2/qemu-server";
+    fake.machine().cluster_files.insert(directory.to_owned(), Vec::new());
     assert_eq!(call(&fake, args)["rolled_back"], false);
-    std::fs::remove_file(fake.path(folder)).unwrap();
+    std::fs::remove_file(fake.path(directory)).unwrap();
     fake.write("/etc/pve/storage.cfg", "cifs: tank\n\tserver other\n");
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"200": {"node": "pve2", "type": "qemu"}}}"#);
     let result = call(&fake, json!({"cluster_name": "oracle", "state": "recovered"}));

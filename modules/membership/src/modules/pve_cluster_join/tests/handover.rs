@@ -1,14 +1,15 @@
-//! Credentials on their way to the joiner: sealed to its key by a member, or in a file that came with the node.
+//! Tests how credentials reach the joining node: encrypted for its key by a member, or in a file that was provisioned
+//! with the node.
 
 use std::time::Duration;
 
 use super::credentials::{connect, issue, member};
 use super::*;
 
-/// A key of the joiner and a ticket sealed to it.
-fn ticket(member: &Fake, joiner: &Fake, kind: &str) -> Map<String, Value> {
-    let asked = call(joiner, json!({"cluster_name": "oracle", "state": "requested"}));
-    issue(member, json!({"type": kind, "node": "pve2", "public_key": asked["join_request"]["public_key"]}))
+/// Generates a key on the joining node, and issues a credential of the given kind that is encrypted for that key.
+fn issue_encrypted(member: &Fake, joiner: &Fake, kind: &str) -> Map<String, Value> {
+    let requested = call(joiner, json!({"cluster_name": "oracle", "state": "requested"}));
+    issue(member, json!({"type": kind, "node": "pve2", "public_key": requested["join_request"]["public_key"]}))
 }
 
 fn with_credential(method: &str, issued: &Map<String, Value>) -> Value {
@@ -22,9 +23,9 @@ fn with_credential(method: &str, issued: &Map<String, Value>) -> Value {
 }
 
 #[test]
-fn a_ticket_goes_sealed_to_the_joiner_and_to_pvecm_on_standard_input_only() {
+fn ticket_is_encrypted_for_the_node_and_passed_to_pvecm_on_standard_input_only() {
     let (member, joiner) = (member(), api_joiner());
-    let issued = ticket(&member, &joiner, "ticket");
+    let issued = issue_encrypted(&member, &joiner, "ticket");
     let result = call(&joiner, with_credential("ticket", &issued));
     assert_eq!(
         (&result["changed"], &result["members"]),
@@ -41,43 +42,43 @@ fn a_ticket_goes_sealed_to_the_joiner_and_to_pvecm_on_standard_input_only() {
 }
 
 #[test]
-fn a_credential_opens_for_its_node_kind_cluster_and_time_only() {
+fn credential_is_valid_only_for_its_node_kind_cluster_and_lifetime() {
     let (member, joiner) = (member(), api_joiner());
-    let refused = |args: Value, reason: &str| {
+    let assert_refused = |args: Value, reason: &str| {
         let result = call(&joiner, args);
         assert!(result["msg"].as_str().unwrap_or_default().contains(reason), "{reason}: {result:?}");
     };
-    let issued = ticket(&member, &joiner, "ticket");
-    refused(with_credential("token", &issued), "is a ticket, not a token");
+    let issued = issue_encrypted(&member, &joiner, "ticket");
+    assert_refused(with_credential("token", &issued), "is a ticket, not a token");
     let mut other = with_credential("ticket", &issued);
     other["cluster_name"] = json!("prod");
-    refused(other, "is for cluster \"oracle\", not \"prod\"");
-    let token = ticket(&member, &joiner, "token");
-    refused(with_credential("ticket", &token), "is a token, not a ticket");
-    let asked = call(&joiner, json!({"cluster_name": "oracle", "state": "requested"}));
+    assert_refused(other, "is for cluster \"oracle\", not \"prod\"");
+    let token = issue_encrypted(&member, &joiner, "token");
+    assert_refused(with_credential("ticket", &token), "is a token, not a ticket");
+    let requested = call(&joiner, json!({"cluster_name": "oracle", "state": "requested"}));
     let foreign = issue(
         &member,
-        json!({"type": "ticket", "node": "pve3", "public_key": asked["join_request"]["public_key"]}),
+        json!({"type": "ticket", "node": "pve3", "public_key": requested["join_request"]["public_key"]}),
     );
-    refused(with_credential("ticket", &foreign), "is for node \"pve3\" and this is \"pve2\"");
+    assert_refused(with_credential("ticket", &foreign), "is for node \"pve3\", but this is \"pve2\"");
     let stale = issue(
         &member,
-        json!({"type": "token", "node": "pve2", "ttl": 60, "public_key": asked["join_request"]["public_key"]}),
+        json!({"type": "token", "node": "pve2", "ttl": 60, "public_key": requested["join_request"]["public_key"]}),
     );
     joiner.machine().booted += Duration::from_secs(500);
-    refused(with_credential("token", &stale), "the credential expired");
+    assert_refused(with_credential("token", &stale), "the credential expired");
     connect(&joiner, &member);
     joiner.machine().booted -= Duration::from_secs(500);
     assert_eq!(call(&joiner, with_credential("token", &token))["changed"], true);
 }
 
 #[test]
-fn a_node_joins_with_a_file_and_no_controller() {
+fn node_joins_with_a_token_file_and_no_controller() {
     let (member, joiner) = (member(), joiner());
     connect(&joiner, &member);
     let issued = issue(&member, json!({}));
     let file = "/etc/sddc-pve/join-token";
-    // As Windows saves what a mail has wrapped.
+    // The token is wrapped as in an email and encoded as Windows would save it.
     let lines = issued["join_string"].as_str().unwrap().as_bytes().chunks(76);
     let text: String = lines.map(|line| format!("{}\r\n", str::from_utf8(line).unwrap())).collect();
     joiner
@@ -87,13 +88,13 @@ fn a_node_joins_with_a_file_and_no_controller() {
         format!("/usr/local/bin/pve pve_cluster_join --token-file {file} --link0 10.88.0.12 --timeout 90");
     let read = |line: &str| token_file::arguments(&joiner.node(), &words(line));
     let error = read(&line).unwrap().unwrap_err();
-    assert!(error.contains("can be read by others than root"), "{error}");
+    assert!(error.contains("is readable by users other than root"), "{error}");
     use std::os::unix::fs::PermissionsExt;
     std::fs::set_permissions(joiner.path(file), std::fs::Permissions::from_mode(0o600)).unwrap();
     let args = read(&line).unwrap().unwrap();
     assert_eq!((&args["cluster_name"], &args["timeout"]), (&json!("oracle"), &json!("90")));
     assert_eq!(call(&joiner, Value::Object(args))["changed"], true);
-    assert!(read("pve_cluster_join --token-file").unwrap().unwrap_err().contains("takes a value"));
+    assert!(read("pve_cluster_join --token-file").unwrap().unwrap_err().contains("requires a value"));
     assert!(
         read(&format!("pve_cluster_join --token-file {file} --force 1"))
             .unwrap()
@@ -106,7 +107,7 @@ fn a_node_joins_with_a_file_and_no_controller() {
 }
 
 #[test]
-fn a_temporary_password_joins_at_a_terminal_and_is_gone_afterwards() {
+fn temporary_password_works_on_a_terminal_and_is_removed_afterwards() {
     let (member, joiner) = (member(), api_joiner());
     const BEFORE: &str = "root:$y$old:19000:0:99999:7:::\n";
     member.write("/etc/shadow", BEFORE);
@@ -116,11 +117,11 @@ fn a_temporary_password_joins_at_a_terminal_and_is_gone_afterwards() {
     }
     member.answer("openssl passwd -6 -stdin", 0, "$6$new");
     joiner.machine().peer_certificate = FINGERPRINT.into();
-    let issued = ticket(&member, &joiner, "temporary_password");
+    let issued = issue_encrypted(&member, &joiner, "temporary_password");
     assert_eq!(issued["changed"], true, "{issued:?}");
-    let again = ticket(&member, &joiner, "temporary_password");
+    let again = issue_encrypted(&member, &joiner, "temporary_password");
     assert!(again["msg"].as_str().unwrap().contains("not stacked"), "{again:?}");
-    // The peer takes any password here: that it is the right one is proved before, in the lab.
+    // This peer accepts any password. The lab verifies that the password is the correct one.
     joiner.on_https(|_, exchange| {
         let Purpose::Request { request, .. } = &exchange.purpose else { return None };
         let is_login = request.path == "/api2/json/access/ticket";
@@ -137,21 +138,21 @@ fn a_temporary_password_joins_at_a_terminal_and_is_gone_afterwards() {
     let written =
         records(&joiner) + &records(&member) + &joiner.calls().join("\n") + &format!("{result:?}{issued:?}");
     assert!(!written.contains(&typed));
-    let ended = issue(&member, json!({"type": "temporary_password", "state": "absent"}));
-    assert_eq!((&ended["changed"], &ended["revoked"]), (&json!(true), &json!([issued["id"]])), "{ended:?}");
+    let revoked = issue(&member, json!({"type": "temporary_password", "state": "absent"}));
+    assert_eq!((&revoked["changed"], &revoked["revoked"]), (&json!(true), &json!([issued["id"]])), "{revoked:?}");
     assert_eq!(member.machine().read("/etc/shadow"), BEFORE);
     assert_eq!(issue(&member, json!({"type": "temporary_password", "state": "absent"}))["changed"], false);
 }
 
 #[test]
-fn at_a_terminal_another_certificate_gets_no_yes_and_everything_is_undone() {
+fn wrong_certificate_on_a_terminal_is_not_confirmed_and_the_join_is_rolled_back() {
     let joiner = api_joiner();
     let before = state(&joiner);
     joiner.machine().peer_certificate = FINGERPRINT.replace("84:C2", "00:00");
     let mut args = api();
     args["method"] = json!("expect");
     let result = call(&joiner, args.clone());
-    assert!(result["msg"].as_str().unwrap().contains("shows certificate 00:00"), "{result:?}");
+    assert!(result["msg"].as_str().unwrap().contains("presented certificate 00:00"), "{result:?}");
     assert_eq!(result["rolled_back"], true);
     assert!(joiner.machine().passwords.is_empty());
     assert_unchanged(&joiner, &before);

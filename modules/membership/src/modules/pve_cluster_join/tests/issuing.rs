@@ -1,8 +1,9 @@
-//! What becomes of a token when its issue, or what comes after it, is cut off or fails: nobody has it, so it goes.
+//! Tests what happens to a token when issuing it, or a later step, fails or is interrupted. The caller never receives
+//! the token, so it is revoked.
 
 use std::time::Duration;
 
-use super::credentials::{issue, listed, member};
+use super::credentials::{issue, list_tokens, member};
 use super::*;
 use crate::modules::pve_join_credential;
 
@@ -11,18 +12,18 @@ const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-authorized-keys";
 const KEYS: &str = "/etc/pve/priv/authorized_keys";
 
 fn ids(member: &Fake) -> Vec<Value> {
-    listed(member).into_iter().map(|token| token["id"].clone()).collect()
+    list_tokens(member).into_iter().map(|token| token["id"].clone()).collect()
 }
 
-/// From when this program runs, the audit trail takes no line.
-fn no_trail_from(member: &Fake, program: &'static str) {
-    no_trail_once(member, move |_, line| line.starts_with(program));
+/// Makes the audit log unwritable as soon as the given command runs.
+fn break_audit_log_at(member: &Fake, program: &'static str) {
+    break_audit_log_when(member, move |_, line| line.starts_with(program));
 }
 
-fn no_trail_once(member: &Fake, is_time: impl Fn(&fake::Machine, &str) -> bool + Send + 'static) {
+fn break_audit_log_when(member: &Fake, condition: impl Fn(&fake::Machine, &str) -> bool + Send + 'static) {
     member.on(move |member, cmd| {
         let log = member.path(LOG);
-        if !log.is_dir() && is_time(member, &cmd.line()) {
+        if !log.is_dir() && condition(member, &cmd.line()) {
             let _ = std::fs::remove_file(&log);
             std::fs::create_dir_all(&log).unwrap();
         }
@@ -31,39 +32,39 @@ fn no_trail_once(member: &Fake, is_time: impl Fn(&fake::Machine, &str) -> bool +
 }
 
 #[test]
-fn killed_at_any_program_an_issue_leaves_nothing_that_the_next_run_does_not_undo() {
+fn next_run_cleans_up_after_issuing_is_killed_at_any_command() {
     let is_killed_with_a_token = |number: usize| {
         let member = member();
-        let former = issue(&member, json!({}));
-        let args = json!({"cluster_name": "oracle", "type": "token", "replaces": [former["id"]]});
+        let old_token = issue(&member, json!({}));
+        let args = json!({"cluster_name": "oracle", "type": "token", "replaces": [old_token["id"]]});
         let killed = killed_at(&member, number, |node| {
             run_module(pve_join_credential::run, node, &invocation(&pve_join_credential::MODULE, args))
         });
         if killed.is_some() {
             return None;
         }
-        let left: Vec<Value> = ids(&member).into_iter().filter(|id| *id != former["id"]).collect();
+        let leftovers: Vec<Value> = ids(&member).into_iter().filter(|id| *id != old_token["id"]).collect();
         let pruned = issue(&member, json!({"state": "pruned"}));
-        assert_eq!(pruned["changed"], !left.is_empty(), "killed at {number}: {pruned:?}");
-        for id in &left {
+        assert_eq!(pruned["changed"], !leftovers.is_empty(), "killed at {number}: {pruned:?}");
+        for id in &leftovers {
             assert!(pruned["warnings"].to_string().contains(id.as_str().unwrap()), "{pruned:?}");
             let revoked = format!("\"operation\":\"revoke_token\",\"method\":\"token\",\"credential\":{id}");
-            assert!(member.machine().read(LOG).contains(&revoked), "{id} is not in the trail");
+            assert!(member.machine().read(LOG).contains(&revoked), "{id} is not in the audit log");
         }
-        assert!(ids(&member).iter().all(|id| *id == former["id"]), "killed at {number}");
+        assert!(ids(&member).iter().all(|id| *id == old_token["id"]), "killed at {number}");
         assert!(member.node().list("/var/lib/sddc-pve/issuing").unwrap().is_empty());
         assert_eq!(issue(&member, json!({"state": "pruned"}))["changed"], false);
-        Some(!left.is_empty())
+        Some(!leftovers.is_empty())
     };
     let seen: Vec<bool> = (1..).map_while(is_killed_with_a_token).collect();
-    assert!(seen.contains(&true) && seen.contains(&false), "killed before and after it was there: {seen:?}");
+    assert!(seen.contains(&true) && seen.contains(&false), "expected kills both before and after the token was created: {seen:?}");
 }
 
 #[test]
-fn one_that_is_being_issued_by_somebody_else_is_not_taken_for_left_over() {
+fn token_being_issued_by_another_process_is_not_treated_as_a_leftover() {
     let member = member();
     let issued = issue(&member, json!({}));
-    // As while its issue goes on in another process.
+    // This simulates another process that is still issuing the token.
     let note = format!("/var/lib/sddc-pve/issuing/{}", issued["id"].as_str().unwrap());
     member.write(&note, "");
     let node = member.node();
@@ -76,62 +77,62 @@ fn one_that_is_being_issued_by_somebody_else_is_not_taken_for_left_over() {
 }
 
 #[test]
-fn a_rotation_that_can_not_be_audited_leaves_the_former_token_alone() {
+fn rotation_that_cannot_be_audited_keeps_the_old_token() {
     let member = member();
-    let former = issue(&member, json!({}));
-    no_trail_from(&member, "ssh -V");
-    let failed = issue(&member, json!({"replaces": [former["id"]]}));
-    assert!(failed["msg"].as_str().unwrap().contains("was revoked, since nobody has it"), "{failed:?}");
-    // That it went is not in the trail either.
+    let old_token = issue(&member, json!({}));
+    break_audit_log_at(&member, "ssh -V");
+    let failed = issue(&member, json!({"replaces": [old_token["id"]]}));
+    assert!(failed["msg"].as_str().unwrap().contains("was revoked because it was never delivered"), "{failed:?}");
+    // The revocation is missing from the audit log too.
     assert!(failed["warnings"].to_string().contains("not audited"), "{failed:?}");
-    assert_eq!(ids(&member), [former["id"].clone()]);
+    assert_eq!(ids(&member), [old_token["id"].clone()]);
     let keys = member.machine().read(KEYS);
-    assert_eq!((keys.lines().count(), keys.contains(former["id"].as_str().unwrap())), (2, true), "{keys}");
-    // Who does not insist gets it, and is informed.
-    let rotated = issue(&member, json!({"replaces": [former["id"]], "audit": "best_effort"}));
+    assert_eq!((keys.lines().count(), keys.contains(old_token["id"].as_str().unwrap())), (2, true), "{keys}");
+    // With best-effort auditing, the caller gets the token and a warning.
+    let rotated = issue(&member, json!({"replaces": [old_token["id"]], "audit": "best_effort"}));
     assert!(rotated["warnings"].to_string().contains("not audited"), "{rotated:?}");
     assert_eq!(ids(&member), [rotated["id"].clone()]);
 }
 
 #[test]
-fn a_rotation_that_can_not_revoke_leaves_what_it_issued_to_the_next_run() {
+fn rotation_that_cannot_revoke_leaves_the_new_token_for_the_next_run_to_remove() {
     let member = member();
-    let former = issue(&member, json!({}));
+    let old_token = issue(&member, json!({}));
     member.on(|member, cmd| {
-        // Another member takes the lock when the new token is in place, and does not give it back.
+        // Another member acquires the lock once the new token is in place, and does not release it.
         if cmd.program == "logger" {
             std::fs::create_dir_all(member.path(LOCK)).unwrap();
         }
         None
     });
-    let failed = issue(&member, json!({"replaces": [former["id"]]}));
+    let failed = issue(&member, json!({"replaces": [old_token["id"]]}));
     let msg = failed["msg"].as_str().unwrap();
     assert!(msg.contains("could not be revoked") && msg.contains("the next run"), "{msg}");
     assert_eq!(ids(&member).len(), 2);
-    assert!(!member.machine().read(LOG).contains("revoke_token"), "what is still there was not revoked");
+    assert!(!member.machine().read(LOG).contains("revoke_token"), "a token that still exists must not be logged as revoked");
     std::fs::remove_dir(member.path(LOCK)).unwrap();
     assert_eq!(issue(&member, json!({"state": "pruned"}))["changed"], true);
-    assert_eq!(ids(&member), [former["id"].clone()]);
+    assert_eq!(ids(&member), [old_token["id"].clone()]);
 }
 
 #[test]
-fn a_join_that_ends_when_the_trail_takes_no_more_lines_says_so() {
+fn join_warns_when_the_audit_log_becomes_unwritable_before_it_finishes() {
     let (member, joiner) = (member(), joiner());
     super::credentials::connect(&joiner, &member);
     let issued = issue(&member, json!({}));
-    no_trail_once(&member, |member, _| member.read("/etc/pve/corosync.conf").contains("pve2"));
-    no_trail_from(&joiner, "systemctl start pve-cluster");
+    break_audit_log_when(&member, |member, _| member.read("/etc/pve/corosync.conf").contains("pve2"));
+    break_audit_log_at(&joiner, "systemctl start pve-cluster");
     let args = json!({"cluster_name": "oracle", "method": "token", "token": issued["join_string"],
                       "links": [{"number": 0, "address": "10.88.0.12"}]});
     let result = call(&joiner, args);
     assert!(!result.contains_key("failed"), "{result:?}");
-    // That of the member comes with its answer.
+    // The member's warning arrives with its reply.
     let warnings = result["warnings"].to_string();
     assert_eq!(warnings.matches("not audited, except for the line").count(), 2, "{warnings}");
 }
 
 #[test]
-fn keys_of_others_stay_as_they_are_byte_by_byte() {
+fn other_authorised_keys_are_preserved_byte_for_byte() {
     let member = member();
     let others = b"ssh-rsa AAAAcluster root@pve1\n\n# J\xf6rg\nssh-rsa AAAA J\xf6rg\n".to_vec();
     std::fs::write(member.path(KEYS), &others).unwrap();
@@ -142,24 +143,24 @@ fn keys_of_others_stay_as_they_are_byte_by_byte() {
 }
 
 #[test]
-fn a_token_that_is_rotated_serves_the_same_node_for_as_long_from_where_it_did() {
+fn rotated_token_inherits_the_node_lifetime_and_source_addresses() {
     let member = member();
     let bound = issue(&member, json!({"node": "pve9", "ttl": 600, "from": ["10.88.0.19"]}));
     let rotated = issue(&member, json!({"replaces": [bound["id"]]}));
-    let of = |id: &Value| listed(&member).into_iter().find(|token| token["id"] == *id).unwrap();
+    let of = |id: &Value| list_tokens(&member).into_iter().find(|token| token["id"] == *id).unwrap();
     let line = || member.machine().read(KEYS).lines().last().unwrap().to_owned();
     assert_eq!(of(&rotated["id"])["node"], "pve9");
     assert!(line().contains("from=\"10.88.0.19\""), "{}", line());
-    let life = |args: Value| issue(&member, args)["expires"].clone();
-    assert_eq!(rotated["expires"], life(json!({"ttl": 600})));
+    let expiry_of = |args: Value| issue(&member, args)["expires"].clone();
+    assert_eq!(rotated["expires"], expiry_of(json!({"ttl": 600})));
     let other = json!({"replaces": [rotated["id"]], "node": "pve8", "ttl": 60, "from": ["10.88.0.18"]});
     let other = issue(&member, other);
     assert!(line().contains("from=\"10.88.0.18\""), "{}", line());
-    assert_eq!((&of(&other["id"])["node"], &other["expires"]), (&json!("pve8"), &life(json!({"ttl": 60}))));
+    assert_eq!((&of(&other["id"])["node"], &other["expires"]), (&json!("pve8"), &expiry_of(json!({"ttl": 60}))));
 }
 
 #[test]
-fn a_token_names_each_member_with_one_host_key() {
+fn token_lists_each_member_with_one_host_key() {
     const RSA: &str = "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAAQA=";
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let member = Fake::member("pve1", "10.88.0.11", &conf);
@@ -171,12 +172,12 @@ fn a_token_names_each_member_with_one_host_key() {
     let token = crate::credential::token::Token::parse(&text.into()).unwrap();
     let own = member.machine().read("/etc/ssh/ssh_host_ed25519_key.pub");
     let own = own.trim().trim_end_matches(" root@fake");
-    let named: Vec<String> = token.context.members.iter().map(|member| format!("{member:?}")).collect();
-    let wanted = [
+    let members: Vec<String> = token.context.members.iter().map(|member| format!("{member:?}")).collect();
+    let expected = [
         format!("Member {{ address: 10.88.0.11, port: None, pins: [Key({own:?})] }}"),
-        // Programs of earlier releases read whole keys only.
+        // Earlier releases of the binary can only read complete keys.
         format!("Member {{ address: 10.88.0.12, port: None, pins: [Key({RSA:?})] }}"),
     ];
-    assert_eq!(named, wanted);
+    assert_eq!(members, expected);
     assert!(text.len() < 643, "{}", text.len());
 }

@@ -1,4 +1,4 @@
-//! pve1's API, as the transcripts have it, with the groups and nodes that requests change.
+//! A fake of pve1's API, modelled on the transcripts. Requests can change its groups and nodes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -7,34 +7,34 @@ use host::https::Request;
 
 use super::*;
 
-/// What the API shows.
+/// The cluster state that the API reports.
 #[derive(Default)]
 pub(super) struct Cluster {
     pub nodes: Value,
     pub status: Value,
     pub lrm: &'static str,
-    /// Names and comments.
+    /// The name and comment of each group.
     pub groups: Vec<(String, String)>,
-    /// The node that has no certificate.
+    /// The node that has no certificate yet.
     pub uncertified: Option<String>,
-    /// Every request that changes something.
+    /// A log of all modifying requests.
     pub changes: Vec<String>,
 }
 
 impl Cluster {
-    /// Lists pve1 to pveN; those that are `off` are joining.
-    pub fn list(&mut self, numbers: &[u32], off: &[u32]) {
+    /// Sets the node list to pveN for each N in `numbers`. The nodes in `offline` are still joining.
+    pub fn set_nodes(&mut self, numbers: &[u32], offline: &[u32]) {
         let node = |n: &u32| json!({"name": format!("pve{n}"), "nodeid": n.to_string(), "quorum_votes": "1", "ring0_addr": format!("10.88.0.{}", 10 + n)});
-        let state = |n: &u32| json!({"type": "node", "name": format!("pve{n}"), "online": u8::from(!off.contains(n))});
-        let is_quorate = 2 * off.len() < numbers.len();
+        let state = |n: &u32| json!({"type": "node", "name": format!("pve{n}"), "online": u8::from(!offline.contains(n))});
+        let is_quorate = 2 * offline.len() < numbers.len();
         let cluster =
             json!({"type": "cluster", "name": "oracle", "quorate": u8::from(is_quorate), "version": 1});
         self.nodes = numbers.iter().map(node).collect();
         self.status = [cluster].into_iter().chain(numbers.iter().map(state)).collect();
-        self.uncertified = off.first().map(|n| format!("pve{n}"));
+        self.uncertified = offline.first().map(|n| format!("pve{n}"));
     }
 
-    fn answer(&mut self, request: &Request) -> Result<Value, (u16, String)> {
+    fn respond(&mut self, request: &Request) -> Result<Value, (u16, String)> {
         let path = request.path.strip_prefix("/api2/json").unwrap();
         let form = request.form.as_ref().map_or("", |form| form.expose_secret());
         if request.method != "GET" && path != "/access/ticket" {
@@ -46,8 +46,8 @@ impl Cluster {
         }
         match (request.method, path) {
             ("POST", "/access/ticket") => {
-                let right = ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
-                match right.iter().any(|password| form == format!("username=root%40pam&password={password}"))
+                let valid = ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
+                match valid.iter().any(|password| form == format!("username=root%40pam&password={password}"))
                 {
                     true => Ok(
                         json!({"ticket": "PVE:root@pam:3E8::TICKET-SECRET", "CSRFPreventionToken": "6A61F1E0:csrf"}),
@@ -95,11 +95,12 @@ impl Cluster {
     }
 }
 
-/// Lets pve1 answer, whose clock shows 1000 at each login. `meanwhile` gets the joiner's time and each request before it is answered.
+/// Serves the API of pve1, whose clock reads 1000 at every login. `before_request` is called with the joining node's
+/// time and each request before that request is answered.
 pub(super) fn serve(
     fake: &Fake,
     cluster: Cluster,
-    mut meanwhile: impl FnMut(&mut Cluster, Duration, &Request) + Send + 'static,
+    mut before_request: impl FnMut(&mut Cluster, Duration, &Request) + Send + 'static,
 ) -> Arc<Mutex<Cluster>> {
     let shared = Arc::new(Mutex::new(cluster));
     let cluster = shared.clone();
@@ -109,8 +110,8 @@ pub(super) fn serve(
             return None;
         }
         let mut cluster = cluster.lock().unwrap();
-        meanwhile(&mut cluster, machine.clock, request);
-        let (status, data) = match cluster.answer(request) {
+        before_request(&mut cluster, machine.clock, request);
+        let (status, data) = match cluster.respond(request) {
             Ok(data) => ((200, "OK".to_owned()), data),
             Err(status) => (status, Value::Null),
         };

@@ -1,5 +1,5 @@
-//! Joins over ssh as the dedicated user, between two fake nodes: the joiner's ssh leads to the command that sudo lets it
-//! run on the member. What pvecm, sshd and sudo make of the rest runs in the lab.
+//! Tests joins over SSH as the dedicated user, between two fake nodes. The joining node's `ssh` calls the command that
+//! sudo allows on the member. The interaction with the real pvecm, sshd and sudo is tested in the lab.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ pub(super) const HOST_KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF";
 const KEY: &str = "/etc/sddc-pve/admin/key";
 
-fn by_sudo() -> Value {
+fn sudo_args() -> Value {
     json!({"cluster_name": "oracle", "method": "ssh", "peer": "10.88.0.11", "host_keys": [HOST_KEY],
            "ssh_user": "clusteradmin", "ssh_key": KEY, "links": [{"number": 0, "address": "10.88.0.12"}]})
 }
 
-fn with_key(joiner: &Fake) {
+fn install_key(joiner: &Fake) {
     use std::os::unix::fs::PermissionsExt;
     joiner.write(KEY, "secret");
     std::fs::set_permissions(joiner.path(KEY), std::fs::Permissions::from_mode(0o600)).unwrap();
@@ -34,8 +34,8 @@ fn connect(joiner: &Fake, member: &Arc<Fake>) {
         assert!(cmd.args.contains(&format!("IdentityFile={KEY}")));
         let pins = cmd.args.iter().find_map(|arg| arg.strip_prefix("UserKnownHostsFile=")).unwrap();
         assert_eq!(joiner.read(pins), format!("10.88.0.11 {HOST_KEY}\n"));
-        let asked = ["clusteradmin@10.88.0.11", "sudo -n /usr/local/lib/sddc-pve/admin/pve admit"];
-        assert!(cmd.args.ends_with(&asked.map(str::to_owned)), "{:?}", cmd.args);
+        let expected = ["clusteradmin@10.88.0.11", "sudo -n /usr/local/lib/sddc-pve/admin/pve admit"];
+        assert!(cmd.args.ends_with(&expected.map(str::to_owned)), "{:?}", cmd.args);
         let reply = answer::answer_admin(&member.node(), cmd.input());
         let (code, stdout) = (i32::from(!reply.ok), format!("{}\n", json!(reply)));
         Some(Ok(Output { code: Some(code), stdout, stderr: String::new() }))
@@ -43,56 +43,57 @@ fn connect(joiner: &Fake, member: &Arc<Fake>) {
 }
 
 #[test]
-fn the_dedicated_user_has_a_node_admitted_and_nothing_stays() {
+fn dedicated_user_admits_a_node_and_leaves_no_key_files_behind() {
     let (member, joiner) = (member(), joiner());
-    with_key(&joiner);
+    install_key(&joiner);
     connect(&joiner, &member);
     let before = (read_tree(&member.path("/")), read_tree(&joiner.path("/")));
-    let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, by_sudo()), true)));
+    let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, sudo_args()), true)));
     assert_eq!(result["changed"], true, "{result:?}");
     assert_eq!((read_tree(&member.path("/")), read_tree(&joiner.path("/"))), before);
 
-    let result = call(&joiner, by_sudo());
+    let result = call(&joiner, sudo_args());
     assert_eq!(result["members"], json!(["pve1", "pve2"]), "{result:?}");
-    assert_eq!(call(&joiner, by_sudo())["changed"], false);
+    assert_eq!(call(&joiner, sudo_args())["changed"], false);
     let audit = member.machine().read("/var/log/pve-cluster-audit.jsonl");
     assert!(audit.contains("\"operation\":\"admit_by_sudo\""), "{audit}");
-    let left = joiner.node().list("/run/sddc-pve").unwrap();
-    assert!(!left.iter().any(|name| name.contains("key") || name.contains("hosts")), "{left:?}");
+    let remaining = joiner.node().list("/run/sddc-pve").unwrap();
+    assert!(!remaining.iter().any(|name| name.contains("key") || name.contains("hosts")), "{remaining:?}");
     assert!(joiner.path(KEY).exists());
     assert!(!joiner.path("/var/lib/sddc-pve/asker-key.json").exists());
 }
 
 #[test]
-fn the_name_of_a_member_that_is_off_is_nobodys_to_take() {
+fn name_of_an_offline_member_cannot_be_taken_over() {
     let member = member();
-    let enter = || {
+    let try_join = || {
         let joiner = joiner();
-        with_key(&joiner);
+        install_key(&joiner);
         connect(&joiner, &member);
         member.machine().online = Some(["pve1".to_owned()].into());
-        call(&joiner, by_sudo())
+        call(&joiner, sudo_args())
     };
-    assert!(!enter().contains_key("failed"));
-    // Listed and never up: whoever asks again gets the material again, and each time is written down.
-    assert!(!enter().contains_key("failed"));
+    assert!(!try_join().contains_key("failed"));
+    // The node is in the node list but was never online, so a repeated request gets the join data again. Every request
+    // is audited.
+    assert!(!try_join().contains_key("failed"));
     let audit = member.machine().read("/var/log/pve-cluster-audit.jsonl");
     assert_eq!(audit.matches("\"operation\":\"admit_by_sudo\"").count(), 2, "{audit}");
 
     member.write("/etc/pve/nodes/pve2/pve-ssl.pem", "a certificate");
-    let refused = enter();
+    let refused = try_join();
     let text = refused["msg"].as_str().unwrap();
-    assert!(text.contains("node \"pve2\" is a member that is off"), "{text}");
+    assert!(text.contains("node \"pve2\" is an existing member that is offline"), "{text}");
 }
 
 #[test]
-fn what_the_dedicated_user_did_is_undone_when_the_join_fails() {
+fn admission_by_the_dedicated_user_is_withdrawn_when_the_join_fails() {
     let (member, joiner) = (member(), joiner());
-    with_key(&joiner);
+    install_key(&joiner);
     connect(&joiner, &member);
     let before = state(&joiner);
     joiner.machine().online = Some(std::collections::BTreeSet::new());
-    let result = call(&joiner, by_sudo());
+    let result = call(&joiner, sudo_args());
     assert_eq!(result["rolled_back"], true, "{result:?}");
     assert!(result["msg"].as_str().unwrap().contains("the cluster does not list this node"), "{result:?}");
     assert_unchanged(&joiner, &before);
@@ -100,32 +101,32 @@ fn what_the_dedicated_user_did_is_undone_when_the_join_fails() {
 }
 
 #[test]
-fn a_join_over_ssh_without_pin_or_key_is_refused() {
-    let refuse = |key: &str, value: Value, reason: &str| {
+fn ssh_join_without_a_pinned_host_key_or_a_private_key_is_refused() {
+    let assert_refused = |key: &str, value: Value, reason: &str| {
         let (member, joiner) = (member(), joiner());
-        with_key(&joiner);
+        install_key(&joiner);
         connect(&joiner, &member);
-        let mut args = by_sudo();
+        let mut args = sudo_args();
         args[key] = value;
         let before = state(&joiner);
         let result = call(&joiner, args);
         assert!(result["msg"].as_str().unwrap_or_default().contains(reason), "{reason}: {result:?}");
         assert_unchanged(&joiner, &before);
     };
-    refuse("host_keys", json!([]), "nothing would be pinned");
-    refuse("host_keys", json!(["ssh-ed25519 nonsense"]), "is not a key");
-    refuse("ssh_key", json!("/etc/sddc-pve/admin/other"), "is missing, or others than root can read it");
-    refuse("ssh_user", json!("root"), "needs credential");
-    refuse("cluster_name", json!("prod"), "is in cluster \"oracle\", not \"prod\"");
+    assert_refused("host_keys", json!([]), "nothing would be pinned");
+    assert_refused("host_keys", json!(["ssh-ed25519 nonsense"]), "is not a key");
+    assert_refused("ssh_key", json!("/etc/sddc-pve/admin/other"), "is missing or readable by users other than root");
+    assert_refused("ssh_user", json!("root"), "needs credential");
+    assert_refused("cluster_name", json!("prod"), "is in cluster \"oracle\", not \"prod\"");
 }
 
 #[test]
-fn a_key_for_pvecm_is_bound_to_its_node_and_gives_no_material() {
+fn pvecm_key_is_bound_to_its_node_and_cannot_request_join_data() {
     let (member, joiner) = (member(), joiner());
     let key = seal::request(&joiner.node(), "pve2").unwrap().public_key;
-    let issue = |more: Value| {
+    let issue = |extra_args: Value| {
         let mut args = json!({"cluster_name": "oracle", "type": "ssh_key"});
-        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         fields(run_module(
             pve_join_credential::run,
             &member.node(),
@@ -147,7 +148,7 @@ fn a_key_for_pvecm_is_bound_to_its_node_and_gives_no_material() {
     let reply = answer::answer(&member.node(), id, &question("pve2", "look"));
     assert!(reply.ok, "{reply:?}");
     for (node, action, reason) in
-        [("pve2", "join", "serves pvecm add only"), ("pve3", "look", "for node \"pve2\" only")]
+        [("pve2", "join", "is only valid for \"pvecm add\""), ("pve3", "look", "for node \"pve2\" only")]
     {
         let reply = answer::answer(&member.node(), id, &question(node, action));
         assert!(reply.error.as_deref().unwrap_or_default().contains(reason), "{reply:?}");
@@ -155,7 +156,7 @@ fn a_key_for_pvecm_is_bound_to_its_node_and_gives_no_material() {
     assert_eq!(issue(json!({"state": "absent", "id": id}))["revoked"], json!([id]));
     assert!(!member.machine().read("/etc/pve/priv/authorized_keys").contains("restrict"));
     for (args, reason) in [
-        (json!({"node": "pve2"}), "only handed over sealed"),
+        (json!({"node": "pve2"}), "only returned encrypted"),
         (json!({"node": "pve2", "public_key": key, "from": ["10.0.0.0/8\""]}), "is not an IP address"),
         (json!({"node": "pve2", "public_key": key, "ttl": 7200}), "must be from 60 to 3600"),
         (json!({"state": "absent"}), "needs id"),
@@ -166,25 +167,25 @@ fn a_key_for_pvecm_is_bound_to_its_node_and_gives_no_material() {
 }
 
 #[test]
-fn the_accounts_key_undoes_the_admission_of_its_own_node_only() {
+fn shared_user_key_can_only_withdraw_the_admission_of_its_own_node() {
     let (member, joiner) = (member(), joiner());
-    with_key(&joiner);
+    install_key(&joiner);
     connect(&joiner, &member);
     member.machine().online = Some(["pve1".to_owned()].into());
-    assert_eq!(call(&joiner, by_sudo())["changed"], true);
-    // pve2 is listed and starts; whoever has the same key from another node says that it was stopped.
+    assert_eq!(call(&joiner, sudo_args())["changed"], true);
+    // pve2 is in the node list and is starting. Another node with the same SSH key claims that it was stopped.
     let listed = member.machine().read("/etc/pve/corosync.conf");
     let question = |node: &str, key: &str| {
         json!({"action": "withdraw", "cluster_name": "oracle", "node": node, "public_key": key, "is_stopped": true})
             .to_string()
     };
-    let stranger = seal::sample_request("pve2").public_key;
-    let refused = answer::answer_admin(&member.node(), &question("pve2", &stranger));
+    let other_key = seal::sample_request("pve2").public_key;
+    let refused = answer::answer_admin(&member.node(), &question("pve2", &other_key));
     assert!(
-        refused.error.as_deref().unwrap_or_default().contains("this key did not ask this member to admit"),
+        refused.error.as_deref().unwrap_or_default().contains("this key did not request the admission of"),
         "{refused:?}"
     );
     assert_eq!(member.machine().read("/etc/pve/corosync.conf"), listed);
-    let nobody = answer::answer_admin(&member.node(), &question("pve7", &stranger));
-    assert!(nobody.ok, "{nobody:?}");
+    let unknown_node = answer::answer_admin(&member.node(), &question("pve7", &other_key));
+    assert!(unknown_node.ok, "{unknown_node:?}");
 }

@@ -1,5 +1,6 @@
-//! A join that fails leaves the joiner byte for byte as it was: content, mode, owner and target of every file, by each method
-//! and at its worst moments, when the node is in the cluster's list and its own database is gone.
+//! Tests that a failed join restores the joining node exactly: the content, mode, owner and link target of every file.
+//! This covers every method and the worst moments, when the node is in the cluster's node list and its own database has
+//! been removed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,7 +10,7 @@ use std::path::Path;
 use super::credentials::{connect, issue, member};
 use super::*;
 
-/// Kept on purpose: what an operation records, and PVE's own copies of the database.
+/// Paths that a rollback deliberately leaves changed: the records of an operation, and PVE's own database backups.
 const RECORDS: [&str; 6] = [
     "/var/lib/sddc-pve",
     "/run/sddc-pve",
@@ -30,7 +31,7 @@ fn list(fake: &Fake, dir: &Path, into: &mut BTreeMap<String, String>) {
             (_, true) => String::new(),
             _ => format!("{:?}", String::from_utf8_lossy(&fs::read(&path).unwrap())),
         };
-        // pmxcfs fixes the modes of what is below it, which a fake one does not.
+        // The real pmxcfs enforces fixed modes for its files, but the fake does not.
         let is_fixed = path.starts_with(fake.path("/etc/pve")) || meta.is_symlink();
         let mode = if is_fixed { 0 } else { meta.mode() };
         into.insert(path.display().to_string(), format!("{mode:o} {}:{} {content}", meta.uid(), meta.gid()));
@@ -53,7 +54,7 @@ fn assert_same(fake: &Fake, before: &BTreeMap<String, String>, when: &str) {
     assert!(differing.is_empty(), "{when}: {differing:#?}");
 }
 
-/// What the design says is touched, each there before and each of its own mode.
+/// Creates every file that a join is designed to touch, each with a specific mode.
 fn with_files(fake: &Fake) {
     let files = [
         ("/etc/corosync/uidgid.d/own", "uidgid {}\n", 0o640),
@@ -76,20 +77,20 @@ fn with_files(fake: &Fake) {
     symlink("known_hosts", fake.path("/root/.ssh/known_hosts.old")).unwrap();
 }
 
-/// Arguments of a join by each method, of a joiner that has no answer yet.
+/// Returns a joining node that has not been admitted yet, and the arguments for its join with the given method.
 fn prepared(method: &str) -> (Fake, Value) {
     let (member, joiner) = (member(), api_joiner());
     with_files(&joiner);
-    let sealed = |kind: &str| {
-        let asked = call(&joiner, json!({"cluster_name": "oracle", "state": "requested"}));
+    let issue_encrypted = |kind: &str| {
+        let requested = call(&joiner, json!({"cluster_name": "oracle", "state": "requested"}));
         issue(
             &member,
-            json!({"type": kind, "node": "pve2", "public_key": asked["join_request"]["public_key"]}),
+            json!({"type": kind, "node": "pve2", "public_key": requested["join_request"]["public_key"]}),
         )
     };
-    let with = |more: Value| {
+    let with = |extra_args: Value| {
         let mut args = json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}]});
-        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         args
     };
     let args = match method {
@@ -101,7 +102,7 @@ fn prepared(method: &str) -> (Fake, Value) {
                 json!({"method": "expect", "peer": "10.88.0.11", "fingerprint": FINGERPRINT, "password": PASSWORD}),
             )
         }
-        "ticket" => with(json!({"method": "ticket", "credential": sealed("ticket")["credential"],
+        "ticket" => with(json!({"method": "ticket", "credential": issue_encrypted("ticket")["credential"],
                                 "peer": "10.88.0.11", "fingerprint": FINGERPRINT})),
         "token" => {
             connect(&joiner, &member);
@@ -109,7 +110,7 @@ fn prepared(method: &str) -> (Fake, Value) {
         }
         "ssh" => {
             connect(&joiner, &member);
-            with(json!({"method": "ssh", "credential": sealed("ssh_key")["credential"], "peer": "10.88.0.11",
+            with(json!({"method": "ssh", "credential": issue_encrypted("ssh_key")["credential"], "peer": "10.88.0.11",
                         "host_keys": [ssh::HOST_KEY]}))
         }
         _ => unreachable!("{method}"),
@@ -120,7 +121,7 @@ fn prepared(method: &str) -> (Fake, Value) {
 const METHODS: [&str; 6] = ["brokered", "api", "expect", "ticket", "token", "ssh"];
 
 #[test]
-fn without_quorum_each_method_leaves_the_node_byte_for_byte_as_it_was() {
+fn every_method_restores_the_node_exactly_when_there_is_no_quorum() {
     for method in METHODS {
         let (joiner, args) = prepared(method);
         let before = listing(&joiner);
@@ -129,30 +130,30 @@ fn without_quorum_each_method_leaves_the_node_byte_for_byte_as_it_was() {
         assert_eq!(result["rolled_back"], true, "{method}: {result:?}");
         assert_same(&joiner, &before, method);
         let snapshots = joiner.node().list("/var/lib/sddc-pve/snapshots").unwrap();
-        assert!(snapshots.is_empty(), "{method} leaves a copy of keys: {snapshots:?}");
+        assert!(snapshots.is_empty(), "{method} leaves a copy of the keys behind: {snapshots:?}");
     }
 }
 
 #[test]
-fn killed_at_any_program_and_then_refused_each_method_leaves_the_node_as_it_was() {
-    METHODS.into_iter().for_each(killed_at_any_program);
+fn every_method_restores_the_node_after_a_kill_at_any_command_and_a_failed_rerun() {
+    METHODS.into_iter().for_each(assert_restored_after_any_kill);
 }
 
-fn killed_at_any_program(method: &str) {
+fn assert_restored_after_any_kill(method: &str) {
     for number in 1.. {
         let (joiner, mut args) = prepared(method);
-        // Each run polls for quorum until its time is up.
+        // The timeout is short because each run polls for quorum until it expires.
         args["timeout"] = json!(5);
         let before = listing(&joiner);
         joiner.machine().online = Some(std::collections::BTreeSet::new());
-        let ended = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())))
+        let finished = killed_at(&joiner, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())))
             .is_some();
-        // The next run undoes it, and fails in its turn.
+        // The next run rolls the join back, and then fails itself.
         let result = call(&joiner, args);
-        let when = format!("{method}, killed at program {number}: {:?}", result["msg"]);
+        let when = format!("{method}, killed at command {number}: {:?}", result["msg"]);
         assert_same(&joiner, &before, &when);
-        if ended {
-            assert!(number > 3, "{method}: only {number} programs were killed");
+        if finished {
+            assert!(number > 3, "{method}: the join was killed at only {number} commands");
             assert!(when.contains("to have quorum"), "{when}");
             return;
         }
@@ -160,8 +161,8 @@ fn killed_at_any_program(method: &str) {
 }
 
 #[test]
-fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
-    for goes_down in [false, true] {
+fn sigterm_rolls_the_join_back_but_during_shutdown_the_next_run_does() {
+    for is_shutting_down in [false, true] {
         let fake = joiner();
         let args = brokered(&fake);
         let before = state(&fake);
@@ -169,17 +170,17 @@ fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
             if cmd.line() == "systemctl start corosync" {
                 machine.is_terminating = true;
             }
-            let is_asked = goes_down && cmd.line() == "systemctl is-system-running";
+            let is_state_query = is_shutting_down && cmd.line() == "systemctl is-system-running";
             let stdout = "stopping\n".to_owned();
-            is_asked.then_some(Ok(host::Output { code: Some(1), stdout, stderr: String::new() }))
+            is_state_query.then_some(Ok(host::Output { code: Some(1), stdout, stderr: String::new() }))
         });
         let result = call(&fake, args);
         let msg = result["msg"].as_str().unwrap();
         assert!(msg.contains("it was stopped (SIGTERM)"), "{msg}");
-        if goes_down {
+        if is_shutting_down {
             assert!(operation::unfinished(&fake.node()).unwrap().is_some());
             fake.machine().online = Some(std::collections::BTreeSet::new());
-            // Asked once more while it is settled: that decides nothing.
+            // Another SIGTERM during the recovery leaves the operation unfinished.
             let other = json!({"cluster_name": "oracle", "material": "x"});
             assert!(call(&fake, other.clone())["msg"].to_string().contains("SIGTERM"));
             assert!(operation::unfinished(&fake.node()).unwrap().is_some());
@@ -194,7 +195,7 @@ fn asked_to_end_it_undoes_and_where_the_node_goes_down_the_next_run_does() {
 }
 
 #[test]
-fn a_node_that_has_lived_on_with_its_own_database_keeps_its_guests_and_gives_no_vote() {
+fn node_that_kept_using_its_own_database_keeps_its_guests_and_stops_voting() {
     let fake = joiner();
     let args = brokered(&fake);
     let mut is_first = true;
@@ -212,7 +213,7 @@ fn a_node_that_has_lived_on_with_its_own_database_keeps_its_guests_and_gives_no_
 }
 
 #[test]
-fn nodes_that_have_quorum_among_themselves_alone_make_no_certificates() {
+fn no_certificates_are_created_while_only_joining_nodes_form_the_quorum() {
     let fake = joiner();
     let args = brokered(&fake);
     fake.on(|machine, cmd| {
@@ -227,7 +228,7 @@ fn nodes_that_have_quorum_among_themselves_alone_make_no_certificates() {
 }
 
 #[test]
-fn what_is_being_undone_is_undone_whoever_asks_it_to_end() {
+fn rollback_is_not_interrupted_by_sigterm() {
     let fake = joiner();
     let args = brokered(&fake);
     let before = state(&fake);
@@ -241,36 +242,37 @@ fn what_is_being_undone_is_undone_whoever_asks_it_to_end() {
     assert_unchanged(&fake, &before);
 }
 
-/// A node whose join was cut off at a program, if it was a member then.
-fn cut_off(is_api: bool, number: usize) -> (Option<Fake>, bool) {
+/// Kills a join at the given command. Returns the node if it was a member by then, and whether the join finished before
+/// the kill.
+fn interrupted_join(is_api: bool, number: usize) -> (Option<Fake>, bool) {
     let fake = if is_api { api_joiner() } else { joiner() };
     let args = if is_api { api() } else { brokered(&fake) };
-    let ended = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
-    let left = operation::unfinished(&fake.node()).unwrap();
-    let was_member = left.is_some_and(|left| left.marks.contains_key("member"));
-    (was_member.then_some(fake), ended)
+    let finished = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
+    let interrupted = operation::unfinished(&fake.node()).unwrap();
+    let was_member = interrupted.is_some_and(|interrupted| interrupted.marks.contains_key("member"));
+    (was_member.then_some(fake), finished)
 }
 
 #[test]
-fn a_member_whose_join_was_cut_off_is_not_undone_for_want_of_quorum() {
+fn interrupted_join_of_a_member_is_not_rolled_back_for_lack_of_quorum() {
     for is_api in [false, true] {
         let mut refused = 0;
         for number in 1.. {
-            let (left, ended) = cut_off(is_api, number);
-            if let Some(fake) = left {
+            let (interrupted, finished) = interrupted_join(is_api, number);
+            if let Some(fake) = interrupted {
                 refused += 1;
                 fake.machine().online = Some(std::collections::BTreeSet::new());
                 let before = state(&fake);
                 let again = || call(&fake, json!({"cluster_name": "oracle", "material": "x"}));
                 let result = again();
                 let msg = result["msg"].as_str().unwrap();
-                assert!(msg.contains("start the other members, and run again"), "program {number}: {msg}");
+                assert!(msg.contains("start the other members, and run again"), "command {number}: {msg}");
                 assert_unchanged(&fake, &before);
                 fake.machine().online = None;
                 let result = again();
-                assert_eq!(result["cluster"], "oracle", "killed at program {number}: {result:?}");
+                assert_eq!(result["cluster"], "oracle", "killed at command {number}: {result:?}");
             }
-            if ended {
+            if finished {
                 break;
             }
         }
@@ -279,10 +281,10 @@ fn a_member_whose_join_was_cut_off_is_not_undone_for_want_of_quorum() {
 }
 
 #[test]
-fn such_a_member_may_leave_but_not_another_cluster_and_not_with_guests() {
-    let fake = (1..).find_map(|number| cut_off(false, number).0).unwrap();
+fn member_with_an_interrupted_join_may_leave_only_its_own_cluster_without_guests() {
+    let fake = (1..).find_map(|number| interrupted_join(false, number).0).unwrap();
     fake.machine().online = Some(std::collections::BTreeSet::new());
-    let settle = |cluster: &str| {
+    let recover = |cluster: &str| {
         let time = std::time::Duration::from_secs(60);
         let target = crate::leave::reset::target("pve2", cluster);
         operation::recover_previous(&fake.node(), "reset", &target, time, false)
@@ -290,13 +292,13 @@ fn such_a_member_may_leave_but_not_another_cluster_and_not_with_guests() {
     let none = r#"{"ids": {}}"#;
     fake.write("/etc/pve/.vmlist", none);
     let before = state(&fake);
-    assert!(settle("another").is_err());
+    assert!(recover("another").is_err());
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"107": {"node": "pve2", "type": "qemu", "version": 1}}}"#);
-    assert!(settle("oracle").is_err());
+    assert!(recover("oracle").is_err());
     fake.write("/etc/pve/.vmlist", none);
     assert_unchanged(&fake, &before);
-    settle("oracle").unwrap();
+    recover("oracle").unwrap();
     assert!(!fake.path("/etc/pve/corosync.conf").exists());
     let kept = fake.node().list("/var/lib/pve-cluster/backup").unwrap();
-    assert!(kept.iter().any(|name| name.ends_with(".db")), "the cluster's database is gone: {kept:?}");
+    assert!(kept.iter().any(|name| name.ends_with(".db")), "the cluster's database was not backed up: {kept:?}");
 }

@@ -1,4 +1,5 @@
-//! Joins that meet, a corosync that exits, and what is said of the cluster's list afterwards.
+//! Tests concurrent joins, a corosync that exits during a join, and what the result reports about the cluster's node
+//! list.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,34 +12,35 @@ use super::credentials::{connect, issue, member};
 use super::peer::{Cluster, serve};
 use super::*;
 
-const OUTDATED: &str = "Starting corosync.service - Corosync Cluster Engine...\n  [KNET  ] host: host: 1 has no active links\n  \
+const OUTDATED_CONFIG_LOG: &str = "Starting corosync.service - Corosync Cluster Engine...\n  [KNET  ] host: host: 1 has no active links\n  \
     [CMAP  ] Received config version (3) is different than my config version (2)! Exiting\n  [SERV  ] Unloading all Corosync \
     service engines.\n  [MAIN  ] Corosync Cluster Engine exiting normally\n";
 
-fn turn(number: u32, node: &str, until: u64) -> (String, String) {
+fn lock_group(number: u32, node: &str, until: u64) -> (String, String) {
     let turn = JoinLock { number, node: node.to_owned(), expires_at: until };
     (turn.group(), turn.comment())
 }
 
-/// pve2, and a cluster of these nodes in which `meanwhile` happens, by seconds.
-fn beside(
+/// Returns pve2 and a cluster of the given nodes. `before_request` changes the cluster over time, which it receives in
+/// seconds.
+fn with_cluster(
     listed: &[u32],
-    off: &[u32],
-    mut meanwhile: impl FnMut(&mut Cluster, u64, &Request) + Send + 'static,
+    offline: &[u32],
+    mut before_request: impl FnMut(&mut Cluster, u64, &Request) + Send + 'static,
 ) -> (Fake, Arc<Mutex<Cluster>>) {
     let (fake, mut cluster) = (joiner(), Cluster { lrm: "idle", ..Cluster::default() });
-    cluster.list(listed, off);
+    cluster.set_nodes(listed, offline);
     let cluster =
-        serve(&fake, cluster, move |cluster, now, request| meanwhile(cluster, now.as_secs(), request));
+        serve(&fake, cluster, move |cluster, now, request| before_request(cluster, now.as_secs(), request));
     (fake, cluster)
 }
 
-/// The second at which `pvecm add` ran, and the groups at that moment.
-type Moment = (u64, Vec<String>);
+/// The time in seconds at which `pvecm add` ran, and the groups that existed then.
+type PvecmCall = (u64, Vec<String>);
 
-fn watch_pvecm(fake: &Fake, cluster: &Arc<Mutex<Cluster>>) -> Arc<Mutex<Vec<Moment>>> {
+fn watch_pvecm(fake: &Fake, cluster: &Arc<Mutex<Cluster>>) -> Arc<Mutex<Vec<PvecmCall>>> {
     let seen = Arc::new(Mutex::new(Vec::new()));
-    let (noted, cluster) = (seen.clone(), cluster.clone());
+    let (recorded, cluster) = (seen.clone(), cluster.clone());
     fake.on(move |machine, cmd| {
         if cmd.line().starts_with("pvecm add") {
             let groups = cluster
@@ -48,7 +50,7 @@ fn watch_pvecm(fake: &Fake, cluster: &Arc<Mutex<Cluster>>) -> Arc<Mutex<Vec<Mome
                 .iter()
                 .map(|(id, comment)| format!("{id} {comment:.4}"))
                 .collect();
-            noted.lock().unwrap().push((machine.clock.as_secs(), groups));
+            recorded.lock().unwrap().push((machine.clock.as_secs(), groups));
         }
         None
     });
@@ -60,15 +62,15 @@ fn msg(result: &Map<String, Value>) -> &str {
 }
 
 #[test]
-fn over_the_api_a_node_waits_for_all_before_it_and_that_time_does_not_count() {
-    // Three others, for 150 s each; the first one takes the quorum of the cluster of one.
-    let (fake, cluster) = beside(&[1], &[], |cluster, now, _| {
+fn api_join_waits_for_all_earlier_joins_without_using_up_its_timeout() {
+    // Three other nodes join, taking 150 s each. The first one costs the single-node cluster its quorum.
+    let (fake, cluster) = with_cluster(&[1], &[], |cluster, now, _| {
         let other = 3 + u32::try_from(now / 150).unwrap();
         cluster.groups.retain(|(_, comment)| comment.starts_with("pve2"));
         let listed: Vec<u32> = [1].into_iter().chain(3..=other.min(5)).collect();
-        let off = if now < 450 && now % 150 < 20 { vec![other] } else { Vec::new() };
-        cluster.list(&listed, &off);
-        cluster.groups.extend((now < 450).then(|| turn(1, &format!("pve{other}"), 9000)));
+        let offline = if now < 450 && now % 150 < 20 { vec![other] } else { Vec::new() };
+        cluster.set_nodes(&listed, &offline);
+        cluster.groups.extend((now < 450).then(|| lock_group(1, &format!("pve{other}"), 9000)));
     });
     let pvecm = watch_pvecm(&fake, &cluster);
     let result = call(&fake, api());
@@ -78,26 +80,26 @@ fn over_the_api_a_node_waits_for_all_before_it_and_that_time_does_not_count() {
 }
 
 #[test]
-fn the_join_before_may_end_between_any_two_requests() {
+fn previous_join_may_finish_between_any_two_requests() {
     for last in 0..25 {
         let mut requests = 0;
-        let (fake, cluster) = beside(&[1, 3], &[3], move |cluster, _, _| {
+        let (fake, cluster) = with_cluster(&[1, 3], &[3], move |cluster, _, _| {
             if requests == last {
-                cluster.list(&[1, 3], &[]);
+                cluster.set_nodes(&[1, 3], &[]);
                 cluster.groups.clear();
             }
             requests += 1;
         });
-        cluster.lock().unwrap().groups.push(turn(1, "pve3", 9000));
+        cluster.lock().unwrap().groups.push(lock_group(1, "pve3", 9000));
         let result = call(&fake, api());
         assert_eq!(result.get("changed"), Some(&json!(true)), "after {last} requests: {}", msg(&result));
     }
 }
 
 #[test]
-fn a_member_that_is_busy_with_another_join_may_fail_any_one_request() {
+fn join_tolerates_one_failed_request_to_a_busy_member() {
     for (lost, is_dropped) in (0..20).flat_map(|lost| [(lost, true), (lost, false)]) {
-        let (fake, _) = beside(&[1, 3], &[], |_, _, _| {});
+        let (fake, _) = with_cluster(&[1, 3], &[], |_, _, _| {});
         let mut requests = 0;
         fake.on_https(move |_, exchange| {
             let Purpose::Request { .. } = &exchange.purpose else { return None };
@@ -117,12 +119,13 @@ fn a_member_that_is_busy_with_another_join_may_fail_any_one_request() {
 }
 
 #[test]
-fn of_two_that_ask_at_once_one_waits() {
-    // With the same group, and with another one, as after an obsolete turn that only one of them saw.
+fn one_of_two_concurrent_joins_waits() {
+    // The other node uses either the same group or a different one. The latter happens if only one of them saw an
+    // expired lock.
     for number in [1, 2] {
-        let (fake, cluster) = beside(&[1, 4, 5], &[], move |cluster, now, request| {
+        let (fake, cluster) = with_cluster(&[1, 4, 5], &[], move |cluster, now, request| {
             if now == 0 && request.method == "POST" && request.path.ends_with("/groups") {
-                cluster.groups.push(turn(number, "pve3", 9000));
+                cluster.groups.push(lock_group(number, "pve3", 9000));
             }
             cluster.groups.retain(|(_, comment)| now < 20 || comment.starts_with("pve2"));
         });
@@ -133,10 +136,10 @@ fn of_two_that_ask_at_once_one_waits() {
 }
 
 #[test]
-fn the_turn_of_a_node_that_died_ends_by_the_members_clock_and_other_groups_stay() {
-    let (fake, cluster) = beside(&[1], &[], |_, _, _| {});
+fn lock_of_a_dead_node_expires_by_the_members_clock_and_other_groups_are_kept() {
+    let (fake, cluster) = with_cluster(&[1], &[], |_, _, _| {});
     let own = ("sddc-pve-join-7".to_owned(), "an administrator's".to_owned());
-    cluster.lock().unwrap().groups = vec![own.clone(), turn(1, "pve3", 1030)];
+    cluster.lock().unwrap().groups = vec![own.clone(), lock_group(1, "pve3", 1030)];
     let pvecm = watch_pvecm(&fake, &cluster);
     assert_eq!(call(&fake, api())["changed"], true);
     let groups = ["sddc-pve-join-7 an a", "sddc-pve-join-2 pve2"].map(str::to_owned).to_vec();
@@ -145,14 +148,14 @@ fn the_turn_of_a_node_that_died_ends_by_the_members_clock_and_other_groups_stay(
 }
 
 #[test]
-fn behind_a_join_that_never_ends_a_node_gives_up_unchanged() {
-    for (listed, has_turn, seconds, reason) in [
-        (&[1, 3][..], true, 70, "the join of pve3 does not finish"),
-        (&[1, 3, 4], false, 60, "the join of pve3 does not finish"),
+fn node_waiting_for_a_stalled_join_gives_up_without_changes() {
+    for (listed, holds_lock, seconds, reason) in [
+        (&[1, 3][..], true, 70, "the join of pve3 has stalled"),
+        (&[1, 3, 4], false, 60, "the join of pve3 has stalled"),
         (&[1, 3, 4], true, 240, "gave up waiting for this node's turn: pve3 is joining"),
     ] {
-        let (fake, cluster) = beside(listed, &[3], |_, _, _| {});
-        cluster.lock().unwrap().groups.extend(has_turn.then(|| turn(1, "pve3", 9000)));
+        let (fake, cluster) = with_cluster(listed, &[3], |_, _, _| {});
+        cluster.lock().unwrap().groups.extend(holds_lock.then(|| lock_group(1, "pve3", 9000)));
         let before = state(&fake);
         let result = call(&fake, api());
         assert!(msg(&result).contains(reason), "{}", msg(&result));
@@ -163,16 +166,16 @@ fn behind_a_join_that_never_ends_a_node_gives_up_unchanged() {
 }
 
 #[test]
-fn what_no_waiting_helps_is_refused_at_once_and_guests_made_meanwhile_are_kept() {
-    let (fake, cluster) = beside(&[1, 3], &[3], |_, _, _| {});
-    cluster.lock().unwrap().groups.push(turn(1, "pve3", 9000));
+fn permanent_conflict_fails_immediately_and_guests_created_while_waiting_are_kept() {
+    let (fake, cluster) = with_cluster(&[1, 3], &[3], |_, _, _| {});
+    cluster.lock().unwrap().groups.push(lock_group(1, "pve3", 9000));
     let mut args = api();
     args["nodeid"] = json!(3);
-    assert!(msg(&call(&fake, args)).contains("node id 3 of \"pve2\" is taken by \"pve3\""));
+    assert!(msg(&call(&fake, args)).contains("node ID 3 of \"pve2\" is taken by \"pve3\""));
     assert_eq!(fake.machine().clock, Duration::ZERO);
 
-    let (fake, cluster) = beside(&[1], &[], |_, _, _| {});
-    cluster.lock().unwrap().groups.push(turn(1, "pve3", 1030));
+    let (fake, cluster) = with_cluster(&[1], &[], |_, _, _| {});
+    cluster.lock().unwrap().groups.push(lock_group(1, "pve3", 1030));
     fake.on_https(|machine, _| {
         if machine.clock.as_secs() == 10 {
             machine.write(
@@ -183,18 +186,18 @@ fn what_no_waiting_helps_is_refused_at_once_and_guests_made_meanwhile_are_kept()
         None
     });
     let result = call(&fake, api());
-    assert!(msg(&result).contains("this node has guests by now ([100])"), "{}", msg(&result));
+    assert!(msg(&result).contains("this node has guests that were created after the pre-checks ([100])"), "{}", msg(&result));
     assert_eq!(cluster.lock().unwrap().changes, [""; 0]);
 }
 
-/// corosync starts, and exits a moment later.
+/// Makes corosync exit shortly after it starts.
 fn with_outdated_corosync(fake: &Fake) {
     fake.machine().online = Some([].into());
     fake.on(|machine, cmd| {
         if cmd.line().contains("ExecMainStartTimestampMonotonic") {
             machine.stop("corosync.service");
         }
-        let stdout = OUTDATED.to_owned();
+        let stdout = OUTDATED_CONFIG_LOG.to_owned();
         cmd.line().starts_with("journalctl -u corosync").then_some(Ok(host::Output {
             code: Some(0),
             stdout,
@@ -203,20 +206,20 @@ fn with_outdated_corosync(fake: &Fake) {
     });
 }
 
-/// As `pvecm add` lists the node before anything can go wrong here.
+/// Simulates `pvecm add` adding the node to the node list before anything can fail locally.
 fn listed_by_pvecm(fake: &Fake, cluster: &Arc<Mutex<Cluster>>, listed: &'static [u32]) {
     let cluster = cluster.clone();
     fake.on(move |_, cmd| {
         if cmd.line().starts_with("pvecm add") {
-            cluster.lock().unwrap().list(listed, &[2]);
+            cluster.lock().unwrap().set_nodes(listed, &[2]);
         }
         None
     });
 }
 
 #[test]
-fn a_join_whose_corosync_exits_ends_in_seconds_with_the_cause_and_off_the_list() {
-    let (fake, cluster) = beside(&[1, 3], &[], |_, _, _| {});
+fn join_fails_fast_with_the_cause_and_removes_its_entry_when_corosync_exits() {
+    let (fake, cluster) = with_cluster(&[1, 3], &[], |_, _, _| {});
     with_outdated_corosync(&fake);
     listed_by_pvecm(&fake, &cluster, &[1, 2, 3]);
     let before = state(&fake);
@@ -237,58 +240,58 @@ fn a_join_whose_corosync_exits_ends_in_seconds_with_the_cause_and_off_the_list()
 }
 
 #[test]
-fn a_join_does_not_count_as_undone_while_the_cluster_lists_the_node() {
-    let (second, cluster) = beside(&[1], &[], |_, _, _| {});
+fn join_is_not_reported_as_fully_rolled_back_while_the_cluster_lists_the_node() {
+    let (second, cluster) = with_cluster(&[1], &[], |_, _, _| {});
     listed_by_pvecm(&second, &cluster, &[1, 2]);
     let admitted = joiner();
     let cases = [
         (&second, api(), "run \"pvecm expected 1\" and \"pvecm delnode pve2\""),
-        (&admitted, brokered(&admitted), "but the cluster still lists it: "),
+        (&admitted, brokered(&admitted), "but the cluster still lists this node: "),
     ];
     for (fake, args, remedy) in cases {
         with_outdated_corosync(fake);
         let result = call(fake, args);
         let msg = msg(&result);
         assert!(
-            msg.contains("corosync has exited") && msg.contains(remedy) && !msg.contains("undone"),
+            msg.contains("corosync has exited") && msg.contains(remedy) && !msg.contains("rolled back"),
             "{msg}"
         );
-        assert!(result["cause"].as_str().unwrap().ends_with("; this node is as it was before"), "{result:?}");
+        assert!(result["cause"].as_str().unwrap().ends_with("; this node is in its previous state"), "{result:?}");
         assert!(result["rolled_back"] == true && fake.machine().clock < Duration::from_secs(5));
     }
 }
 
 #[test]
-fn an_entry_that_an_earlier_join_left_is_replaced_but_not_that_of_a_member() {
-    let (fake, cluster) = beside(&[1, 2, 3], &[2], |_, _, _| {});
-    cluster.lock().unwrap().groups.push(turn(1, "pve2", 9000));
+fn entry_of_an_earlier_join_is_replaced_but_a_members_entry_is_not() {
+    let (fake, cluster) = with_cluster(&[1, 2, 3], &[2], |_, _, _| {});
+    cluster.lock().unwrap().groups.push(lock_group(1, "pve2", 9000));
     assert_eq!(call(&fake, api())["changed"], true);
     assert!(cluster.lock().unwrap().changes.contains(&"DELETE /cluster/config/nodes/pve2".to_owned()));
     assert_eq!(cluster.lock().unwrap().groups, []);
 
-    let has_been_up = |cluster: &mut Cluster| cluster.uncertified = None;
+    let was_online = |cluster: &mut Cluster| cluster.uncertified = None;
     let shares_its_id = |cluster: &mut Cluster| cluster.nodes[1]["nodeid"] = json!("1");
-    let another_is_off = |cluster: &mut Cluster| cluster.list(&[1, 2, 3, 4, 5], &[2, 3]);
-    for change in [has_been_up, shares_its_id, another_is_off] {
-        let (fake, cluster) = beside(&[1, 2, 3], &[2], |_, _, _| {});
+    let another_is_offline = |cluster: &mut Cluster| cluster.set_nodes(&[1, 2, 3, 4, 5], &[2, 3]);
+    for change in [was_online, shares_its_id, another_is_offline] {
+        let (fake, cluster) = with_cluster(&[1, 2, 3], &[2], |_, _, _| {});
         change(&mut cluster.lock().unwrap());
         let result = call(&fake, api());
-        assert!(msg(&result).contains("is listed in \"oracle\" already"), "{}", msg(&result));
+        assert!(msg(&result).contains("is already in the node list of \"oracle\""), "{}", msg(&result));
         assert_eq!(cluster.lock().unwrap().changes, [""; 0]);
     }
 }
 
-/// pve1 has just admitted pve3, or did so that many seconds ago.
-fn admit_third(member: &Fake, ago: u64) {
+/// Simulates that pve1 admitted pve3 the given number of seconds ago.
+fn admit_third(member: &Fake, seconds_ago: u64) {
     let conf = conf_with_second_node().replace("pve2", "pve3").replace("10.88.0.12", "10.88.0.13");
     member.write("/etc/pve/corosync.conf", &conf);
     member.write("/etc/corosync/corosync.conf", conf);
     member.machine().online = Some([].into());
     let file = std::fs::File::open(member.path("/etc/pve/corosync.conf")).unwrap();
-    file.set_modified(member.node().now() - Duration::from_secs(ago)).unwrap();
+    file.set_modified(member.node().now() - Duration::from_secs(seconds_ago)).unwrap();
 }
 
-/// Arguments of a join of pve2 by a method that asks a member over ssh.
+/// Returns the arguments for joining pve2 with a method that contacts a member over SSH.
 fn over_ssh(method: &str, joiner: &Fake, member: &Arc<Fake>) -> Value {
     connect(joiner, member);
     if method == "token" {
@@ -301,7 +304,7 @@ fn over_ssh(method: &str, joiner: &Fake, member: &Arc<Fake>) -> Value {
 }
 
 #[test]
-fn over_ssh_a_node_is_admitted_once_the_one_before_it_has_its_certificate() {
+fn ssh_admission_waits_until_the_previous_node_has_its_certificate() {
     for method in ["token", "ssh"] {
         let (member, joiner) = (member(), joiner());
         let args = over_ssh(method, &joiner, &member);
@@ -310,7 +313,7 @@ fn over_ssh_a_node_is_admitted_once_the_one_before_it_has_its_certificate() {
         joiner.on(move |machine, _| {
             let (now, is_listed) =
                 (machine.clock.as_secs(), other.machine().read("/etc/pve/corosync.conf").contains("pve2"));
-            assert!(now >= 200 || !is_listed, "listed after {now} s");
+            assert!(now >= 200 || !is_listed, "admitted too early, after {now} s");
             if now >= 100 && !is_listed {
                 other.machine().online = Some(["pve1".to_owned(), "pve3".to_owned()].into());
             }
@@ -326,31 +329,31 @@ fn over_ssh_a_node_is_admitted_once_the_one_before_it_has_its_certificate() {
 }
 
 #[test]
-fn a_member_lets_a_token_wait_for_a_turn_at_its_api_but_not_for_a_join_long_ago() {
+fn token_join_waits_for_an_api_join_lock_but_not_for_an_abandoned_join() {
     let (member, joiner) = (member(), joiner());
     let args = over_ssh("token", &joiner, &member);
-    let (group, comment) = turn(1, "pve3", u64::MAX);
+    let (group, comment) = lock_group(1, "pve3", u64::MAX);
     member.write("/etc/pve/user.cfg", format!("group:{group}::{comment}:\n"));
     let result = call(&joiner, args.clone());
     assert!(
-        msg(&result).contains("pve3 is joining") && msg(&result).contains("everything was undone"),
+        msg(&result).contains("pve3 is joining") && msg(&result).contains("all changes were rolled back"),
         "{}",
         msg(&result)
     );
-    assert_eq!(credentials::listed(&member)[0]["state"], "unspent");
+    assert_eq!(credentials::list_tokens(&member)[0]["state"], "unspent");
 
     member.write("/etc/pve/user.cfg", "");
     admit_third(&member, 241);
     let began = joiner.machine().clock;
-    assert!(msg(&call(&joiner, args)).contains("pve3 listed and never online"));
+    assert!(msg(&call(&joiner, args)).contains("the join of pve3 is unfinished (admitted, but never online)"));
     assert_eq!(joiner.machine().clock, began);
 }
 
 #[test]
-fn a_ring_that_forms_again_after_the_join_before_ends_no_join() {
-    for (back, is_let_in) in [(10, true), (u64::MAX, false)] {
-        let (fake, _) = beside(&[1, 3], &[], move |cluster, now, _| {
-            cluster.list(&[1, 3], if now < back { &[3] } else { &[] });
+fn join_tolerates_a_ring_that_forms_again_after_the_previous_join() {
+    for (quorum_returns_at, is_admitted) in [(10, true), (u64::MAX, false)] {
+        let (fake, _) = with_cluster(&[1, 3], &[], move |cluster, now, _| {
+            cluster.set_nodes(&[1, 3], if now < quorum_returns_at { &[3] } else { &[] });
             cluster.uncertified = None;
         });
         let mut results = vec![call(&fake, api())];
@@ -360,7 +363,7 @@ fn a_ring_that_forms_again_after_the_join_before_ends_no_join() {
             admit_third(&member, 0);
             member.write("/etc/pve/nodes/pve3/pve-ssl.pem", "its certificate");
             member.on(move |machine, _| {
-                if machine.clock.as_secs() >= back {
+                if machine.clock.as_secs() >= quorum_returns_at {
                     machine.online = Some(["pve1".to_owned(), "pve3".to_owned()].into());
                 }
                 None
@@ -368,14 +371,14 @@ fn a_ring_that_forms_again_after_the_join_before_ends_no_join() {
             results.push(call(&joiner, args));
         }
         for result in results {
-            assert_eq!(result.get("changed") == Some(&json!(true)), is_let_in, "{}", msg(&result));
-            assert_eq!(msg(&result).contains("the cluster has no quorum"), !is_let_in, "{}", msg(&result));
+            assert_eq!(result.get("changed") == Some(&json!(true)), is_admitted, "{}", msg(&result));
+            assert_eq!(msg(&result).contains("the cluster has no quorum"), !is_admitted, "{}", msg(&result));
         }
     }
 }
 
 #[test]
-fn a_connection_that_sshd_drops_in_a_crowd_is_made_again() {
+fn connection_dropped_by_a_busy_sshd_is_retried() {
     let (member, joiner) = (member(), joiner());
     let args = over_ssh("token", &joiner, &member);
     joiner.on(|machine, cmd| {
@@ -387,13 +390,13 @@ fn a_connection_that_sshd_drops_in_a_crowd_is_made_again() {
 }
 
 #[test]
-fn links_that_are_not_given_are_those_that_the_cluster_needs() {
+fn omitted_links_are_derived_from_the_clusters_links() {
     let two_networks = |fake: &Fake| {
         let second =
             Address { interface: "nic1".to_owned(), address: "10.89.0.12".to_owned(), prefix: 24, mtu: None };
         fake.machine().addresses.push(second);
     };
-    let (fake, cluster) = beside(&[1], &[], |_, _, _| {});
+    let (fake, cluster) = with_cluster(&[1], &[], |_, _, _| {});
     cluster.lock().unwrap().nodes[0]["ring1_addr"] = json!("10.89.0.11");
     two_networks(&fake);
     let args = json!({"cluster_name": "oracle", "peer": "10.88.0.11", "fingerprint": FINGERPRINT, "password": PASSWORD});
@@ -416,7 +419,7 @@ fn links_that_are_not_given_are_those_that_the_cluster_needs() {
 }
 
 #[test]
-fn check_mode_takes_a_peer_that_would_have_created_the_cluster() {
+fn check_mode_accepts_a_peer_whose_cluster_does_not_exist_yet() {
     let fake = joiner();
     with_peer(&fake, json!([]), json!([{"type": "node", "name": "pve1", "online": 1, "nodeid": 0}]));
     let result = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, api()), true)));
