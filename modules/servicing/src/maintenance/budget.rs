@@ -1,4 +1,5 @@
-//! What the other nodes have left while a plan hands guests to them: memory, and space on their storages. Pure.
+//! Tracks the memory and storage space that remain on the other nodes while a plan assigns guests to them. Performs no
+//! I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -6,20 +7,21 @@ use std::collections::BTreeMap;
 use formats::guest_config::GuestConfig;
 use formats::capacity::NodeCapacity;
 
-/// MiB that are copied to each storage.
+/// Amount of data to copy, in MiB, by storage ID.
 pub(super) type Copies<'a> = BTreeMap<&'a str, u64>;
 
-/// What is left on each node that has reported.
+/// Remaining capacity of each node that has reported its facts.
 pub(super) struct Budget(pub(super) BTreeMap<String, NodeCapacity>);
 
 impl Budget {
-    /// A machine with huge pages takes the free ones first (PVE/QemuServer/Memory.pm, `hugepages_allocate`).
+    /// Returns the memory available to a guest on a node. A VM with huge pages uses the free huge pages first
+    /// (PVE/QemuServer/Memory.pm, `hugepages_allocate`).
     fn memory(&self, node: &str, guest: &GuestConfig) -> Option<u64> {
         let room = self.0.get(node)?;
         Some(room.memory? + if guest.has_huge_pages { room.huge_pages } else { 0 })
     }
 
-    /// The node with the most memory left comes first. One that did not report has none.
+    /// Sorts nodes by available memory, largest first. Nodes that did not report their memory come last.
     pub(super) fn sort(&self, nodes: &mut [&str], guest: &GuestConfig) {
         nodes.sort_by_key(|name| (Reverse(self.memory(name, guest)), *name));
     }
@@ -29,32 +31,33 @@ impl Budget {
         self.memory(node, guest).map_or(!is_known, |left| left >= guest.memory)
     }
 
-    /// Says so where the best of the nodes has too little memory.
-    pub(super) fn lacks_memory(&self, best: &str, guest: &GuestConfig) -> Option<String> {
+    /// Describes the shortfall if even the best node has too little memory for the guest.
+    pub(super) fn memory_shortfall(&self, best: &str, guest: &GuestConfig) -> Option<String> {
         let (left, needed) = (self.memory(best, guest)?, guest.memory);
         (left < needed)
-            .then(|| format!("has {needed} MiB of memory, and no other node has more than {left} MiB left"))
+            .then(|| format!("needs {needed} MiB of memory, but no other node has more than {left} MiB available"))
     }
 
-    /// Proxmox VE copies into a thin pool without a look at it, and one that is full gives write errors to all its guests.
-    pub(super) fn lacks_space(&self, node: &str, copies: &Copies<'_>) -> Option<String> {
+    /// Describes the shortfall if the copied disks do not fit on the node. Proxmox VE copies into a thin pool without
+    /// checking its free space, and a full pool causes write errors in all of its guests.
+    pub(super) fn space_shortfall(&self, node: &str, copies: &Copies<'_>) -> Option<String> {
         let storages = self.0.get(node)?.storages.as_ref()?;
         copies.iter().find_map(|(id, needed)| {
             let spare = storages.get(*id)?.usable();
             (spare < *needed).then(|| {
-                format!("its disks on {id} have {needed} MiB, and {node} can spare {spare} MiB there")
+                format!("its disks on {id} need {needed} MiB, but {node} can spare only {spare} MiB on that storage")
             })
         })
     }
 
-    pub(super) fn take_memory(&mut self, node: &str, guest: &GuestConfig) {
+    pub(super) fn reserve_memory(&mut self, node: &str, guest: &GuestConfig) {
         let Some(room) = self.0.get_mut(node) else { return };
         let huge = if guest.has_huge_pages { room.huge_pages.min(guest.memory) } else { 0 };
         room.huge_pages -= huge;
         room.memory = room.memory.map(|left| left.saturating_sub(guest.memory - huge));
     }
 
-    pub(super) fn take_space(&mut self, node: &str, copies: &Copies<'_>) {
+    pub(super) fn reserve_space(&mut self, node: &str, copies: &Copies<'_>) {
         for (id, space) in self.0.get_mut(node).and_then(|room| room.storages.as_mut()).into_iter().flatten()
         {
             space.free = space.free.saturating_sub(copies.get(id.as_str()).copied().unwrap_or(0));

@@ -1,4 +1,4 @@
-//! What the decision about a node's guests rests on. Pure.
+//! The facts on which the plan for a node's guests is based. Performs no I/O.
 
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
@@ -8,18 +8,18 @@ use tools::guests::Kind;
 use tools::ha_manager::Status;
 use tools::tasks::Task;
 
-/// A guest that runs on the node.
+/// A guest that is running on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guest {
-    /// Its number.
+    /// Guest ID.
     pub vmid: u32,
-    /// What it is.
+    /// Guest type: VM or container.
     pub kind: Kind,
-    /// Its configuration.
+    /// The guest's configuration.
     pub config: GuestConfig,
-    /// QEMU's machine that it runs as, as in `pc-i440fx-10.1+pve0`, where that matters.
+    /// QEMU machine version of the running VM, such as `pc-i440fx-10.1+pve0`. Only queried if it affects migration.
     pub machine: Option<String>,
-    /// Whether its processors stand still.
+    /// Whether the VM is paused.
     pub is_paused: bool,
 }
 
@@ -34,42 +34,42 @@ impl Guest {
     }
 }
 
-/// The node and its cluster, as the decision needs them.
+/// The state of the node and its cluster that planning requires.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// This node.
+    /// Name of this node.
     pub own: String,
-    /// Guests that run here.
+    /// Guests that are running on this node.
     pub guests: Vec<Guest>,
-    /// The cluster.
+    /// Membership and quorum of the cluster.
     pub standing: MembershipState,
-    /// Nodes that are in maintenance, those among them that are back and wait for their guests.
+    /// Nodes in maintenance, including those that are back in service but still waiting for their guests.
     pub in_maintenance: Vec<String>,
-    /// Nodes that may be switched off.
+    /// Nodes that are out of service and may be powered off.
     pub out_of_service: Vec<String>,
-    /// High availability, where it has resources.
+    /// HA status, if HA is in use.
     pub ha: Option<Status>,
-    /// Rules of high availability.
+    /// HA rules.
     pub rules: Vec<Section>,
-    /// What each node has for guests.
+    /// The resources that each node provides to guests.
     pub supplies: Supplies,
-    /// What Proxmox VE is doing here.
+    /// Proxmox VE tasks that are running on this node.
     pub tasks: Vec<Task>,
-    /// Why Ceph can't do without this node.
+    /// Reasons why Ceph cannot do without this node.
     pub ceph: Vec<String>,
-    /// Restarts of Ceph's daemons that Proxmox VE is at, where this node has a daemon.
+    /// Ceph daemon restarts that Proxmox VE is performing. Only gathered if this node has a Ceph daemon.
     pub ceph_restarts: Vec<String>,
-    /// IP and MAC address that Ansible comes from.
+    /// IP and MAC address from which Ansible connects.
     pub controller: Vec<String>,
 }
 
 impl Facts {
-    /// Whether high availability starts, stops and moves a guest.
+    /// Returns whether HA starts, stops and moves the guest.
     pub(super) fn is_managed(&self, guest: &Guest) -> bool {
         self.ha.as_ref().is_some_and(|ha| ha.manages(&guest.sid()))
     }
 
-    /// Whether Ansible runs in a guest, or comes through it.
+    /// Returns whether Ansible runs in the guest or connects through it.
     pub(super) fn is_controller(&self, guest: &Guest) -> bool {
         guest.config.addresses.iter().any(|address| self.controller.contains(address))
     }

@@ -1,31 +1,31 @@
-//! Whether what runs on the cluster is idle: high availability, and Ceph where it is in use. While either repairs a loss, no further
-//! node may go.
+//! Checks whether HA and, if it is in use, Ceph are idle. No further node may be taken out of service while either is
+//! recovering from a loss.
 
 use std::time::Duration;
 
 use host::{Deadline, Node, Progress};
 use tools::{ceph, ha_manager};
 
-use super::LOOK;
-use super::look::has_ha;
+use super::POLL_INTERVAL;
+use super::inspect::has_ha;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What is not idle, in words.
-pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
+/// Describes everything that keeps HA or Ceph from being idle.
+pub fn busy_reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     if has_ha(node)? {
         let status = ha_manager::status(node, TOOL_TIMEOUT)?;
         if !status.is_quorate {
-            found.push("high availability has no quorum".to_owned());
+            found.push("HA has no quorum".to_owned());
         }
         let dead = status.nodes.iter().filter(|(_, state)| state.starts_with("old timestamp"));
-        found.extend(dead.map(|(name, _)| format!("high availability has no status of {name}")));
+        found.extend(dead.map(|(name, _)| format!("HA has no current status for {name}")));
         found.extend(
-            status.in_transition().into_iter().map(|service| format!("high availability is busy with {service}")),
+            status.in_transition().into_iter().map(|service| format!("HA is still working on {service}")),
         );
         found.extend(
-            status.failed().into_iter().map(|service| format!("high availability has given up on {service}")),
+            status.failed().into_iter().map(|service| format!("HA has given up on {service}")),
         );
     }
     found.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
@@ -35,10 +35,10 @@ pub fn unrest(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(found)
 }
 
-/// Waits until all is idle.
+/// Waits until HA and Ceph are idle.
 pub fn wait_until_idle(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    deadline.wait(node, "high availability and Ceph to settle", LOOK, || {
-        let found = unrest(node)?;
+    deadline.wait(node, "HA and Ceph to become idle", POLL_INTERVAL, || {
+        let found = busy_reasons(node)?;
         Ok(if found.is_empty() { Progress::Done(()) } else { Progress::Pending(found.join("; ")) })
     })
 }

@@ -1,19 +1,21 @@
-//! Takes a member out of service and back: its guests leave before somebody switches it off, and move back afterwards. High
-//! availability moves its own guests, by its maintenance mode; the others migrate.
+//! Takes a member out of service and returns it to service. Its guests are moved away before the administrator powers
+//! it off, and are moved back afterwards. HA moves the guests that it manages, through its maintenance mode. All other
+//! guests are migrated directly.
 //!
-//! Every phase may be repeated, and none is undone: a guest that has moved runs well where it is. What was cut off goes on.
+//! Every phase can be repeated, and no migration is rolled back, because a guest that has moved runs just as well on
+//! its new node. An interrupted operation is resumed.
 
 mod budget;
 pub mod busy;
-mod comeback;
-mod departure;
+mod reinstatement;
+mod evacuation;
 mod destination;
 mod facts;
-mod forecast;
-mod homeward;
+mod prechecks;
+mod return_plan;
 pub mod idle;
-mod look;
-mod movement;
+mod inspect;
+mod migration;
 mod obstacles;
 mod plan;
 mod power;
@@ -33,88 +35,90 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use comeback::stranded;
-use comeback::{come_back, return_to_service, send_back};
-use departure::leave;
+pub use reinstatement::stranded_message;
+use reinstatement::{reinstate, return_to_service, send_back};
+use evacuation::evacuate;
 pub use destination::RELEASE_FORECAST;
 pub use facts::{Facts, Guest};
-pub use homeward::plan_return;
-pub(crate) use look::running;
-pub use look::{ensure_empty, guests_of, is_done, look, out_of_service};
+pub use return_plan::plan_return;
+pub(crate) use inspect::running_guests;
+pub use inspect::{ensure_empty, guests_of, is_done, gather_facts, out_of_service};
 pub use plan::{Plan, plan};
-pub(crate) use power::SHUTDOWN;
+pub(crate) use power::SHUTDOWN_TIMEOUT;
 pub use record::{Moved, Record, Stopped, all as in_maintenance};
 pub use refusals::REFUSALS;
 
-/// The mark that holds the request.
+/// Name of the journal mark that stores the request.
 const MARK: &str = "maintenance";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
-/// `ha-manager` takes a second of Perl, and the manager itself looks every ten.
-const LOOK: Duration = Duration::from_secs(2);
+/// Interval between polls. Each `ha-manager` call takes a second to start Perl, and the HA manager itself only runs
+/// every ten seconds.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What is wanted of a node.
+/// The maintenance action requested for a node, together with its plan.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster.
     pub cluster_name: String,
-    /// This node's name.
+    /// Name of this node.
     pub own: String,
-    /// What is to be done.
+    /// The action to perform.
     pub action: Action,
-    /// Guests that may be shut down where they can't move.
+    /// Guests that may be shut down if they cannot be migrated.
     pub shut_down: Vec<u32>,
-    /// The node is not about to be switched off, so those guests can keep running.
+    /// Whether the node stays powered on for now, in which case the guests in `shut_down` can keep running.
     pub stays_on: bool,
     /// Whether disks on local storages may be copied.
     pub local_disks: bool,
-    /// Whether the guests are to come back.
+    /// Whether the guests will be migrated back afterwards.
     pub brings_home: bool,
-    /// Refusals that are to be none.
+    /// IDs of the refusals to ignore.
     pub ignore: Vec<String>,
-    /// What becomes of each guest, as it was decided.
+    /// Guests to migrate, each with its planned target node.
     pub moves: Vec<Moved>,
-    /// Guests that are shut down.
+    /// Guests to shut down.
     pub stops: Vec<Stopped>,
-    /// Guests that keep running here.
+    /// Guests that keep running on this node.
     pub stays: Vec<u32>,
-    /// Further nodes for a guest, should the processor of the first not do.
+    /// Fallback targets by guest ID, tried if the CPU of the planned target turns out to be incompatible.
     pub alternatives: BTreeMap<u32, Vec<String>>,
-    /// Guests that are paused, and stay so.
+    /// Guests that are paused and must remain paused.
     pub paused: Vec<u32>,
-    /// The plan in words.
+    /// Human-readable description of the plan.
     pub report: Vec<String>,
-    /// Why guests can't go back.
+    /// Reasons why guests cannot be migrated back.
     pub obstacles: Vec<String>,
 }
 
-/// The ways of a node and its guests.
+/// The maintenance actions that a node can perform.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// All guests leave this node.
+    /// Moves all guests off this node.
     #[default]
     Leave,
-    /// This node takes guests again. They move back, or stay where they are.
+    /// Returns this node to service. Its guests either move back or stay where they are.
     Return {
-        /// Whether they move back.
+        /// Whether the guests move back.
         with_guests: bool,
     },
-    /// Guests of another node, which is in service again, go home from here.
+    /// Migrates guests from this node back to their original node, which is in service again.
     SendHome {
-        /// That node.
+        /// Name of the original node.
         to: String,
     },
 }
 
 impl Request {
-    /// Whether a refusal is to be none.
+    /// Returns whether the refusal with this ID is to be ignored.
     pub fn is_ignored(&self, id: &str) -> bool {
         self.ignore.iter().any(|ignored| ignored == id)
     }
 }
 
-/// What is done to a node, the same words whenever the same is asked for.
+/// Returns the operation's target for the journal. The same request always yields the same text, so a later run can
+/// recognise it.
 pub fn target(own: &str, action: &Action) -> String {
     match action {
         Action::Leave => format!("{own} out of service"),
@@ -139,18 +143,18 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         run.mark(MARK, &serde_json::to_string(&self)?)?;
-        phases(run, &self)
+        run_phases(run, &self)
     }
 
-    /// Goes on with what was cut off.
+    /// Resumes an interrupted operation.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        request(run)?.map(|request| phases(run, &request)).transpose()
+        stored_request(run)?.map(|request| run_phases(run, &request)).transpose()
     }
 
-    /// Takes a node back into service whose guests did not all leave it: those that were shut down start again. Those that have moved run
-    /// well where they are.
+    /// Returns the node to service after a failed evacuation, and restarts the guests that were shut down. Guests that
+    /// have already moved keep running on their new nodes.
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        let Some(request) = request(run)?.filter(|request| request.action == Action::Leave) else {
+        let Some(request) = stored_request(run)?.filter(|request| request.action == Action::Leave) else {
             return Ok(false);
         };
         let own = &request.own;
@@ -158,32 +162,32 @@ impl Operation for Request {
             return Ok(false);
         }
         return_to_service(run, &request, true, false)?;
-        let left = Record::load(run.node, own)?;
-        let away = left.iter().flat_map(|record| &record.moved);
+        let remaining = Record::load(run.node, own)?;
+        let away = remaining.iter().flat_map(|record| &record.moved);
         let away: Vec<String> = away.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
         let text = match away.is_empty() {
             true => String::new(),
             false => format!(
-                ". Guests that already moved keep running ({}): sddc.pve.maintenance -e pve_maintenance={own} -e \
-             pve_maintenance_state=absent brings them back",
+                ". Guests that were already migrated keep running there ({}): to migrate them back, run \
+                 sddc.pve.maintenance -e pve_maintenance={own} -e pve_maintenance_state=absent",
                 away.join(", ")
             ),
         };
-        run.warn(format!("{own} is in service again{text}"));
-        // With guests elsewhere, or one that may yet power off, it is not as it was.
-        Ok(left.is_none())
+        run.warn(format!("{own} is back in service{text}"));
+        // The rollback is incomplete if guests are still on other nodes, or if a guest may still power off.
+        Ok(remaining.is_none())
     }
 }
 
-fn request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
-    let read = |text| serde_json::from_str(text).context("the journal's mark \"maintenance\"");
+fn stored_request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
+    let read = |text| serde_json::from_str(text).context("cannot parse the journal mark \"maintenance\"");
     run.mark_value(MARK).map(read).transpose()
 }
 
-fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     match &request.action {
-        Action::Leave => leave(run, request),
-        Action::Return { with_guests } => come_back(run, request, *with_guests),
+        Action::Leave => evacuate(run, request),
+        Action::Return { with_guests } => reinstate(run, request, *with_guests),
         Action::SendHome { to } => send_back(run, request, to),
     }
 }

@@ -1,5 +1,5 @@
-//! What the cluster remembers of a node in maintenance: which guests went where, and which were shut down. It lies in /etc/pve,
-//! since the nodes that have the guests now send them back.
+//! The cluster-wide record of a node in maintenance: which guests were migrated where, and which were shut down. It is
+//! stored in /etc/pve, because the nodes that host the guests in the meantime are the ones that migrate them back.
 
 use std::collections::BTreeMap;
 
@@ -8,37 +8,38 @@ use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
 use tools::guests::Kind;
 
-/// Guests of a node in maintenance.
+/// Maintenance record of one node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Record {
-    /// Form of this file.
+    /// Version of the file format.
     pub version: u32,
-    /// Guests that went to another node, or were about to.
+    /// Guests that were migrated to another node, or were about to be.
     pub moved: Vec<Moved>,
     /// Guests that were shut down, or were about to be.
     pub stopped: Vec<Stopped>,
-    /// Those of them that have the request and were not seen off yet, each with the time of it in seconds since 1970.
+    /// Guests that were asked to shut down but have not been seen stopped yet, each with the time of the request in
+    /// seconds since 1970.
     pub asked: BTreeMap<u32, u64>,
-    /// Whether local disks were allowed to be copied, which holds for the way back.
+    /// Whether local disks were allowed to be copied. This also applies when the guests migrate back.
     pub local_disks: bool,
-    /// Refusals that were ignored, likewise.
+    /// IDs of the refusals that were ignored. They are also ignored when the guests migrate back.
     pub ignore: Vec<String>,
-    /// Whether Ceph was asked for this to wait for the node, which is undone with it.
+    /// Whether this maintenance set Ceph's `noout` flag for the node, and therefore has to clear it.
     pub is_ceph_waiting: bool,
-    /// Whether the node is back in service, and only guests are still to move back.
+    /// Whether the node is back in service and only its guests remain to be migrated back.
     pub is_back: bool,
 }
 
-/// A guest that went away.
+/// A guest that was migrated to another node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Moved {
-    /// Its number.
+    /// Guest ID.
     pub vmid: u32,
-    /// What it is.
+    /// Guest type: VM or container.
     pub kind: Kind,
-    /// Where it went.
+    /// Name of the target node.
     pub to: String,
 }
 
@@ -46,9 +47,9 @@ pub struct Moved {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Stopped {
-    /// Its number.
+    /// Guest ID.
     pub vmid: u32,
-    /// What it is.
+    /// Guest type: VM or container.
     pub kind: Kind,
 }
 
@@ -63,27 +64,27 @@ fn path(name: &str) -> String {
 }
 
 impl Record {
-    /// That of a node; `None` where it is in service.
+    /// Loads the record of a node. Returns `None` if the node is not in maintenance.
     pub fn load(node: &Node, name: &str) -> anyhow::Result<Option<Self>> {
-        // What can't be read is a record all the same: the node is in maintenance.
+        // A record that cannot be parsed still shows that the node is in maintenance.
         Ok(node.pmxcfs().read(&path(name))?.map(|text| serde_json::from_str(&text).unwrap_or_default()))
     }
 
-    /// Writes it down.
+    /// Saves this as the record of node `name`.
     pub fn save(&self, node: &Node, name: &str) -> anyhow::Result<()> {
         node.create_private_dir(MAINTENANCE)?;
         node.write(&path(name), &serde_json::to_vec(self)?, FileMode::Private).map(|_| ())
     }
 
-    /// Changes that of a node.
+    /// Loads, modifies and saves the record of a node.
     pub(super) fn change(node: &Node, name: &str, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
         let mut record = Self::load(node, name)?.unwrap_or_default();
         change(&mut record);
         record.save(node, name)
     }
 
-    /// Writes it down, or forgets it where no guest is left to be looked after.
-    pub(super) fn save_or_forget(&self, node: &Node, name: &str) -> anyhow::Result<()> {
+    /// Saves the record, or removes it if no guests remain to be migrated back or started.
+    pub(super) fn save_or_remove(&self, node: &Node, name: &str) -> anyhow::Result<()> {
         match self.moved.is_empty() && self.stopped.is_empty() {
             true => node.remove(&path(name)).map(drop),
             false => self.save(node, name),
@@ -91,27 +92,27 @@ impl Record {
     }
 }
 
-/// Names of those that may be switched off.
+/// Returns the names of the nodes that are out of service and may be powered off.
 pub fn out_of_service(node: &Node) -> anyhow::Result<Vec<String>> {
-    names(node, |record| !record.is_back)
+    names_matching(node, |record| !record.is_back)
 }
 
-/// Names of those whose guests are to come back.
+/// Returns the names of the nodes that have guests to be migrated back.
 pub(super) fn awaiting_guests(node: &Node) -> anyhow::Result<Vec<String>> {
-    names(node, |record| !record.moved.is_empty())
+    names_matching(node, |record| !record.moved.is_empty())
 }
 
-fn names(node: &Node, is_it: fn(&Record) -> bool) -> anyhow::Result<Vec<String>> {
+fn names_matching(node: &Node, predicate: fn(&Record) -> bool) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     for name in all(node)? {
-        if Record::load(node, &name)?.as_ref().is_some_and(is_it) {
+        if Record::load(node, &name)?.as_ref().is_some_and(predicate) {
             found.push(name);
         }
     }
     Ok(found)
 }
 
-/// Names of all nodes in maintenance.
+/// Returns the names of all nodes in maintenance.
 pub fn all(node: &Node) -> anyhow::Result<Vec<String>> {
     let files = node.pmxcfs().list(MAINTENANCE)?;
     Ok(files.iter().filter_map(|file| file.strip_suffix(".json")).map(str::to_owned).collect())

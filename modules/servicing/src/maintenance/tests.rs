@@ -1,4 +1,4 @@
-//! What becomes of the guests, by literal configurations.
+//! Tests the maintenance plan against literal guest configurations.
 
 use fake::golden;
 use formats::corosync_conf::CorosyncConf;
@@ -20,7 +20,7 @@ fn guest(vmid: u32, config: &str) -> Guest {
     Guest { vmid, config: guest_config::parse(config), ..Guest::default() }
 }
 
-/// pve3 of three, with these guests.
+/// Returns the facts of pve3, one of three nodes, running these guests.
 fn facts(guests: Vec<Guest>) -> Facts {
     let conf = CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
     let mut standing = MembershipState::from_conf(&conf);
@@ -28,12 +28,12 @@ fn facts(guests: Vec<Guest>) -> Facts {
     standing.online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
     let mut facts = Facts { own: "pve3".to_owned(), guests, standing, ..Facts::default() };
     STORAGES.clone_into(&mut facts.supplies.storages);
-    room(&mut facts, "pve1").memory = Some(4096);
-    room(&mut facts, "pve2").memory = Some(3000);
+    capacity_of(&mut facts, "pve1").memory = Some(4096);
+    capacity_of(&mut facts, "pve2").memory = Some(3000);
     facts
 }
 
-fn room<'f>(facts: &'f mut Facts, name: &str) -> &'f mut NodeCapacity {
+fn capacity_of<'f>(facts: &'f mut Facts, name: &str) -> &'f mut NodeCapacity {
     facts.supplies.rooms.entry(name.to_owned()).or_default()
 }
 
@@ -44,12 +44,12 @@ fn words(text: &str) -> Option<Vec<String>> {
 fn describe(facts: &Facts, request: &Request) -> Vec<String> {
     match plan(facts, request) {
         Ok(plan) => plan.report,
-        Err(faults) => faults.iter().map(ToString::to_string).collect(),
+        Err(findings) => findings.iter().map(ToString::to_string).collect(),
     }
 }
 
 #[test]
-fn guests_go_where_there_is_most_memory_left() {
+fn guests_migrate_to_the_node_with_the_most_available_memory() {
     let guests = vec![
         guest(1, "memory: 1024\nscsi0: nas:1/a"),
         guest(2, "memory: 2048\nname: db\nscsi0: nas:2/a"),
@@ -62,7 +62,7 @@ fn guests_go_where_there_is_most_memory_left() {
 }
 
 #[test]
-fn whoever_can_t_move_is_named_and_shut_down_only_when_asked() {
+fn unmovable_guests_are_reported_and_only_shut_down_on_request() {
     let guests = vec![
         guest(1, "hostpci0: 0000:01:00.0"),
         guest(2, "scsi0: local:2/a"),
@@ -72,43 +72,43 @@ fn whoever_can_t_move_is_named_and_shut_down_only_when_asked() {
         guest(6, "scsi0: nas:6/a"),
     ];
     let facts = facts(guests);
-    let faults = plan(&facts, &Request::default()).unwrap_err();
-    assert_eq!(faults.len(), 5);
+    let findings = plan(&facts, &Request::default()).unwrap_err();
+    assert_eq!(findings.len(), 5);
     let text = describe(&facts, &Request::default()).join("\n");
     for part in [
-        "VM 1 can't move: it uses hostpci0",
-        "is local: pve_maintenance_local_disks",
-        "eject it",
+        "VM 1 cannot be migrated: it uses hostpci0",
+        "local storage local: set pve_maintenance_local_disks",
+        "eject the image",
         "(backup)",
-        "4096 MiB left",
+        "4096 MiB available",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
     let request = Request { shut_down: vec![1, 3, 4, 5, 6], local_disks: true, ..Request::default() };
     let plan = plan(&facts, &request).unwrap();
     assert_eq!(plan.stops.iter().map(|stop| stop.vmid).collect::<Vec<_>>(), [5, 1, 3, 4]);
-    // It was named, and can move all the same.
+    // Guest 6 may be shut down, but is migrated because it can be.
     assert_eq!(plan.moves.iter().map(|one| one.vmid).collect::<Vec<_>>(), [2, 6]);
 }
 
 #[test]
-fn what_a_snapshot_has_keeps_a_guest_too() {
+fn local_volumes_in_a_snapshot_prevent_migration() {
     let image = "ide2: none,media=cdrom\n\n[clean]\nide2: local:iso/a.iso,media=cdrom\n";
     let disk = "scsi0: local:4/a\n\n[clean]\nscsi0: local:4/a\n";
     let facts = facts(vec![guest(3, image), guest(4, disk)]);
     let request = Request { local_disks: true, ..Request::default() };
     let lines = describe(&facts, &request);
-    assert!(lines[0].contains("VM 3 can't move: a snapshot of it has a CD image on local"), "{lines:?}");
-    assert!(lines[1].contains("VM 4 can't move: it has snapshots of disks on local"), "{lines:?}");
+    assert!(lines[0].contains("VM 3 cannot be migrated: one of its snapshots has a CD image on local storage local"), "{lines:?}");
+    assert!(lines[1].contains("VM 4 cannot be migrated: it has snapshots of disks on local storage local"), "{lines:?}");
 }
 
 #[test]
-fn a_node_that_quorum_hangs_on_stays() {
+fn maintenance_is_refused_when_quorum_depends_on_the_node() {
     let mut facts = facts(Vec::new());
     facts.standing.online.remove("pve1");
     let text = describe(&facts, &Request::default()).join("");
     assert!(
-        text.contains("without pve3 the others have 1 of 3 votes, and no quorum: bring pve1 up first"),
+        text.contains("without pve3, the other nodes would have 1 of 3 votes and lose quorum: bring pve1 online first"),
         "{text}"
     );
     let request = Request { ignore: vec!["quorum-forecast".to_owned()], ..Request::default() };
@@ -118,32 +118,32 @@ fn a_node_that_quorum_hangs_on_stays() {
 }
 
 #[test]
-fn nodes_out_of_service_may_be_switched_off_together() {
+fn quorum_check_assumes_all_out_of_service_nodes_are_powered_off() {
     let mut facts = facts(Vec::new());
     facts.out_of_service = vec!["pve2".to_owned()];
     assert!(
-        describe(&facts, &Request::default())[0].starts_with("[maintenance-forecast] pve2 is out of service")
+        describe(&facts, &Request::default())[0].starts_with("[maintenance-forecast] pve2 is already out of service")
     );
     let request = Request { ignore: vec!["maintenance-forecast".to_owned()], ..Request::default() };
     assert!(plan(&facts, &request).is_ok());
-    // As where it goes on with this one.
+    // The node itself is already out of service when its maintenance is resumed.
     facts.out_of_service = vec!["pve3".to_owned()];
     assert!(plan(&facts, &Request::default()).is_ok());
 }
 
 #[test]
-fn a_replicated_guest_goes_where_its_replica_is() {
+fn replicated_guest_migrates_to_its_replication_target() {
     let mut facts =
         facts(vec![guest(1, "memory: 64\nscsi0: nas:1/a\nide0: local:1/vm-1-cloudinit,media=cdrom")]);
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
     facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve9\n");
-    assert!(describe(&facts, &Request::default())[0].contains("no node that is up gets a replica"));
+    assert!(describe(&facts, &Request::default())[0].contains("it is not replicated to any online node"));
 }
 
 #[test]
-fn a_node_that_ceph_can_t_do_without_stays() {
+fn maintenance_is_refused_when_ceph_depends_on_the_node() {
     let mut facts = facts(Vec::new());
     facts.ceph = vec!["3 PGs would be inactive".to_owned()];
     assert!(describe(&facts, &Request::default())[0].contains("(3 PGs would be inactive)"));
@@ -152,7 +152,7 @@ fn a_node_that_ceph_can_t_do_without_stays() {
 }
 
 #[test]
-fn a_node_in_maintenance_gets_no_guest() {
+fn node_in_maintenance_is_not_a_migration_target() {
     let mut facts = facts(vec![guest(1, "scsi0: half:1/a")]);
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.in_maintenance = vec!["pve2".to_owned()];
@@ -160,32 +160,32 @@ fn a_node_in_maintenance_gets_no_guest() {
 }
 
 #[test]
-fn high_availability_takes_its_own_where_its_rules_let_it() {
+fn ha_moves_its_guests_if_its_rules_allow_a_target() {
     let mut facts = facts(vec![guest(100, "scsi0: nas:1/a")]);
     let place = ("pve3".to_owned(), "started".to_owned());
     facts.ha = Some(Status { services: [("vm:100".to_owned(), place)].into(), ..Status::default() });
     let prefers = "node-affinity: one\n\tnodes pve3:2\n\tresources vm:100\n";
     facts.rules = parse(prefers.as_bytes());
-    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by high availability"]);
+    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let strict =
         format!("{prefers}\tstrict 1\n\nnode-affinity: two\n\tnodes pve1\n\tresources vm:9\n\tstrict 1\n");
     facts.rules = parse(strict.as_bytes());
-    assert!(describe(&facts, &Request::default())[0].contains("by the rules of high availability"));
-    // Every other node has one that it must not meet.
+    assert!(describe(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
+    // Once vm:7 and vm:8 are placed, every other node runs a resource from which vm:100 must be kept apart.
     facts.rules = parse(b"resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:7,vm:8\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by high availability"]);
+    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let services = &mut facts.ha.as_mut().unwrap().services;
     for (sid, node) in [("vm:7", "pve1"), ("vm:8", "pve2")] {
         services.insert(sid.to_owned(), (node.to_owned(), "started".to_owned()));
     }
-    assert!(describe(&facts, &Request::default())[0].contains("by the rules of high availability"));
-    // One that is off takes no place.
+    assert!(describe(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
+    // A stopped resource does not occupy its node.
     let services = &mut facts.ha.as_mut().unwrap().services;
     services.insert("vm:8".to_owned(), ("pve2".to_owned(), "stopped".to_owned()));
-    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by high availability"]);
+    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let services = &mut facts.ha.as_mut().unwrap().services;
     services.insert("vm:8".to_owned(), ("pve2".to_owned(), "started".to_owned()));
-    // It would take its power.
+    // A shutdown is refused, because HA might force the VM off.
     let request = Request { shut_down: vec![100], ..Request::default() };
     assert!(describe(&facts, &request)[0].contains("ha-manager set vm:100 --state ignored"));
     facts.rules.clear();
@@ -201,20 +201,20 @@ fn high_availability_takes_its_own_where_its_rules_let_it() {
     assert!(describe(&facts, &Request::default())[0].contains("arm-ha"));
 }
 
-/// A container on the same node.
+/// Returns a container with this configuration.
 fn container(vmid: u32, config: &str) -> Guest {
     Guest { kind: Kind::Lxc, ..guest(vmid, config) }
 }
 
-/// The node with this guest, which high availability has or has not.
-fn with(guest: Guest, is_managed: bool) -> Facts {
+/// Returns the facts of a node with this one guest, which is optionally managed by HA.
+fn facts_with(guest: Guest, is_managed: bool) -> Facts {
     let sid = guest.sid();
     let mut facts = facts(vec![guest]);
     facts.supplies.storages.push_str("\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n");
     let place = ("pve3".to_owned(), "started".to_owned());
     facts.ha = is_managed.then(|| Status { services: [(sid, place)].into(), ..Status::default() });
     for (name, interfaces, snippets) in [("pve1", "lo vmbr0", "local:snippets/a.sh"), ("pve2", "vmbr0", "")] {
-        let room = room(&mut facts, name);
+        let room = capacity_of(&mut facts, name);
         (room.interfaces, room.snippets) = (words(interfaces), words(snippets));
     }
     facts.supplies.mappings.pci =
@@ -223,27 +223,27 @@ fn with(guest: Guest, is_managed: bool) -> Facts {
 }
 
 #[test]
-fn what_proxmox_ve_does_not_move_is_not_planned_as_movable() {
+fn guests_that_proxmox_ve_cannot_migrate_are_refused() {
     type Make = fn(u32, &str) -> Guest;
     let (vm, ct): (Make, Make) = (guest, container);
     let cases: [(Make, &str, &str); 16] = [
         (
             ct,
             "rootfs: thin:vm-1-disk-0\n\n[clean]\nrootfs: thin:vm-1-disk-0\n",
-            "it has snapshots of disks on thin",
+            "it has snapshots of disks on local storage thin",
         ),
         (
             vm,
             "scsi0: thin:vm-1-disk-0\n\n[clean]\nscsi0: thin:vm-1-disk-0\n",
-            "it has snapshots of disks on thin",
+            "it has snapshots of disks on local storage thin",
         ),
-        (vm, "scsi0: nas:1/a\n\n[clean]\nscsi0: thin:vm-1-disk-0\n", "it has snapshots of disks on thin"),
-        (vm, "scsi0: tank:base-9-disk-0/vm-1-disk-0\n", "scsi0 is a linked clone on tank"),
-        (ct, "rootfs: tank:basevol-9-disk-0/subvol-1-disk-0\n", "rootfs is a linked clone on tank"),
+        (vm, "scsi0: nas:1/a\n\n[clean]\nscsi0: thin:vm-1-disk-0\n", "it has snapshots of disks on local storage thin"),
+        (vm, "scsi0: tank:base-9-disk-0/vm-1-disk-0\n", "scsi0 is a linked clone on local storage tank"),
+        (ct, "rootfs: tank:basevol-9-disk-0/subvol-1-disk-0\n", "rootfs is a linked clone on local storage tank"),
         (
             ct,
             "rootfs: nas:1/a\nunused0: tank:basevol-9-disk-0/subvol-1-disk-0\n",
-            "unused0 is a linked clone on tank",
+            "unused0 is a linked clone on local storage tank",
         ),
         (vm, "net0: virtio=1,bridge=vmbr7\n", "pve1 lacks vmbr7; pve2 lacks vmbr7"),
         (ct, "net0: name=eth0,bridge=vmbr7\n", "pve1 lacks vmbr7; pve2 lacks vmbr7"),
@@ -251,32 +251,32 @@ fn what_proxmox_ve_does_not_move_is_not_planned_as_movable() {
         (
             vm,
             "vga: qxl,clipboard=vnc\n",
-            "prevents migration before machine version 10.1, and it runs as an unknown one",
+            "prevents migration before machine version 10.1, and its machine version is unknown",
         ),
-        (vm, "ivshmem: size=32\n", "it uses ivshmem: size=32 of this node"),
-        (vm, "hostpci0: mapping=nic\n", "it uses hostpci0: mapping=nic of this node"),
+        (vm, "ivshmem: size=32\n", "it uses ivshmem: size=32 on this node"),
+        (vm, "hostpci0: mapping=nic\n", "it uses hostpci0: mapping=nic on this node"),
         (
             ct,
             "lxc.mount.entry: /dev/ttyUSB0 dev/ttyUSB0 none bind\n",
-            "it uses lxc.mount.entry: /dev/ttyUSB0 of this node",
+            "it uses lxc.mount.entry: /dev/ttyUSB0 on this node",
         ),
         (vm, "scsi0: nas:1/a\n\n[PENDING]\nide2: local:iso/a.iso,media=cdrom\n", "a pending change has a CD"),
         (ct, "rootfs: disks:1/a\n", "disks, which no longer allows that content type: add rootdir"),
-        (vm, "scsi0: half:1/a\nunused0: gone:1/b\n", "storage gone, which it uses, does not exist"),
+        (vm, "scsi0: half:1/a\nunused0: gone:1/b\n", "it uses storage gone, which does not exist"),
     ];
     let request = Request { local_disks: true, ..Request::default() };
     for (make, config, text) in cases {
         for is_managed in [false, true] {
-            let message = describe(&with(make(1, config), is_managed), &request).join("\n");
+            let message = describe(&facts_with(make(1, config), is_managed), &request).join("\n");
             assert!(message.contains(text), "{config}: {message}");
         }
     }
 }
 
 #[test]
-fn what_another_node_has_keeps_no_guest() {
+fn guest_migrates_if_another_node_provides_what_it_needs() {
     let request = Request { local_disks: true, ..Request::default() };
-    let to = |guest: Guest| describe(&with(guest, false), &request).join("\n");
+    let to = |guest: Guest| describe(&facts_with(guest, false), &request).join("\n");
     assert_eq!(to(guest(1, "hookscript: local:snippets/a.sh\n")), "VM 1 migrates to pve1");
     assert_eq!(to(guest(1, "hostpci0: mapping=gpu\nnet0: virtio=1,bridge=vmbr0\n")), "VM 1 migrates to pve1");
     let clean = container(1, "rootfs: tank:subvol-1-disk-0\n\n[clean]\nrootfs: tank:subvol-1-disk-0\n");
@@ -289,70 +289,70 @@ fn what_another_node_has_keeps_no_guest() {
 }
 
 #[test]
-fn local_disks_are_copied_by_nobody_unasked() {
-    let mut facts = with(guest(1, "scsi0: thin:vm-1-disk-0\n"), true);
+fn local_disks_are_only_copied_with_permission() {
+    let mut facts = facts_with(guest(1, "scsi0: thin:vm-1-disk-0\n"), true);
     assert!(
         describe(&facts, &Request::default())[0]
-            .contains("high availability copies them: pve_maintenance_local_disks")
+            .contains("HA would copy them: set pve_maintenance_local_disks")
     );
     let request = Request { local_disks: true, ..Request::default() };
-    assert_eq!(describe(&facts, &request), ["VM 1 is moved by high availability"]);
-    // To a node with a replica goes only what has changed since.
+    assert_eq!(describe(&facts, &request), ["VM 1 is moved by HA"]);
+    // If the target has a replica, only the changes since the last replication are copied.
     facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
     for request in [&request, &Request::default()] {
         let refusal = describe(&facts, request).concat();
         assert!(
-            refusal.contains("pve1, which gets no replica of it") && !refusal.contains("local_disks"),
+            refusal.contains("pve1, which is not a replication target") && !refusal.contains("local_disks"),
             "{refusal}"
         );
     }
     facts.rules = parse(b"node-affinity: one\n\tnodes pve2\n\tresources vm:1\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by high availability"]);
+    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by HA"]);
     facts.ha = None;
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
 }
 
 #[test]
-fn guests_of_high_availability_need_room_as_well() {
-    let mut facts = with(guest(1, "memory: 9000\n"), true);
+fn memory_is_also_checked_for_ha_guests() {
+    let mut facts = facts_with(guest(1, "memory: 9000\n"), true);
     let first_lines = describe(&facts, &Request::default());
     assert!(
         first_lines[0].starts_with(
-            "[memory-forecast] VM 1 has 9000 MiB of memory, and no other node has more than 4096 MiB left"
+            "[memory-forecast] VM 1 needs 9000 MiB of memory, but no other node has more than 4096 MiB available"
         ),
         "{first_lines:?}"
     );
     let request = Request { ignore: vec!["memory-forecast".to_owned()], ..Request::default() };
-    assert_eq!(describe(&facts, &request), ["VM 1 is moved by high availability"]);
-    // What it takes is not there for the next one.
+    assert_eq!(describe(&facts, &request), ["VM 1 is moved by HA"]);
+    // The memory that the HA guest takes is not available to the next guest.
     facts.guests = vec![guest(1, "memory: 4000\n"), guest(2, "memory: 3500\n")];
     assert!(
         describe(&facts, &Request::default())[0]
-            .contains("VM 2 can't move: it has 3500 MiB of memory, and no other node has more than 3000")
+            .contains("VM 2 cannot be migrated: it needs 3500 MiB of memory, but no other node has more than 3000")
     );
     assert_eq!(describe(&facts, &request).len(), 2);
 }
 
 #[test]
-fn what_proxmox_ve_finds_when_it_looks_at_the_disks_is_known_before() {
+fn problems_that_the_proxmox_ve_disk_scan_would_find_are_reported_up_front() {
     let request = Request { local_disks: true, ..Request::default() };
     for (config, text) in [
         (
             "scsi0: nas:1/a\n\n[clean]\nide2: cdrom,media=cdrom\n",
-            "a snapshot of it has ide2: cdrom of this node",
+            "one of its snapshots uses ide2: cdrom on this node",
         ),
-        ("scsi0: nas:1/a\n\n[PENDING]\nscsi1: /dev/sdb\n", "a pending change has scsi1: /dev/sdb"),
+        ("scsi0: nas:1/a\n\n[PENDING]\nscsi1: /dev/sdb\n", "a pending change uses scsi1: /dev/sdb"),
         (
             "scsi0: thin:vm-7-disk-0\n",
-            "its disk scsi0 on thin, which is local, has the name of a disk of guest 7",
+            "its disk scsi0 on local storage thin is named after guest 7",
         ),
-        ("scsi0: off:1/a\n", "storage off, which it uses, is disabled or not for this node"),
-        ("lock: backup\n", "\"qm unlock 1\" removes the lock"),
-        ("args: -device vfio-pci,host=01:00.0\n", "it uses args: vfio-pci of this node"),
-        ("args: -drive file=/srv/a.img\n", "it uses args: /srv/a.img of this node"),
+        ("scsi0: off:1/a\n", "it uses storage off, which is disabled or restricted to other nodes"),
+        ("lock: backup\n", "remove the lock with \"qm unlock 1\""),
+        ("args: -device vfio-pci,host=01:00.0\n", "it uses args: vfio-pci on this node"),
+        ("args: -drive file=/srv/a.img\n", "it uses args: /srv/a.img on this node"),
     ] {
         for is_managed in [false, true] {
-            let mut facts = with(guest(1, config), is_managed);
+            let mut facts = facts_with(guest(1, config), is_managed);
             facts.supplies.storages.push_str("\nnfs: off\n\tserver x\n\tdisable\n");
             let message = describe(&facts, &request).join("\n");
             assert!(message.contains(text) && !message.contains("lacks"), "{config}: {message}");
@@ -361,33 +361,33 @@ fn what_proxmox_ve_finds_when_it_looks_at_the_disks_is_known_before() {
 }
 
 #[test]
-fn what_travels_beside_a_machine_keeps_it_not() {
+fn local_tpm_state_and_cloud_init_drive_do_not_prevent_migration() {
     let small = "scsi0: nas:1/a\ntpmstate0: thin:vm-1-disk-1,size=4M\nide0: thin:vm-1-cloudinit,media=cdrom\n\n[clean]\nscsi0: nas:1/a\nide0: \
                  thin:vm-1-cloudinit,media=cdrom\n";
-    assert_eq!(describe(&with(guest(1, small), false), &Request::default()), ["VM 1 migrates to pve1"]);
+    assert_eq!(describe(&facts_with(guest(1, small), false), &Request::default()), ["VM 1 migrates to pve1"]);
 }
 
 #[test]
-fn a_machine_that_sees_its_processor_goes_to_no_lesser_one() {
-    let mut facts = with(guest(1, "cpu: host\nscsi0: nas:1/a\n"), false);
-    room(&mut facts, "pve1").processor = words("GenuineIntel aes popcnt sse4_1 sse4_2 ssse3");
-    room(&mut facts, "pve2").processor = words("GenuineIntel aes avx2 vaes");
-    room(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
+fn vm_only_migrates_to_a_node_with_a_compatible_cpu() {
+    let mut facts = facts_with(guest(1, "cpu: host\nscsi0: nas:1/a\n"), false);
+    capacity_of(&mut facts, "pve1").processor = words("GenuineIntel aes popcnt sse4_1 sse4_2 ssse3");
+    capacity_of(&mut facts, "pve2").processor = words("GenuineIntel aes avx2 vaes");
+    capacity_of(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
-    // It would see more there, and miss that at home.
+    // The VM would see additional CPU features on pve2, which it would lose when it migrates back.
     let returning = Request { brings_home: true, ..Request::default() };
     assert!(
         describe(&facts, &returning)[0]
-            .contains("comes back from pve2, since pve3 lacks the processor's vaes")
+            .contains("migrates back from pve2, because pve3 lacks the CPU flags vaes")
     );
     let accepting = Request { ignore: vec!["processor-forecast".to_owned()], ..returning };
     assert_eq!(describe(&facts, &accepting), ["VM 1 migrates to pve2"]);
-    room(&mut facts, "pve2").processor = words("AuthenticAMD aes avx2");
+    capacity_of(&mut facts, "pve2").processor = words("AuthenticAMD aes avx2");
     assert!(describe(&facts, &Request::default())[0].contains(
-        "(pve1 lacks the processor's avx2 (cpu: host); pve2 lacks a processor of GenuineIntel (cpu: host))"
+        "(pve1 lacks the CPU flags avx2 (cpu: host); pve2 lacks a CPU made by GenuineIntel (cpu: host))"
     ));
     facts.guests = vec![guest(1, "cores: 8\nsockets: 2\nscsi0: nas:1/a\n")];
-    (room(&mut facts, "pve1").cpus, room(&mut facts, "pve2").cpus) = (Some(8), Some(16));
+    (capacity_of(&mut facts, "pve1").cpus, capacity_of(&mut facts, "pve2").cpus) = (Some(8), Some(16));
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.guests = vec![guest(1, "cpu: x86-64-v2-AES\nscsi0: nas:1/a\n")];
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
@@ -398,82 +398,82 @@ fn a_machine_that_sees_its_processor_goes_to_no_lesser_one() {
 }
 
 #[test]
-fn a_container_goes_where_its_ids_are() {
+fn container_migrates_to_a_node_that_has_its_id_ranges() {
     let config = "rootfs: nas:1/a\nlxc.idmap: u 0 100000 1000\nlxc.idmap: u 1000 1000 1\nlxc.idmap: u 1001 101001 64535\n";
-    let mut facts = with(container(1, config), false);
+    let mut facts = facts_with(container(1, config), false);
     for (name, own) in [("pve1", ""), ("pve2", "u:1000:1"), ("pve3", "u:1000:1")] {
-        room(&mut facts, name).id_ranges = words(&format!("u:100000:65536 {own}"));
+        capacity_of(&mut facts, name).id_ranges = words(&format!("u:100000:65536 {own}"));
     }
     assert_eq!(
         describe(&facts, &Request::default()),
         ["container 1 migrates to pve2, where it is restarted"]
     );
-    room(&mut facts, "pve2").id_ranges = words("u:100000:65536");
+    capacity_of(&mut facts, "pve2").id_ranges = words("u:100000:65536");
     assert!(describe(&facts, &Request::default())[0].contains("pve2 lacks root:1000:1 in /etc/subuid"));
 }
 
 #[test]
-fn the_controller_is_not_stopped() {
-    let card = "net0: name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=dhcp\n";
-    let mut facts = with(container(1, &format!("rootfs: nas:1/a\n{card}")), true);
+fn guest_that_hosts_the_controller_is_never_stopped() {
+    let nic = "net0: name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=dhcp\n";
+    let mut facts = facts_with(container(1, &format!("rootfs: nas:1/a\n{nic}")), true);
     facts.controller = vec!["10.0.0.5".to_owned(), "bc:24:11:00:00:02".to_owned()];
     assert!(describe(&facts, &Request::default())[0].contains("run the playbook from another host"));
     let request = Request { shut_down: vec![1], ..Request::default() };
-    assert!(describe(&facts, &request)[0].contains("can't be shut down: this playbook runs in it"));
-    // A virtual machine runs on while it moves.
+    assert!(describe(&facts, &request)[0].contains("cannot be shut down, because this playbook runs in it"));
+    // A VM keeps running during its migration.
     facts.guests = vec![guest(1, "net0: virtio=BC:24:11:00:00:02,bridge=vmbr0\n")];
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
 }
 
 #[test]
-fn in_the_middle_of_an_upgrade_guests_stay_within_their_release() {
+fn guests_stay_within_their_major_release_during_an_upgrade() {
     let mut facts = facts(vec![guest(1, "memory: 1024")]);
     let mut with = |releases: [u32; 3], request: &Request| {
         for (name, release) in ["pve1", "pve2", "pve3"].into_iter().zip(releases) {
-            room(&mut facts, name).release = Some(release);
+            capacity_of(&mut facts, name).release = Some(release);
         }
         describe(&facts, request).concat()
     };
     assert_eq!(with([9, 8, 8], &Request::default()), "VM 1 migrates to pve2");
-    assert!(with([8, 8, 9], &Request::default()).contains("between two releases of Proxmox VE, to pve1"));
+    assert!(with([8, 8, 9], &Request::default()).contains("to pve1 and back between two major releases of Proxmox VE"));
     let request = Request { ignore: vec!["release-forecast".to_owned()], ..Request::default() };
     assert_eq!(with([9, 9, 8], &request), "VM 1 migrates to pve1");
 }
 
-/// Gives a node the active storages `nas` and `thin`, of which the second has 100 GiB and so many free.
-fn thin(facts: &mut Facts, name: &str, free: u64) {
+/// Gives a node the active storages `nas` and `thin`. The latter has 100 GiB, of which `free` GiB are free.
+fn set_thin_pool(facts: &mut Facts, name: &str, free: u64) {
     let spaces = [("nas", StorageSpace::default()), ("thin", StorageSpace { total: 100 << 10, free: free << 10 })];
-    room(facts, name).storages = Some(spaces.map(|(id, space)| (id.to_owned(), space)).into());
+    capacity_of(facts, name).storages = Some(spaces.map(|(id, space)| (id.to_owned(), space)).into());
 }
 
 #[test]
-fn no_pool_is_filled() {
+fn copied_disks_must_not_fill_the_target_pool() {
     let disk = |vmid| guest(vmid, &format!("scsi0: thin:vm-{vmid}-disk-0,size=30G\n"));
-    let (mut facts, request) = (with(disk(1), false), Request { local_disks: true, ..Request::default() });
-    thin(&mut facts, "pve1", 40);
-    thin(&mut facts, "pve2", 40);
+    let (mut facts, request) = (facts_with(disk(1), false), Request { local_disks: true, ..Request::default() });
+    set_thin_pool(&mut facts, "pve1", 40);
+    set_thin_pool(&mut facts, "pve2", 40);
     facts.guests.push(disk(2));
     assert_eq!(describe(&facts, &request), ["VM 1 migrates to pve1", "VM 2 migrates to pve2"]);
     facts.guests.push(disk(3));
     let refusal = describe(&facts, &request).concat();
     assert!(
-        refusal.contains("VM 3 can't move: its disks on thin have 30720 MiB, and pve1 can spare 5120 MiB"),
+        refusal.contains("VM 3 cannot be migrated: its disks on thin need 30720 MiB, but pve1 can spare only 5120 MiB"),
         "{refusal}"
     );
     assert_eq!(
         describe(&facts, &Request { ignore: vec!["space-forecast".to_owned()], ..request.clone() }).len(),
         3
     );
-    // High availability may choose either.
-    let mut managed = with(disk(1), true);
-    thin(&mut managed, "pve2", 34);
+    // HA may select either node, so both need enough space.
+    let mut managed = facts_with(disk(1), true);
+    set_thin_pool(&mut managed, "pve2", 34);
     assert!(describe(&managed, &request)[0].contains("pve2 can spare"));
 }
 
 #[test]
-fn a_storage_that_is_listed_and_not_active_takes_no_disk() {
-    let mut facts = with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
-    thin(&mut facts, "pve1", 99);
+fn disks_are_not_copied_to_a_configured_but_inactive_storage() {
+    let mut facts = facts_with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
+    set_thin_pool(&mut facts, "pve1", 99);
     assert_eq!(
         describe(&facts, &Request { local_disks: true, ..Request::default() }),
         ["VM 1 migrates to pve2"]
@@ -481,47 +481,47 @@ fn a_storage_that_is_listed_and_not_active_takes_no_disk() {
 }
 
 #[test]
-fn free_huge_pages_are_memory_for_who_takes_them() {
+fn free_huge_pages_only_count_for_guests_that_use_them() {
     let mut facts = facts(vec![guest(1, "hugepages: 1024\nmemory: 8192\n")]);
-    room(&mut facts, "pve2").huge_pages = 8192;
+    capacity_of(&mut facts, "pve2").huge_pages = 8192;
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.guests = vec![guest(1, "memory: 8192\n")];
     assert!(plan(&facts, &Request::default()).is_err());
 }
 
 #[test]
-fn a_machine_goes_where_its_snippets_are_or_gets_a_warning() {
-    let mut facts = with(
+fn vm_prefers_a_node_with_its_snippets_and_otherwise_gets_a_warning() {
+    let mut facts = facts_with(
         guest(1, "cicustom: user=local:snippets/u.yml\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n"),
         false,
     );
     let warnings = plan(&facts, &Request::default()).unwrap().warnings;
-    assert_eq!(warnings, ["VM 1 can run on pve1, but can't be restarted there without local:snippets/u.yml"]);
-    room(&mut facts, "pve2").snippets = words("local:snippets/u.yml");
+    assert_eq!(warnings, ["VM 1 can run on pve1, but cannot be restarted there without local:snippets/u.yml"]);
+    capacity_of(&mut facts, "pve2").snippets = words("local:snippets/u.yml");
     let plan = plan(&facts, &Request::default()).unwrap();
     assert_eq!((plan.moves[0].to.as_str(), plan.warnings.len()), ("pve2", 0));
 }
 
 #[test]
-fn a_job_that_fails_would_fail_the_migration() {
-    let mut facts = with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
+fn target_of_a_failing_replication_job_is_rejected() {
+    let mut facts = facts_with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
     facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve1\n\nlocal: 1-1\n\tdisable 0\n\ttarget pve2\n");
-    room(&mut facts, "pve3").stale_replicas.insert("1-0".to_owned(), "fails".to_owned());
+    capacity_of(&mut facts, "pve3").stale_replicas.insert("1-0".to_owned(), "fails".to_owned());
     assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.supplies.jobs.pop();
     assert!(
-        describe(&facts, &Request::default())[0].contains("its replication job 1-0 fails: repair that first")
+        describe(&facts, &Request::default())[0].contains("its replication job 1-0 fails: repair the job first")
     );
 }
 
 #[test]
-fn nodes_to_avoid_are_avoided_and_what_is_not_known_is_asked() {
-    let mut facts = with(guest(1, "hookscript: local:snippets/a.sh\n"), true);
+fn negative_node_affinity_is_honoured_and_unknown_settings_are_refused() {
+    let mut facts = facts_with(guest(1, "hookscript: local:snippets/a.sh\n"), true);
     facts.rules =
         parse(b"node-affinity: away\n\taffinity negative\n\tnodes pve2\n\tresources vm:1\n\tstrict 1\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by high availability"]);
+    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by HA"]);
     facts.rules.extend(parse(b"rack-affinity: racks\n\tresources vm:1\n"));
-    assert!(describe(&facts, &Request::default())[0].contains("its rule racks has the type rack-affinity"));
+    assert!(describe(&facts, &Request::default())[0].contains("its HA rule racks has the type rack-affinity"));
     facts.guests[0].config.unknown_keys.push("warp0".to_owned());
     assert!(describe(&facts, &Request::default())[0].contains("it has warp0, which this version"));
     assert!(
@@ -530,19 +530,19 @@ fn nodes_to_avoid_are_avoided_and_what_is_not_known_is_asked() {
 }
 
 #[test]
-fn the_way_back_asks_what_the_way_out_did() {
+fn migration_back_is_checked_like_the_outbound_migration() {
     let mut facts =
-        with(guest(1, "cpu: host\nnet0: virtio=1,bridge=vmbr7\nscsi0: thin:vm-1-disk-0,size=30G\n"), false);
-    thin(&mut facts, "pve1", 20);
-    room(&mut facts, "pve1").processor = words("GenuineIntel aes");
-    room(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
+        facts_with(guest(1, "cpu: host\nnet0: virtio=1,bridge=vmbr7\nscsi0: thin:vm-1-disk-0,size=30G\n"), false);
+    set_thin_pool(&mut facts, "pve1", 20);
+    capacity_of(&mut facts, "pve1").processor = words("GenuineIntel aes");
+    capacity_of(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
     let away = [Moved { vmid: 1, ..Moved::default() }];
     let refused = plan_return(&facts, &Request::default(), "pve1", &away);
     assert_eq!(refused.stays, [1]);
     for part in ["VM 1 stays on pve3", "avx2", "vmbr7", "pve_maintenance_local_disks=true", "can spare"] {
         assert!(refused.obstacles[0].contains(part), "{part}: {:?}", refused.obstacles);
     }
-    room(&mut facts, "pve1").interfaces = words("vmbr7");
+    capacity_of(&mut facts, "pve1").interfaces = words("vmbr7");
     let ignore = words("processor-forecast space-forecast").unwrap();
     let allowed = Request { local_disks: true, ignore, ..Request::default() };
     assert_eq!(plan_return(&facts, &allowed, "pve1", &away).report, ["VM 1 migrates back to pve1"]);

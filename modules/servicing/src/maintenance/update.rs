@@ -1,5 +1,5 @@
-//! Updates the packages of this node. dpkg must never be cut off with the connection of who asked for it, so it is an operation; one
-//! that was cut off goes on.
+//! Updates the packages on this node. The update runs as an operation, because a lost connection must never interrupt
+//! dpkg. An interrupted update is resumed.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use tools::{grub, packages};
 
 use super::reboots::{self, Reasons};
 
-/// The mark that holds the request.
+/// Name of the journal mark that stores the request.
 const MARK: &str = "update";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Without any of these a node is no Proxmox VE any more. apt removes them where a repository is missing.
-const VITAL: [&str; 9] = [
+/// Packages that a Proxmox VE node cannot work without. apt proposes to remove them if a repository is missing.
+const ESSENTIAL_PACKAGES: [&str; 9] = [
     "proxmox-ve",
     "pve-manager",
     "pve-cluster",
@@ -30,131 +30,137 @@ const VITAL: [&str; 9] = [
     "openssh-server",
 ];
 
-/// Packages whose first number is that of a release, and how people get to the next one.
-const RELEASES: [(&str, &str, &str); 5] = [
-    ("pve-manager", "Proxmox VE", VE),
-    ("proxmox-ve", "Proxmox VE", VE),
-    ("base-files", "Debian", VE),
-    ("ceph-common", "Ceph", CEPH),
-    ("ceph-osd", "Ceph", CEPH),
+/// Packages whose major version identifies a release, each with the product name and a hint on how to upgrade to the
+/// next release.
+const RELEASE_PACKAGES: [(&str, &str, &str); 5] = [
+    ("pve-manager", "Proxmox VE", PVE_UPGRADE_HINT),
+    ("proxmox-ve", "Proxmox VE", PVE_UPGRADE_HINT),
+    ("base-files", "Debian", PVE_UPGRADE_HINT),
+    ("ceph-common", "Ceph", CEPH_UPGRADE_HINT),
+    ("ceph-osd", "Ceph", CEPH_UPGRADE_HINT),
 ];
-const VE: &str = "sddc.pve.upgrade leads there";
-const CEPH: &str = "sddc.pve.upgrade -e pve_upgrade_ceph=RELEASE leads there, monitors first";
+const PVE_UPGRADE_HINT: &str = "upgrade with sddc.pve.upgrade";
+const CEPH_UPGRADE_HINT: &str = "upgrade with sddc.pve.upgrade -e pve_upgrade_ceph=RELEASE, which starts with the monitors";
 
-/// The update that is wanted.
+/// A request to update this node's packages.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Request {
-    /// Cluster name.
+    /// Name of the cluster.
     pub cluster_name: String,
-    /// This node's name.
+    /// Name of this node.
     pub own: String,
 }
 
-/// What the operation is about.
+/// Returns the operation's target for the journal.
 pub fn target(own: &str) -> String {
     format!("packages of {own}")
 }
 
-/// What a node lacks.
+/// The pending updates and reboot reasons of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Due {
+pub struct PendingUpdates {
     /// Packages that would change.
     pub packages: Vec<Change>,
-    /// Why it should be rebooted as it is.
+    /// Reasons to reboot the node in its current state.
     pub reboot: Reasons,
-    /// Why it will have to be after the update.
+    /// Reasons why the node will need a reboot after the update.
     pub reboot_after: Vec<String>,
-    /// Packages that an earlier update left half done.
+    /// Packages that an earlier update left half-configured.
     pub unfinished: Vec<String>,
-    /// Packages that have an update which apt does not install.
+    /// Packages that have an update which apt keeps back.
     pub kept_back: Vec<String>,
 }
 
-/// Looks for updates. The lists of apt are read again; an error where that is not possible, or an update would take away what makes
-/// the node one of Proxmox VE.
-pub fn look(node: &Node, limit: Duration) -> anyhow::Result<Due> {
-    if let Err(error) = apt::refresh(node, limit) {
+/// Refreshes apt's package lists and returns the pending updates. Fails if the lists cannot be refreshed or the update
+/// is unsafe, for example because it would remove essential Proxmox VE packages.
+pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpdates> {
+    if let Err(error) = apt::refresh(node, timeout) {
         let is_enterprise = apt::sources(node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
         let remedy = match is_enterprise && !apt::has_subscription(node)? {
             true => {
-                "the enterprise repository needs a subscription: run sddc.pve.site with -e \
-                 pve_repository=no-subscription, or enter the key"
+                "the enterprise repository requires a subscription: enter a subscription key, or run sddc.pve.site \
+                 with -e pve_repository=no-subscription"
             }
-            false => "correct the source that it names, or wait until it can be reached",
+            false => "fix the source that apt reports, or wait until it is reachable",
         };
-        bail!("apt can't read its package sources ({error:#}): {remedy}");
+        bail!("apt cannot read its package sources ({error:#}): {remedy}");
     }
     let unfinished = packages::unfinished(node)?;
-    // apt simulates nothing over packages that are half done.
+    // apt cannot simulate an update while packages are half-configured.
     let (changes, kept_back) =
         if unfinished.is_empty() { apt::pending_updates(node, TOOL_TIMEOUT)? } else { Default::default() };
-    let lost = vital_losses(&changes);
+    let lost = essential_removals(&changes);
     ensure!(
         lost.is_empty(),
-        "the update would remove {}: a package source is missing or of another release; see \"apt-get --simulate dist-upgrade\"",
+        "the update would remove {}: a package source is missing or belongs to a different release; see \"apt-get \
+         --simulate dist-upgrade\"",
         lost.join(", ")
     );
-    if let Some(text) = next_release(&changes) {
+    if let Some(text) = release_change(&changes) {
         bail!("{text}");
     }
-    if let Some((fault, remedy)) = grub::grub_pc_conflict(node, &changes) {
-        bail!("{fault}: {remedy}");
+    if let Some((problem, remedy)) = grub::grub_pc_conflict(node, &changes) {
+        bail!("{problem}: {remedy}");
     }
     if changes.iter().any(|change| change.name == "grub-pc" && change.to.is_some())
-        && let Some(fault) = grub::install_device_problem(node)?
+        && let Some(problem) = grub::install_device_problem(node)?
     {
-        bail!("{fault}: {}", grub::INSTALL_DEVICE_REMEDY);
+        bail!("{problem}: {}", grub::INSTALL_DEVICE_REMEDY);
     }
     let kernels = changes.iter().filter(|change| is_kernel(change));
     let reboot_after: Vec<String> =
-        kernels.map(|change| format!("{} brings a new kernel", change.name)).collect();
+        kernels.map(|change| format!("{} installs a new kernel", change.name)).collect();
     if !reboot_after.is_empty() {
-        ensure_room(node)?;
+        ensure_space_for_kernel(node)?;
     }
-    Ok(Due { packages: changes, reboot: reboots::look(node)?, reboot_after, unfinished, kept_back })
+    Ok(PendingUpdates { packages: changes, reboot: reboots::current_reasons(node)?, reboot_after, unfinished, kept_back })
 }
 
-/// The packages among these changes that go, and without which a node is no Proxmox VE.
-pub fn vital_losses(changes: &[Change]) -> Vec<&str> {
+/// Returns the essential Proxmox VE packages that these changes would remove.
+pub fn essential_removals(changes: &[Change]) -> Vec<&str> {
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
-    removed.filter(|name| VITAL.contains(name)).collect()
+    removed.filter(|name| ESSENTIAL_PACKAGES.contains(name)).collect()
 }
 
-/// MiB that a kernel takes: with its modules, and of that what lies in /boot.
-const KERNEL: [(&str, u64); 2] = [("/", 1024), ("/boot", 200)];
+/// Space that a kernel needs, in MiB: the total including its modules, and the part that is stored in /boot.
+const KERNEL_SPACE_MIB: [(&str, u64); 2] = [("/", 1024), ("/boot", 200)];
 
-/// dpkg stops in the middle where a kernel finds no room, and the node is out of service then.
-fn ensure_room(node: &Node) -> anyhow::Result<()> {
+/// Fails if there is not enough free space for a new kernel. Otherwise dpkg would stop partway through, while the node
+/// is out of service.
+fn ensure_space_for_kernel(node: &Node) -> anyhow::Result<()> {
     let args = ["--portability", "--block-size=1024", "--", "/", "/boot"];
     let output = node.run(&Cmd::new("df", args, TOOL_TIMEOUT))?;
     for line in output.stdout.lines().skip(1) {
-        let [_, _, _, free, _, at] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
-        let needed = KERNEL.iter().find(|(place, _)| *place == at).map_or(0, |(_, needed)| *needed);
+        let [_, _, _, free, _, mount_point] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
+        let needed = KERNEL_SPACE_MIB.iter().find(|(place, _)| *place == mount_point).map_or(0, |(_, needed)| *needed);
         let free = free.parse::<u64>().map_or(needed, |free| free >> 10);
         ensure!(
             free >= needed,
-            "{free} MiB are free on {at}, and a new kernel needs {needed}: \"apt-get autoremove --purge\" removes old kernels"
+            "only {free} MiB are free on {mount_point}, but a new kernel needs {needed} MiB: remove old kernels with \
+             \"apt-get autoremove --purge\""
         );
     }
     Ok(())
 }
 
-/// Another release is no update: what was configured may not hold there.
-fn next_release(changes: &[Change]) -> Option<String> {
-    RELEASES.iter().find_map(|(name, product, guide)| {
+/// Returns an error message if the changes would install a different major release. That is more than an update,
+/// because the existing configuration may not be valid there.
+fn release_change(changes: &[Change]) -> Option<String> {
+    RELEASE_PACKAGES.iter().find_map(|(name, product, hint)| {
         let change = changes.iter().find(|change| change.name == *name)?;
         let (from, to) = (packages::major(change.from.as_deref()?)?, packages::major(change.to.as_deref()?)?);
         (from != to).then(|| {
             format!(
-                "the package sources have {product} {to}, and this node has {from}. That is another release, not an update: \
-                 {guide}. To update release {from}, give the sources its name again"
+                "the package sources provide {product} {to}, but this node has {from}. That is a new major release, \
+                 not an update: {hint}. To update within release {from}, point the sources back to it"
             )
         })
     })
 }
 
-/// `proxmox-kernel-6.17.2-1-pve-signed`: each kernel is a package of its own.
+/// Returns whether the change installs a new kernel. Each kernel is a separate package, such as
+/// `proxmox-kernel-6.17.2-1-pve-signed`.
 fn is_kernel(change: &Change) -> bool {
     let rest = change.name.strip_prefix("proxmox-kernel-").or(change.name.strip_prefix("pve-kernel-"));
     change.from.is_none() && change.to.is_some() && rest.is_some_and(|rest| rest.contains("-pve"))
@@ -176,34 +182,34 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         run.mark(MARK, &serde_json::to_string(&self)?)?;
-        phases(run)
+        run_phases(run)
     }
 
-    /// Goes on with an update that was cut off.
+    /// Resumes an interrupted update.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         if run.mark_value(MARK).is_none() {
             return Ok(None);
         }
-        phases(run).map(Some)
+        run_phases(run).map(Some)
     }
 }
 
-fn phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
     run.step("update the packages", |run| {
-        // dpkg is not stopped for a deadline that has just passed.
-        let limit = run.deadline.remaining(run.node) + Duration::from_secs(120);
-        apt::update(run.node, limit).context("run it again to continue where dpkg stopped")?;
+        // Allow extra time, so that dpkg is not killed just after the deadline has passed.
+        let timeout = run.deadline.remaining(run.node) + Duration::from_secs(120);
+        apt::update(run.node, timeout).context("run again to continue where dpkg stopped")?;
         Ok(((), String::new()))
     })?;
     run.step("look at what is left", |run| {
         let unfinished = packages::unfinished(run.node)?;
-        ensure!(unfinished.is_empty(), "packages are not configured: {}", unfinished.join(", "));
-        // Updated services restart; who is to be rebooted must be a member again before.
+        ensure!(unfinished.is_empty(), "some packages are not configured: {}", unfinished.join(", "));
+        // Updated services restart. The node must have rejoined the cluster before it is rebooted.
         observe::wait_until_writable(run.node, run.deadline)?;
         Ok(((), "all packages are configured".to_owned()))
     })?;
-    let reboot = reboots::look(run.node)?;
-    reboots::expect(run.node, &reboot)?;
+    let reboot = reboots::current_reasons(run.node)?;
+    reboots::record_attempt(run.node, &reboot)?;
     Ok(json!({ "reboot": reboot.due }))
 }
 
@@ -214,97 +220,97 @@ mod tests {
 
     use super::*;
 
-    /// A node whose apt says this of an update.
-    fn with(simulated: &'static str) -> Fake {
+    /// Returns a node on which apt prints `simulated` for a simulated update.
+    fn node_with_updates(simulated: &'static str) -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/proc/sys/kernel/osrelease", "6.14.8-2-pve\n");
         fake.on(move |_, cmd| {
-            let is_it = cmd.program == "env" && cmd.line().contains(" apt-get ");
+            let is_apt = cmd.program == "env" && cmd.line().contains(" apt-get ");
             let stdout = if cmd.line().contains("--simulate") { simulated.to_owned() } else { String::new() };
-            is_it.then(|| Ok(Output { code: Some(0), stdout, stderr: String::new() }))
+            is_apt.then(|| Ok(Output { code: Some(0), stdout, stderr: String::new() }))
         });
         fake
     }
 
     #[test]
-    fn a_new_kernel_foretells_a_reboot() {
-        let fake = with(
+    fn new_kernel_is_reported_as_requiring_a_reboot() {
+        let fake = node_with_updates(
             "Inst proxmox-kernel-6.17 [6.17.1-1] (6.17.2-1 P [all])\nInst proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 P [amd64])\n",
         );
-        let due = look(&fake.node(), TOOL_TIMEOUT).unwrap();
+        let due = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
         assert_eq!((due.packages.len(), due.reboot.due.len()), (2, 0));
-        assert_eq!(due.reboot_after, ["proxmox-kernel-6.17.2-1-pve-signed brings a new kernel"]);
+        assert_eq!(due.reboot_after, ["proxmox-kernel-6.17.2-1-pve-signed installs a new kernel"]);
     }
 
     #[test]
-    fn a_kernel_without_room_is_refused_before_a_guest_leaves() {
-        let fake = with("Inst proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 P [amd64])\n");
+    fn kernel_update_is_refused_up_front_without_enough_free_space() {
+        let fake = node_with_updates("Inst proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 P [amd64])\n");
         fake.answer(
             "df --portability --block-size=1024 -- / /boot",
             0,
             "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/md1 98497780 4012345 89438888 5% /\n/dev/md0 498000 400000 \
              61440 87% /boot\n",
         );
-        let error = look(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string();
-        assert!(error.starts_with("60 MiB are free on /boot, and a new kernel needs 200"), "{error}");
+        let error = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string();
+        assert!(error.starts_with("only 60 MiB are free on /boot, but a new kernel needs 200"), "{error}");
     }
 
     #[test]
-    fn a_new_grub_is_refused_while_its_disk_is_gone() {
+    fn grub_update_is_refused_while_its_install_disk_is_missing() {
         for (simulated, is_refused) in [
             ("Inst grub-pc [2.12-8] (2.12-9 P [amd64])\n", true),
             ("Inst vim [9.0] (9.1 D [amd64])\n", false),
         ] {
-            let fake = with(simulated);
+            let fake = node_with_updates(simulated);
             fake.write(
                 "/var/lib/dpkg/status",
                 "Package: grub-pc\nStatus: install ok installed\nVersion: 2.12-8\n",
             );
             fake.write("/boot/grub/i386-pc/core.img", "");
             fake.answer("debconf-show grub-pc", 0, "* grub-pc/install_devices: /dev/disk/by-id/ata-A\n");
-            let error = look(&fake.node(), TOOL_TIMEOUT).err().map(|error| error.to_string());
-            assert_eq!(error.is_some_and(|error| error.contains("ata-A is gone")), is_refused);
+            let error = find_updates(&fake.node(), TOOL_TIMEOUT).err().map(|error| error.to_string());
+            assert_eq!(error.is_some_and(|error| error.contains("ata-A no longer exists")), is_refused);
         }
     }
 
     #[test]
-    fn a_kernel_brings_no_grub_pc_beside_the_grub_of_a_cloud_image() {
-        let fake = with("Inst grub-pc (2.12-9 P [amd64])\n");
-        look(&fake.node(), TOOL_TIMEOUT).unwrap();
+    fn installing_grub_pc_over_the_grub_of_a_cloud_image_is_refused() {
+        let fake = node_with_updates("Inst grub-pc (2.12-9 P [amd64])\n");
+        find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
         fake.write("/boot/grub/i386-pc/core.img", "");
-        assert!(look(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string().contains("Pin-Priority -1"));
+        assert!(find_updates(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string().contains("Pin-Priority -1"));
     }
 
     #[test]
-    fn an_update_that_would_take_proxmox_ve_away_is_refused() {
-        let error = look(&with("Remv proxmox-ve [9.1.0]\nRemv vim [9]\n").node(), TOOL_TIMEOUT)
+    fn update_that_would_remove_proxmox_ve_is_refused() {
+        let error = find_updates(&node_with_updates("Remv proxmox-ve [9.1.0]\nRemv vim [9]\n").node(), TOOL_TIMEOUT)
             .unwrap_err()
             .to_string();
         assert!(error.starts_with("the update would remove proxmox-ve: "), "{error}");
     }
 
     #[test]
-    fn another_release_is_no_update() {
+    fn update_to_another_major_release_is_refused() {
         for (simulated, text) in [
-            ("Inst proxmox-ve [8.4.0] (9.1.0 P [all])\n", "have Proxmox VE 9, and this node has 8"),
-            ("Inst base-files [12.4+deb12u12] (13.8 D [all])\n", "have Debian 13"),
-            ("Inst ceph-osd [18.2.7-pve1] (19.2.3-pve1 P [all])\n", "have Ceph 19, and this node has 18"),
+            ("Inst proxmox-ve [8.4.0] (9.1.0 P [all])\n", "provide Proxmox VE 9, but this node has 8"),
+            ("Inst base-files [12.4+deb12u12] (13.8 D [all])\n", "provide Debian 13"),
+            ("Inst ceph-osd [18.2.7-pve1] (19.2.3-pve1 P [all])\n", "provide Ceph 19, but this node has 18"),
         ] {
-            let error = look(&with(simulated).node(), TOOL_TIMEOUT).unwrap_err().to_string();
+            let error = find_updates(&node_with_updates(simulated).node(), TOOL_TIMEOUT).unwrap_err().to_string();
             assert!(error.contains(text), "{error}");
         }
-        assert!(look(&with("Inst proxmox-ve [9.0.0] (9.1.0 P [all])\n").node(), TOOL_TIMEOUT).is_ok());
+        assert!(find_updates(&node_with_updates("Inst proxmox-ve [9.0.0] (9.1.0 P [all])\n").node(), TOOL_TIMEOUT).is_ok());
     }
 
     #[test]
-    fn a_source_that_needs_a_subscription_is_reported_with_its_remedy() {
+    fn source_that_requires_a_subscription_is_reported_with_a_remedy() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write(apt::SOURCES_LIST, "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
         let stderr = "E: Failed to fetch https://enterprise.proxmox.com/debian/pve/dists/trixie/InRelease  401  Unauthorized\n";
         fake.on(move |_, _| {
             Some(Ok(Output { code: Some(100), stdout: String::new(), stderr: stderr.to_owned() }))
         });
-        let error = look(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string();
+        let error = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap_err().to_string();
         assert!(
             error.contains("401  Unauthorized") && error.contains("-e pve_repository=no-subscription"),
             "{error}"

@@ -15,7 +15,7 @@ use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
 use super::stopping::Stopping;
 use super::{LOOK, TOOL_TIMEOUT};
-use crate::maintenance::{Stopped, running};
+use crate::maintenance::{Stopped, running_guests};
 
 /// The program's word for it.
 pub const COMMAND: &str = "__shutdown";
@@ -77,7 +77,7 @@ pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
 /// A line for each running guest with a lock that would keep it from starting again.
 pub fn locked_guests(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     let mut lines = Vec::new();
-    for (vmid, kind) in running(node, own)? {
+    for (vmid, kind) in running_guests(node, own)? {
         let lock = guests::config(node, own, kind, vmid)?.lock.filter(|lock| lock != "backup");
         let title = Stopped { vmid, kind }.title();
         lines.extend(lock.map(|lock| {
@@ -123,7 +123,7 @@ fn end_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String>
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
         notes.push("a backup was stopped".to_owned());
     }
-    let now = Vec::from_iter(running(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
+    let now = Vec::from_iter(running_guests(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
     Ok((now, notes))
 }
 

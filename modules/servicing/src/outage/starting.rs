@@ -17,7 +17,7 @@ use tools::{pvesm, sdn};
 use super::disks::STORAGES;
 use super::progress::{Attempt, Others};
 use super::{LOOK, TOOL_TIMEOUT, resources};
-use crate::maintenance::{Stopped, running};
+use crate::maintenance::{Stopped, running_guests};
 
 /// vzdump holds it while it runs (pve-manager `PVE/VZDump.pm`).
 const VZDUMP_LOCK: &str = "/run/vzdump.lock";
@@ -100,7 +100,7 @@ pub(super) fn start_all(
             attempt.save(node)?;
         }
     }
-    let (here, now) = (observe::guests(node, own)?, running(node, own)?);
+    let (here, now) = (observe::guests(node, own)?, running_guests(node, own)?);
     let has_stopped =
         |guest: &&Stopped| here.contains(&guest.vmid) && !now.contains(&(guest.vmid, guest.kind));
     let stopped = Vec::from_iter(

@@ -10,7 +10,7 @@ use host::{Deadline, Node, Progress};
 use tools::guests::{self, Kind};
 
 use super::{LOOK, TOOL_TIMEOUT, resources};
-use crate::maintenance::{SHUTDOWN, Stopped};
+use crate::maintenance::{SHUTDOWN_TIMEOUT, Stopped};
 
 /// Each `qm` is a Perl process of 150 MB.
 const PARALLEL: usize = 16;
@@ -47,7 +47,7 @@ impl<'n> Stopping<'n> {
         let node = self.node;
         let group = self.running(|guest| guest.config.startup.order() == order)?;
         let longest =
-            group.iter().map(|guest| guest.config.startup.down.map_or(SHUTDOWN, Duration::from_secs)).max();
+            group.iter().map(|guest| guest.config.startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs)).max();
         let limit = limit.within(node, longest.unwrap_or_default());
         let pending = self.request(&group, limit);
         limit.wait(node, "the guests to shut down", LOOK, || {

@@ -222,7 +222,7 @@ fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if is_ahead || is_ceph_ahead && (is_alone || ceph::is_here(subject.node)?) {
         return Finding::skipped("its sources are those of a later release already");
     }
-    let due = update::look(subject.node, subject.asked.limit)?;
+    let due = update::find_updates(subject.node, subject.asked.limit)?;
     let names: Vec<&str> = due.packages.iter().map(|change| change.name.as_str()).collect();
     match names.is_empty() {
         true => Finding::passed(""),
@@ -375,7 +375,7 @@ fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn can_leave(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let mut facts = maintenance::look(subject.node, subject.asked.nodes, &maintenance::Action::Leave)?;
+    let mut facts = maintenance::gather_facts(subject.node, subject.asked.nodes, &maintenance::Action::Leave)?;
     // Whoever is out of service now goes first, and is back by this node's turn.
     facts.in_maintenance.clear();
     facts.out_of_service.clear();

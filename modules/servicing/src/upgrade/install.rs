@@ -105,7 +105,7 @@ impl Operation for Request {
 /// Why these changes would not leave a node of that release.
 pub(super) fn faults(node: &Node, release: &Release, changes: &[Change]) -> anyhow::Result<Vec<String>> {
     let mut faults: Vec<String> =
-        update::vital_losses(changes).iter().map(|name| format!("apt would remove {name}")).collect();
+        update::essential_removals(changes).iter().map(|name| format!("apt would remove {name}")).collect();
     let mut wanted =
         vec![("proxmox-ve", release.major), ("pve-manager", release.major), ("base-files", release.debian)];
     if ceph::is_here(node)? {

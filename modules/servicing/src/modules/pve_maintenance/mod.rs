@@ -1,4 +1,4 @@
-//! `pve_maintenance`: takes a node out of service and back.
+//! `pve_maintenance`: takes a node out of service or returns it to service.
 
 pub mod spec;
 
@@ -17,14 +17,14 @@ use crate::maintenance::busy::{self, TASKS_RUNNING};
 use crate::maintenance::{self, Action, Facts, Plan, Record, Request};
 use spec::{Args, Resume, State};
 
-/// A backup takes minutes.
-const LOOK: Duration = Duration::from_secs(2);
+/// Interval between checks for running tasks, such as backups, which take minutes.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let own = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let migrate_back = args.migrate_back.given_or(args.bring_home);
@@ -33,7 +33,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (State::Absent, true) => Action::Return { with_guests: migrate_back },
         (State::Absent, false) => Action::SendHome { to: args.node.clone() },
         (State::Present, false) => {
-            let text = format!("this is {own}: only {} itself can migrate its guests", args.node);
+            let text = format!("this node is {own}: only {} itself can migrate its guests", args.node);
             return Err(Failure::new(text));
         }
     };
@@ -69,7 +69,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         if matches!(action, Action::Return { .. }) {
             crate::upgrade::ensure_not_under_way(node)?;
         }
-        // What was allowed on the way out holds on the way back.
+        // Whatever was allowed for the outbound migration is also allowed for the migration back.
         if let Action::SendHome { to } = &action {
             let record = Record::load(node, to)?.unwrap_or_default();
             request.local_disks |= record.local_disks;
@@ -80,32 +80,33 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if let Some(interim) = wait_for_tasks(&mut session, &args, &request, is_check)? {
         return Ok(interim);
     }
-    let facts = session.inspect("look at the guests", |node| maintenance::look(node, &args.nodes, &action))?;
-    // Before a node that is out of service already: who asks again is about to switch it off.
+    let facts = session.inspect("look at the guests", |node| maintenance::gather_facts(node, &args.nodes, &action))?;
+    // Plan even if the node is already out of service, because a caller that repeats the request is about to power it
+    // off.
     let plan = plan(&mut session, &facts, &request)?;
     session.warnings.extend(plan.warnings);
     request.stays = plan.stays;
     if session.inspect("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
             Action::Leave if !request.stays.is_empty() => {
-                format!("{own} is out of service: only guests that can't move run there")
+                format!("{own} is out of service: only guests that cannot be migrated are still running on it")
             }
-            Action::Leave => format!("{own} is out of service: no guest runs there"),
+            Action::Leave => format!("{own} is out of service: no guests are running on it"),
             Action::Return { .. } => format!("{own} is in service"),
-            Action::SendHome { to } => format!("{own} has no guest of {to}"),
+            Action::SendHome { to } => format!("{own} hosts no guests from {to}"),
         };
         return Ok(session.outcome(session.attached.is_some(), msg).with("report", json!([])));
     }
     if is_check && !plan.obstacles.is_empty() {
-        return Err(session.failure(anyhow::anyhow!(maintenance::stranded(&plan.obstacles))));
+        return Err(session.failure(anyhow::anyhow!(maintenance::stranded_message(&plan.obstacles))));
     }
     if is_check {
-        let would = match &action {
-            Action::Leave => format!("{own} would be removed from service"),
-            Action::Return { .. } => format!("{own} would come back into service"),
-            Action::SendHome { to } => format!("guests of {to} would move back"),
+        let prediction = match &action {
+            Action::Leave => format!("{own} would be taken out of service"),
+            Action::Return { .. } => format!("{own} would be returned to service"),
+            Action::SendHome { to } => format!("the guests of {to} would be migrated back"),
         };
-        return Ok(session.outcome(true, would).with("report", plan.report));
+        return Ok(session.outcome(true, prediction).with("report", plan.report));
     }
     let id = session.start(Request {
         moves: plan.moves,
@@ -122,11 +123,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<Plan, Failure> {
     let own = &facts.own;
     match &request.action {
-        Action::Leave => maintenance::plan(facts, request).map_err(|faults| {
+        Action::Leave => maintenance::plan(facts, request).map_err(|refusals| {
             refusal(
                 session,
-                &format!("{own} can't go out of service"),
-                faults.iter().map(ToString::to_string).collect(),
+                &format!("{own} cannot be taken out of service"),
+                refusals.iter().map(ToString::to_string).collect(),
             )
         }),
         Action::Return { .. } => Ok(Plan::default()),
@@ -136,11 +137,12 @@ fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<P
     }
 }
 
-fn refusal(session: &mut Session<'_>, what: &str, faults: Vec<String>) -> Failure {
-    session.refusal(&format!("nothing was changed: {what}"), &faults).with("refusals", faults)
+fn refusal(session: &mut Session<'_>, what: &str, refusals: Vec<String>) -> Failure {
+    session.refusal(&format!("nothing was changed: {what}"), &refusals).with("refusals", refusals)
 }
 
-/// Waits for backups and the like before guests leave this node. Returns an interim result where it is time for one.
+/// Waits for backups and other tasks before guests leave this node. Returns an interim result if one is due before they
+/// finish.
 fn wait_for_tasks(
     session: &mut Session<'_>,
     args: &Args,
@@ -148,49 +150,49 @@ fn wait_for_tasks(
     is_check: bool,
 ) -> Result<Option<Outcome>, Failure> {
     let (node, own) = (session.node, &request.own);
-    let work = session.inspect("look at the tasks", |node| match &request.action {
+    let activities = session.inspect("look at the tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
         Action::SendHome { to } if maintenance::guests_of(node, to, own)?.is_empty() => Ok(Vec::new()),
-        _ => busy::work(node, own),
+        _ => busy::activities(node, own),
     })?;
-    if work.is_empty() {
+    if activities.is_empty() {
         return Ok(None);
     }
     let is_ignored = request.is_ignored(TASKS_RUNNING);
     let until = args.resume.as_ref().and_then(|resume| resume.until);
     if until.is_none() {
-        let verb = if is_ignored { "does not wait" } else { "waits" };
-        session.warnings.push(format!("{own} {verb} for {}", work.join(", ")));
+        let verb = if is_ignored { "is not waiting" } else { "is waiting" };
+        session.warnings.push(format!("{own} {verb} for {}", activities.join(", ")));
     }
     if is_check || is_ignored {
         return Ok(None);
     }
     let until = until.unwrap_or(unix_seconds(node) + args.timeout);
     let left = Duration::from_secs(until.saturating_sub(unix_seconds(node)));
-    let waited = Deadline::after(node, left.min(interval(args))).wait(node, "tasks to end", LOOK, || {
-        let work = busy::work(node, own)?;
-        Ok(if work.is_empty() { Progress::Done(()) } else { Progress::Pending(work.join(", ")) })
+    let waited = Deadline::after(node, left.min(interim_interval(args))).wait(node, "tasks to finish", POLL_INTERVAL, || {
+        let activities = busy::activities(node, own)?;
+        Ok(if activities.is_empty() { Progress::Done(()) } else { Progress::Pending(activities.join(", ")) })
     });
     match waited.map_err(anyhow::Error::downcast::<Expired>) {
         Ok(()) => Ok(None),
-        Err(Ok(Expired { last, .. })) if interval(args) < left => Ok(Some(interim(
+        Err(Ok(Expired { last, .. })) if interim_interval(args) < left => Ok(Some(interim(
             session,
-            &format!("{own} waits for {last}"),
+            &format!("{own} is waiting for {last}"),
             Resume { until: Some(until), operation: None },
         ))),
         Err(Ok(Expired { last, .. })) => {
-            let fault = format!(
-                "[{TASKS_RUNNING}] {last} did not end within {} s. Run this again later, or raise pve_maintenance_timeout. To go on \
-                 anyway: pve_maintenance_ignore={TASKS_RUNNING}",
+            let message = format!(
+                "[{TASKS_RUNNING}] {last} did not finish within {} s. Run again later, or increase \
+                 pve_maintenance_timeout. To continue anyway, set pve_maintenance_ignore={TASKS_RUNNING}",
                 args.timeout
             );
-            Err(refusal(session, &format!("{own} is busy"), vec![fault]))
+            Err(refusal(session, &format!("{own} is busy"), vec![message]))
         }
         Err(Err(error)) => Err(session.failure(error)),
     }
 }
 
-/// The result of the operation, or an interim one.
+/// Waits for the operation and returns its result, or an interim result if it is still running.
 fn follow(
     mut session: Session<'_>,
     args: &Args,
@@ -198,20 +200,20 @@ fn follow(
     action: &Action,
     id: &str,
 ) -> Result<Outcome, Failure> {
-    let result = match session.follow(id, interval(args))? {
+    let result = match session.follow(id, interim_interval(args))? {
         Progress::Done(result) => result,
         Progress::Pending(step) => {
-            let work = session.inspect("look at the tasks", |node| busy::work(node, own))?;
-            let text = [vec![format!("{own} is at {step}")], work].concat().join(": ");
+            let activities = session.inspect("look at the tasks", |node| busy::activities(node, own))?;
+            let text = [vec![format!("{own} is at {step}")], activities].concat().join(": ");
             return Ok(interim(&session, &text, Resume { operation: Some(id.to_owned()), until: None }));
         }
     };
-    let did = match action {
+    let msg = match action {
         Action::Leave => format!("{own} is out of service"),
-        Action::Return { .. } => format!("{own} is in service again"),
-        Action::SendHome { to } => format!("guests of {to} moved back"),
+        Action::Return { .. } => format!("{own} is back in service"),
+        Action::SendHome { to } => format!("the guests of {to} were migrated back"),
     };
-    let outcome = session.outcome(true, did).with("report", result.get("report").unwrap_or(&json!([])));
+    let outcome = session.outcome(true, msg).with("report", result.get("report").unwrap_or(&json!([])));
     Ok(outcome.with("moved", &result["moved"]).with("stopped", &result["stopped"]))
 }
 
@@ -219,7 +221,7 @@ fn interim(session: &Session<'_>, text: &str, resume: Resume) -> Outcome {
     session.outcome(false, text).with("resume", resume)
 }
 
-fn interval(args: &Args) -> Duration {
+fn interim_interval(args: &Args) -> Duration {
     args.interim.map_or(Duration::MAX, Duration::from_secs)
 }
 

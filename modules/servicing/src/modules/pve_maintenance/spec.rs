@@ -1,6 +1,6 @@
-//! The table of `pve_maintenance`.
+//! Options and documentation of `pve_maintenance`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -11,32 +11,32 @@ use module_support::shared_spec::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Checked arguments.
+/// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Name of the node that goes out of service, or comes back.
+    /// Name of the node to take out of service or return to service.
     pub node: String,
-    /// V(present) moves all running guests off the node. Runs on the node itself.
+    /// V(present) moves all running guests off the node. It must run on the node itself.
     ///
-    /// V(absent) gives the node back to high availability and starts the guests that were shut down, where this runs on
-    /// the node itself. On every other member it sends back the guests that came from the node for its maintenance.
+    /// On the node itself, V(absent) ends HA maintenance mode and starts the guests that were shut down. On any other
+    /// member, it migrates back the guests that were moved there for the node's maintenance.
     #[option(default = "present")]
     pub state: State,
-    /// All nodes with their facts, which say what each has for guests: memory, bridges, snippets, processor. Storages are
-    /// judged only if M(sddc.pve.pve_cluster_info) was asked for them.
+    /// All nodes with their facts, which describe the resources that each node provides to guests: memory, bridges,
+    /// snippets and CPU. Storages are only checked if they were requested from M(sddc.pve.pve_cluster_info).
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// IDs of guests that may be shut down where they can't move.
+    /// IDs of guests that may be shut down if they cannot be migrated.
     #[option(default = [], most = limits::GUESTS)]
     pub shutdown: Vec<u32>,
-    /// The node is not switched off yet: the guests of O(shutdown) keep running, unless high availability manages them.
-    /// Run the module again without this before a reboot.
+    /// Whether the node stays powered on for now. If so, the guests in O(shutdown) keep running unless HA manages them.
+    /// Run the module again without this option before you reboot the node.
     #[option(default = false)]
     pub stays_on: bool,
-    /// Whether disks on local storages may be copied to the other node, which takes time, and space there. A container is
-    /// off meanwhile.
+    /// Whether disks on local storages may be copied to the target node. This takes time and uses space on the target.
+    /// A container is stopped while its disks are copied.
     #[option(default = false)]
     pub local_disks: bool,
     /// Whether O(state=absent) migrates the guests back to the node. If so, O(state=present) also checks that they can return.
@@ -46,7 +46,7 @@ pub struct Args {
     /// Former name of O(migrate_back). Ignored if that option is given.
     #[option(default = true)]
     pub bring_home: bool,
-    /// Refusals to ignore, by id.
+    /// IDs of the refusals to ignore.
     #[option(choices = [
         "quorum-forecast", "maintenance-forecast", "ceph-forecast", "memory-forecast", "release-forecast",
         "space-forecast", "processor-forecast", "unknown-settings", "tasks-running", "guest-off",
@@ -55,24 +55,25 @@ pub struct Args {
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds to wait for backups and other tasks, and as many for all that follows. The time of a migration does not count
-    /// while it makes progress, nor that of a shutdown, for which a guest gets the C(down) of its option C(startup), or three minutes.
+    /// Seconds to wait for backups and other tasks. The same limit applies again to the rest of the operation.
+    /// Migrations do not count towards it as long as they make progress. Neither do guest shutdowns, which are limited
+    /// by the C(down) value of the guest's C(startup) option, or to three minutes.
     #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
     /// Internal: seconds after which an interim result is returned. The action plugin shows it as progress.
     #[option(range = LONG_TIMEOUT_RANGE)]
     pub interim: Option<u64>,
-    /// Internal: what an interim result has returned.
+    /// Internal: the state returned by the previous interim result.
     #[option(kind = Dict)]
     pub resume: Option<Resume>,
 }
 
-/// Where a call goes on that has returned an interim result.
+/// State with which a call continues after an interim result.
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Resume {
-    /// The operation that it has begun.
+    /// ID of the operation that was started.
     pub operation: Option<String>,
-    /// When it stops waiting for tasks, in seconds since 1970.
+    /// Time at which to stop waiting for tasks, in seconds since 1970.
     pub until: Option<u64>,
 }
 
@@ -83,41 +84,41 @@ pub enum State {
     Absent,
 }
 
-/// The table.
+/// Specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says what would happen to each guest."],
+    check_mode_details: &["Reports what would happen to each guest."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("report", Kind::List, &["What happens to each guest, one line each."])
+        Ret::new("report", Kind::List, &["What happens to each guest, one line per guest."])
             .elements(Kind::Str)
             .sample(
-                r#"["VM 100 (web) migrates to node1", "container 101 (dns) is moved by high availability"]"#,
+                r#"["VM 100 (web) migrates to node1", "container 101 (dns) is moved by HA"]"#,
             ),
         Ret::new(
             "refusals",
             Kind::List,
-            &["What prevents it, each with an id: V(no-quorum), V(quorum-forecast), \
-                                            V(maintenance-forecast), V(ceph-forecast), V(ha-disarmed), \
-                                            V(guest-stays), V(memory-forecast), V(tasks-running)."],
+            &["Reasons why the request was refused, each with an ID: V(no-quorum), V(quorum-forecast), \
+                 V(maintenance-forecast), V(ceph-forecast), V(ha-disarmed), V(guest-stays), V(memory-forecast), \
+                 V(tasks-running)."],
         )
         .elements(Kind::Str)
         .returned("on refusal"),
         Ret::new(
             "moved",
             Kind::List,
-            &["Guests that migrated, or are to move back: C(vmid), C(kind), C(to)."],
+            &["Guests that were migrated or remain to be migrated back, each with C(vmid), C(kind) and C(to)."],
         )
         .elements(Kind::Dict)
         .sample(r#"[{"vmid": 100, "kind": "qemu", "to": "node1"}]"#),
-        Ret::new("stopped", Kind::List, &["Guests that were shut down: C(vmid), C(kind)."])
+        Ret::new("stopped", Kind::List, &["Guests that were shut down, each with C(vmid) and C(kind)."])
             .elements(Kind::Dict),
-        Ret::new("resume", Kind::Dict, &["Internal: O(resume) for the next call."])
+        Ret::new("resume", Kind::Dict, &["Internal: the value of O(resume) for the next call."])
             .returned("in an interim result"),
         ATTACHED,
         OPERATION,
@@ -125,22 +126,24 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Nothing is done where a guest can't move and is not named in O(shutdown): all such guests are listed, each with the reason.",
-        "Guests of high availability leave by its maintenance mode (C(ha-manager crm-command node-maintenance)), all \
-         others migrate to the node with the most memory left that has what they need. A container is restarted on \
-         the other node. Guests that are off stay.",
-        "Guests stop and start in the order of their option C(startup). One that does not shut down is not powered off. Where one stays, the node comes back into service, and \
-         the next run starts over.",
+        "If a guest cannot be migrated and is not listed in O(shutdown), the module changes nothing. It reports all \
+         such guests, each with the reason.",
+        "HA guests are moved by HA maintenance mode (C(ha-manager crm-command node-maintenance)). Every other guest \
+         is migrated to the suitable node with the most available memory. Containers are restarted on the target \
+         node. Stopped guests stay where they are.",
+        "Guests are shut down and started in the order given by their C(startup) option. A guest that does not shut \
+         down is never forced off. If a guest remains on the node, the node is returned to service and the next run \
+         starts over.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(nodes[].info).")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_maintenance",
-        "Take a Proxmox VE node out of service, and back",
+        "Take a Proxmox VE node out of service or return it to service",
         &[
-            "Moves all running guests off a node, so that it can be switched off or updated, and brings them back \
-           afterwards.",
+            "Moves all running guests off a node so that it can be powered off or updated, and migrates them back \
+             afterwards.",
         ],
     )
 };

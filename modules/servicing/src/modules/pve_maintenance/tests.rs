@@ -1,4 +1,4 @@
-//! A node of three goes out of service and comes back, over a fake node.
+//! Tests taking one of three nodes out of service and returning it, using a fake node.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
@@ -7,11 +7,11 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
-mod machines;
+mod vms;
 
 const NAS: &str = "nfs: nas\n\tserver x\n\ndir: local\n\tpath /var/lib/vz\n";
 
-/// pve3 with a VM, a container and a VM of high availability.
+/// Returns pve3 with a VM, a container and an HA-managed VM.
 fn member() -> Fake {
     let fake =
         Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -36,27 +36,27 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 }
 
 #[test]
-fn all_guests_leave_and_the_second_run_changes_nothing() {
+fn all_guests_are_moved_and_a_second_run_changes_nothing() {
     let fake = member();
     let before = state(&fake);
-    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
+    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
     assert_unchanged(&fake, &before);
     let result = call(&fake, args("present"));
     assert_eq!(result["changed"], true, "{result:?}");
-    assert_eq!(result["report"], foretold["report"]);
+    assert_eq!(result["report"], predicted["report"]);
     assert_eq!(
         result["report"],
         json!([
             "VM 100 (web) migrates to pve1",
             "container 101 (dns) migrates to pve1, where it is restarted",
-            "VM 102 is moved by high availability"
+            "VM 102 is moved by HA"
         ])
     );
     assert!(fake.machine().guests.running.is_empty());
     let again = call(&fake, args("present"));
     assert_eq!(
         (&again["changed"], &again["msg"]),
-        (&json!(false), &json!("pve3 is out of service: no guest runs there"))
+        (&json!(false), &json!("pve3 is out of service: no guests are running on it"))
     );
 
     let back = call(&fake, args("absent"));
@@ -65,7 +65,7 @@ fn all_guests_leave_and_the_second_run_changes_nothing() {
 }
 
 #[test]
-fn the_former_option_bring_home_applies_unless_migrate_back_is_given() {
+fn former_option_bring_home_applies_unless_migrate_back_is_given() {
     for (options, moved) in [
         (vec![("migrate_back", false)], 0),
         (vec![("bring_home", false)], 0),
@@ -83,7 +83,7 @@ fn the_former_option_bring_home_applies_unless_migrate_back_is_given() {
 }
 
 #[test]
-fn a_silent_ceph_can_be_ignored_and_does_not_hide_a_restart_of_proxmox() {
+fn ignoring_an_unresponsive_ceph_does_not_hide_a_running_daemon_restart() {
     let lock = json!({"pve/ceph-bulk-restart/lock/cluster-osd": json!({"timestamp": u32::MAX}).to_string()});
     for (entries, is_refused) in [(String::new(), false), (lock.to_string(), true)] {
         let fake = member();
@@ -106,18 +106,18 @@ fn a_silent_ceph_can_be_ignored_and_does_not_hide_a_restart_of_proxmox() {
 }
 
 #[test]
-fn only_a_node_that_leaves_asks_whether_ceph_can_do_without_it() {
-    for (state, asks) in [("present", true), ("absent", false)] {
+fn ceph_ok_to_stop_is_only_queried_when_the_node_leaves_service() {
+    for (state, is_queried) in [("present", true), ("absent", false)] {
         let fake = member();
         fake.write("/etc/pve/ceph.conf", "[global]\n");
         fake.write("/var/lib/ceph/osd/ceph-2/keyring", "");
         call(&fake, args(state));
-        assert_eq!(fake.calls().iter().any(|line| line.contains("ok-to-stop")), asks, "{state}");
+        assert_eq!(fake.calls().iter().any(|line| line.contains("ok-to-stop")), is_queried, "{state}");
     }
 }
 
 #[test]
-fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
+fn unmovable_guest_blocks_maintenance_until_it_may_be_shut_down() {
     let fake = member();
     fake.machine().put_guest(103, "qemu", "pve3", "hostpci0: 0000:01:00.0\n");
     let before = read_tree(&fake.path("/etc"));
@@ -127,12 +127,13 @@ fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
     let msg = refused["msg"].as_str().unwrap();
     assert!(
         msg.starts_with(
-            "nothing was changed: pve3 can't go out of service: [guest-stays] VM 103 can't move: it uses"
+            "nothing was changed: pve3 cannot be taken out of service: [guest-stays] VM 103 cannot be migrated: it \
+             uses"
         ),
         "{msg}"
     );
 
-    assert!(msg.ends_with("To shut it down: pve_maintenance_shutdown=103"), "{msg}");
+    assert!(msg.ends_with("To shut it down instead, set pve_maintenance_shutdown=103"), "{msg}");
     let mut arguments = args("present");
     arguments["shutdown"] = json!([103]);
     assert_eq!(call(&fake, arguments)["stopped"], json!([{"vmid": 103, "kind": "qemu"}]));
@@ -142,21 +143,22 @@ fn a_guest_that_can_t_move_stops_all_until_it_may_be_shut_down() {
 }
 
 #[test]
-fn a_migration_that_fails_is_reported_and_the_next_run_goes_on() {
+fn failed_migration_is_reported_and_the_next_run_continues() {
     let fake = member();
     fake.machine().guests.stuck = vec![101];
     let failed = call(&fake, args("present"));
     let msg = failed["msg"].as_str().unwrap();
-    assert!(msg.contains("container 101 did not migrate, and runs on pve3: migration aborted"), "{msg}");
+    assert!(msg.contains("container 101 failed to migrate and is still running on pve3: migration aborted"), "{msg}");
     assert_eq!(fake.machine().guests.running, [101]);
     fake.machine().guests.stuck.clear();
     assert_eq!(call(&fake, args("present"))["changed"], true);
-    // Those of both runs move back.
+    // The guests that were moved by either run are migrated back.
     assert_eq!(call(&fake, args("absent"))["moved"].as_array().map(Vec::len), Some(2));
 }
 
-/// With two containers that can't move, of which high availability manages 104; and the arguments that allow to shut them down.
-fn with_devices() -> (Fake, Value) {
+/// Returns a member with two containers that cannot be migrated, and the arguments that allow shutting them down. HA
+/// manages container 104.
+fn member_with_device_containers() -> (Fake, Value) {
     let fake = member();
     for vmid in [103, 104] {
         fake.machine().put_guest(vmid, "lxc", "pve3", "dev0: /dev/ttyUSB0\n");
@@ -168,8 +170,8 @@ fn with_devices() -> (Fake, Value) {
 }
 
 #[test]
-fn only_a_guest_of_high_availability_is_off_for_all_of_its_maintenance_mode() {
-    let (fake, arguments) = with_devices();
+fn only_ha_guests_stay_stopped_for_the_whole_of_ha_maintenance_mode() {
+    let (fake, arguments) = member_with_device_containers();
     call(&fake, arguments);
     call(&fake, args("absent"));
     let order = [
@@ -187,8 +189,8 @@ fn only_a_guest_of_high_availability_is_off_for_all_of_its_maintenance_mode() {
 }
 
 #[test]
-fn a_guest_that_can_t_move_runs_for_as_long_as_its_node_stays_on() {
-    let (fake, before_reboot) = with_devices();
+fn unmovable_guest_keeps_running_while_its_node_stays_on() {
+    let (fake, before_reboot) = member_with_device_containers();
     let mut before_update = before_reboot.clone();
     before_update["stays_on"] = json!(true);
     assert_eq!(call(&fake, before_update.clone())["stopped"], json!([{"vmid": 104, "kind": "lxc"}]));
@@ -201,32 +203,32 @@ fn a_guest_that_can_t_move_runs_for_as_long_as_its_node_stays_on() {
 }
 
 #[test]
-fn a_container_that_starts_nowhere_else_runs_on_its_own_node_again() {
+fn container_that_fails_to_start_on_the_target_is_restarted_on_its_own_node() {
     let fake = member();
     fake.machine().guests.unstartable_elsewhere = vec![101];
     let failed = call(&fake, args("present"));
     let msg = failed["msg"].as_str().unwrap();
-    assert!(msg.contains("container 101 does not start on pve1, and runs on pve3 again: "), "{msg}");
+    assert!(msg.contains("container 101 failed to start on pve1 and is running on pve3 again: "), "{msg}");
     assert_eq!(fake.machine().guests.running, [101]);
     assert!(fake.machine().guests.maintenance.is_empty());
 }
 
 #[test]
-fn a_node_that_high_availability_has_in_maintenance_gets_no_guest() {
+fn node_in_ha_maintenance_mode_is_not_a_migration_target() {
     let fake = member();
     fake.write("/etc/pve/ha/manager_status", r#"{"node_status": {"pve1": "maintenance", "pve2": "online"}}"#);
-    let mut wanted = args("present");
-    wanted["ignore"] = json!(["maintenance-forecast"]);
-    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, wanted), true)));
-    assert_eq!(foretold["report"][0], "VM 100 (web) migrates to pve2", "{foretold:?}");
+    let mut arguments = args("present");
+    arguments["ignore"] = json!(["maintenance-forecast"]);
+    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments), true)));
+    assert_eq!(predicted["report"][0], "VM 100 (web) migrates to pve2", "{predicted:?}");
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+fn next_run_reaches_the_same_result_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
-        let call_it = |node: &Node| run_module(run, node, &invocation(&MODULE, args("present")));
-        if killed_at(&fake, number, call_it).is_some() {
+        let run_module = |node: &Node| run_module(run, node, &invocation(&MODULE, args("present")));
+        if killed_at(&fake, number, run_module).is_some() {
             break;
         }
         let result = call(&fake, args("present"));

@@ -13,7 +13,7 @@ use module_support::steps::Steps;
 use operation::Operation;
 use tools::names;
 
-use crate::maintenance::running;
+use crate::maintenance::running_guests;
 use crate::outage::member;
 use crate::outage::shutdown::{self, Request};
 use spec::{Args, State};
@@ -52,7 +52,7 @@ fn get_ready(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome
         .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
     let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if is_check {
-        let guests = Vec::from_iter(running(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()));
+        let guests = Vec::from_iter(running_guests(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()));
         let guests = if guests.is_empty() { "no guest".to_owned() } else { guests.join(", ") };
         return Ok(outcome(format!("{own} runs {guests}")));
     }

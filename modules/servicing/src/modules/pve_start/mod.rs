@@ -12,7 +12,7 @@ use module_support::session::Session;
 use module_support::steps::Steps;
 use tools::{names, sdn};
 
-use crate::maintenance::running;
+use crate::maintenance::running_guests;
 use crate::outage::selection::Selection;
 use crate::outage::start::{self, Request, WORK};
 use spec::Args;
@@ -45,7 +45,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     session.audit = args.audit;
     if !is_check {
         session.warnings.extend(start::take_warnings(node)?);
-        let runs = if skip.is_empty() { Vec::new() } else { running(node, &own)? };
+        let runs = if skip.is_empty() { Vec::new() } else { running_guests(node, &own)? };
         let unskipped = runs.iter().filter(|(vmid, _)| skip.contains(vmid));
         session.warnings.extend(
             unskipped.map(|(vmid, _)| format!("guest {vmid} was to stay off, but is running already")),

@@ -1,4 +1,4 @@
-//! `pve_update`: updates the packages of this node, and returns whether it has to be rebooted.
+//! `pve_update`: updates the packages on this node and reports whether it needs a reboot.
 
 pub mod spec;
 
@@ -11,19 +11,19 @@ use operation::Operation;
 use serde_json::json;
 use tools::ceph;
 
-use crate::maintenance::update::{self, Due, Request};
+use crate::maintenance::update::{self, PendingUpdates, Request};
 use crate::maintenance::{self, idle, reboots};
 use spec::{Args, State};
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    // Who only looks waits for nobody, and settles nothing.
-    let is_look = is_check || args.state == State::Looked;
-    let mut session = Session::begin(node, args.timeout, is_look, Request::KIND, update::target)?;
+    // A read-only call neither waits for nor recovers an earlier operation.
+    let is_read_only = is_check || args.state == State::Looked;
+    let mut session = Session::begin(node, args.timeout, is_read_only, Request::KIND, update::target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
@@ -35,30 +35,30 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let limit = Duration::from_secs(args.timeout);
     let due = session.inspect("look for updates", |node| {
         crate::upgrade::ensure_not_under_way(node)?;
-        update::look(node, limit)
+        update::find_updates(node, limit)
     })?;
-    let is_out =
+    let is_in_maintenance =
         session.inspect("look at the node", |node| Ok(maintenance::in_maintenance(node)?.contains(&own)))?;
     let has_monitor = session
         .inspect("look at Ceph", |node| Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
-    for reason in &due.reboot.vain {
+    for reason in &due.reboot.unresolved {
         session.warnings.push(format!(
-            "{own} was rebooted, but the reason remains: {reason}. \"cat /proc/cmdline\" shows what it booted, and \
-             \"Host Bootloader\" in the manual of Proxmox VE how to change that"
+            "{own} was rebooted, but the reason for the reboot persists: {reason}. \"cat /proc/cmdline\" shows what \
+             it booted. To change that, see \"Host Bootloader\" in the Proxmox VE manual"
         ));
     }
     if !due.kept_back.is_empty() {
         session.warnings.push(format!(
-            "apt leaves packages of {own} at an old version: {}. \"apt-mark showhold\" lists held packages, \"apt-get \
-             --simulate install {}\" says what else is in the way",
+            "apt keeps back some packages on {own}: {}. \"apt-mark showhold\" lists held packages, and \"apt-get \
+             --simulate install {}\" shows any other cause",
             due.kept_back.join(", "),
             due.kept_back[0]
         ));
     }
-    let unsettled = session.unfinished.take();
-    let is_behind = !due.packages.is_empty() || !due.unfinished.is_empty() || unsettled.is_some();
-    let is_due = is_behind || !due.reboot.due.is_empty() || is_out;
-    let with_fields = |outcome: Outcome, due: &Due, reboot: &serde_json::Value| {
+    let unfinished_operation = session.unfinished.take();
+    let needs_update = !due.packages.is_empty() || !due.unfinished.is_empty() || unfinished_operation.is_some();
+    let is_due = needs_update || !due.reboot.due.is_empty() || is_in_maintenance;
+    let with_fields = |outcome: Outcome, due: &PendingUpdates, reboot: &serde_json::Value| {
         outcome
             .with("packages", json!(due.packages))
             .with("reboot", reboot)
@@ -66,26 +66,26 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             .with("unfinished", &due.unfinished)
             .with("is_due", is_due)
             .with("has_monitor", has_monitor)
-            .with("is_in_maintenance", is_out)
+            .with("is_in_maintenance", is_in_maintenance)
     };
-    if args.state == State::Looked || !is_behind || is_check {
-        let msg = match (due.packages.len(), unsettled) {
+    if args.state == State::Looked || !needs_update || is_check {
+        let msg = match (due.packages.len(), unfinished_operation) {
             (_, Some(text)) => text,
-            (0, None) if is_behind => {
-                format!("packages of {own} are not configured: {}", due.unfinished.join(", "))
+            (0, None) if needs_update => {
+                format!("some packages on {own} are not configured: {}", due.unfinished.join(", "))
             }
             (0, None) => format!("{own} is up to date"),
-            (count, None) => format!("{count} packages of {own} have updates"),
+            (count, None) => format!("{count} packages on {own} have updates"),
         };
         if args.state == State::Present && !is_check {
-            session.inspect("record the reasons for the reboot", |node| reboots::expect(node, &due.reboot))?;
+            session.inspect("record the reasons for the reboot", |node| reboots::record_attempt(node, &due.reboot))?;
         }
-        let is_changed = args.state == State::Present && (is_behind || session.attached.is_some());
+        let is_changed = args.state == State::Present && (needs_update || session.attached.is_some());
         return Ok(with_fields(session.outcome(is_changed, msg), &due, &json!(due.reboot.due)));
     }
     let request = Request { cluster_name: args.cluster_name, own: own.clone() };
     let result = session.perform(request)?;
-    Ok(with_fields(session.outcome(true, format!("{own} is updated")), &due, &result["reboot"]))
+    Ok(with_fields(session.outcome(true, format!("{own} was updated")), &due, &result["reboot"]))
 }
 
 #[cfg(test)]
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
     use crate::modules::pve_update_info;
 
-    /// A member with one update, which dpkg applies when it is told to.
+    /// Returns a member with one pending update, which `dist-upgrade` installs.
     fn member() -> Fake {
         let fake = Fake::member(
             "pve3",
@@ -107,9 +107,9 @@ mod tests {
         );
         fake.on(|machine, cmd| {
             let line = cmd.line();
-            let is_it = cmd.program == "env" && (line.contains(" apt-get ") || line.contains(" dpkg "));
-            let is_there = machine.path("/updated").exists();
-            let stdout = match line.contains("--simulate") && !is_there {
+            let is_package_tool = cmd.program == "env" && (line.contains(" apt-get ") || line.contains(" dpkg "));
+            let is_updated = machine.path("/updated").exists();
+            let stdout = match line.contains("--simulate") && !is_updated {
                 true => "Inst pve-manager [9.1.9] (9.1.10 P [all])\n".to_owned(),
                 false => String::new(),
             };
@@ -117,7 +117,7 @@ mod tests {
                 machine.write("/updated", "");
                 machine.write("/run/reboot-required", "");
             }
-            is_it.then_some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
+            is_package_tool.then_some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
         });
         fake
     }
@@ -128,14 +128,14 @@ mod tests {
     }
 
     #[test]
-    fn packages_are_updated_once_and_a_reboot_is_reported() {
+    fn packages_are_updated_once_and_a_required_reboot_is_reported() {
         let fake = member();
-        let looked = call(&fake, "looked");
-        assert_eq!((&looked["changed"], &looked["is_due"]), (&json!(false), &json!(true)), "{looked:?}");
-        assert_eq!(looked["packages"], json!([{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]));
-        let asked = invocation(&pve_update_info::MODULE, json!({"cluster_name": "oracle"}));
-        let info = fields(run_module(pve_update_info::run, &fake.node(), &asked));
-        assert_eq!((&info["changed"], &info["packages"]), (&json!(false), &looked["packages"]));
+        let listed = call(&fake, "looked");
+        assert_eq!((&listed["changed"], &listed["is_due"]), (&json!(false), &json!(true)), "{listed:?}");
+        assert_eq!(listed["packages"], json!([{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]));
+        let info_call = invocation(&pve_update_info::MODULE, json!({"cluster_name": "oracle"}));
+        let info = fields(run_module(pve_update_info::run, &fake.node(), &info_call));
+        assert_eq!((&info["changed"], &info["packages"]), (&json!(false), &listed["packages"]));
         let updated = call(&fake, "present");
         assert_eq!(
             (&updated["changed"], &updated["reboot"]),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_former_state_settled_means_idle() {
+    fn former_state_settled_is_an_alias_of_idle() {
         assert_eq!(call(&member(), "settled")["msg"], "HA and Ceph are idle");
     }
 }

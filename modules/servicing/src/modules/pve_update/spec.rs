@@ -1,6 +1,6 @@
-//! The table of `pve_update`.
+//! Options and documentation of `pve_update`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -9,7 +9,7 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
@@ -23,7 +23,7 @@ pub struct Args {
     pub state: State,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation.
+    /// Timeout for the whole operation, in seconds.
     #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -37,34 +37,35 @@ pub enum State {
     Idle,
 }
 
-/// The table.
+/// Specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Says which packages have updates. The lists of packages are refreshed, which this needs.",
+        "Reports which packages have updates. This requires refreshing the package lists.",
     ],
     supports_diff: false,
     examples: EXAMPLES,
     returns: RETURNS,
     notes: &[
-        "An update runs detached from the SSH connection, and the next run continues one that was interrupted. A \
-         configuration file that you changed stays.",
-        "An update that would remove Proxmox VE itself is refused: apt proposes that when a package source is missing. So is \
-         an upgrade to another release of Proxmox VE, Debian or Ceph.",
-        "Waits up to ten minutes for another program that installs packages, then fails and names it.",
+        "The update runs detached from the SSH connection. If it is interrupted, the next run resumes it. \
+         Configuration files that you have modified are kept.",
+        "The module refuses an update that would remove Proxmox VE itself, which apt proposes when a package source \
+         is missing. It also refuses an upgrade to another release of Proxmox VE, Debian or Ceph.",
+        "If another program is installing packages, the module waits for up to ten minutes, then fails and reports \
+         that program.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before the update.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_update",
         "Update the packages of a Proxmox VE node",
         &[
-            "Updates all packages of a node (C(apt-get dist-upgrade)), and says whether a new kernel, a package or a service asks for a \
-             reboot. Does not reboot.",
+            "Updates all packages on a node (C(apt-get dist-upgrade)) and reports whether a new kernel, a package or \
+             a service requires a reboot. Does not reboot the node.",
         ],
     )
 };
@@ -74,31 +75,31 @@ pub(crate) const RETURNS: &[Ret] = &[
     Ret::new(
         "packages",
         Kind::List,
-        &["Packages that would change: C(name), C(from), C(to); C(null) where it is not there."],
+        &["Packages that would change, each with C(name), C(from) and C(to). A version is C(null) if the package \
+             is not installed before or after the update."],
     )
     .elements(Kind::Dict)
     .sample(r#"[{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]"#),
-    Ret::new("reboot", Kind::List, &["Why the node should be rebooted as it is now."])
+    Ret::new("reboot", Kind::List, &["Reasons to reboot the node in its current state."])
         .elements(Kind::Str)
         .sample(r#"["kernel 6.17.2-1-pve is installed, 6.14.8-2-pve runs"]"#),
     Ret::new(
         "reboot_after",
         Kind::List,
-        &["Why it will have to be rebooted after the update, as far as that is known before."],
+        &["Reasons why the node will need a reboot after the update, as far as they are known in advance."],
     )
     .elements(Kind::Str),
-    Ret::new("unfinished", Kind::List, &["Packages that an earlier update has left half configured."])
+    Ret::new("unfinished", Kind::List, &["Packages that an earlier update left half-configured."])
         .elements(Kind::Str),
     Ret::new(
         "is_due",
         Kind::Bool,
-        &["Whether there is anything to do: packages, a reboot, or an unfinished \
-                                      maintenance."],
+        &["Whether the node has pending updates, needs a reboot, or is still in maintenance."],
     ),
     Ret::new(
         "has_monitor",
         Kind::Bool,
-        &["Whether a monitor of Ceph is on the node: such nodes are updated first."],
+        &["Whether the node runs a Ceph monitor. Such nodes are updated first."],
     ),
     Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
     ATTACHED,

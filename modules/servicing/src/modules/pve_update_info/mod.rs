@@ -1,4 +1,4 @@
-//! `pve_update_info`: which packages of this node have updates, and whether it has to be rebooted.
+//! `pve_update_info`: reports which packages on this node have updates, and whether it needs a reboot.
 
 pub mod spec;
 
@@ -10,13 +10,13 @@ use crate::modules::pve_update;
 use pve_update::spec::State;
 use spec::Args;
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, timeout } = args;
-    let look = pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };
-    pve_update::run(node, look, is_check)
+    let update_args = pve_update::spec::Args { cluster_name, state: State::Looked, audit: AuditPolicy::Required, timeout };
+    pve_update::run(node, update_args, is_check)
 }

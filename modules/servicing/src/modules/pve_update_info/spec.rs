@@ -1,6 +1,6 @@
-//! The table of `pve_update_info`.
+//! Options and documentation of `pve_update_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, REQUIRES_ROOT, TIMEOUT_RANGE};
@@ -8,17 +8,17 @@ use serde::Deserialize;
 
 use crate::modules::pve_update::spec::RETURNS;
 
-/// Checked arguments.
+/// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Seconds after which it gives up.
+    /// Timeout in seconds.
     #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// Specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -26,21 +26,22 @@ const TABLE: Spec = Spec {
     supports_check_mode: true,
     examples: EXAMPLES,
     returns: RETURNS,
-    notes: &["Refreshes apt's lists of packages, also in check mode."],
+    notes: &["Refreshes apt's package lists, even in check mode."],
     seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Installs the updates.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_update_info",
-        "List the updates of a Proxmox VE node",
+        "List the available updates for a Proxmox VE node",
         &[
-            "Says which packages have updates, and whether a new kernel, a package or a service asks for a reboot.",
+            "Reports which packages have updates, and whether a new kernel, a package or a service requires a \
+             reboot.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Look for updates
+const EXAMPLES: &str = r#"- name: Check for updates
   sddc.pve.pve_update_info:
     cluster_name: sddc-cluster
   register: updates

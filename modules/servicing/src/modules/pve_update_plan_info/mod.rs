@@ -1,4 +1,5 @@
-//! `pve_update_plan_info`: which nodes a rolling update takes out of service, in which order. Pure: looks at nothing but its arguments.
+//! `pve_update_plan_info`: decides which nodes a rolling update takes out of service, and in which order. Uses only its
+//! arguments.
 
 mod plan;
 pub mod spec;
@@ -7,15 +8,15 @@ use ansible_module::{Failure, Module, Outcome};
 
 use spec::Args;
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {
     let plan = plan::plan(&args)?;
     let msg = match plan.order.as_slice() {
-        [] => "no node has to be updated".to_owned(),
-        order => format!("nodes are updated in this order: {}", order.join(", ")),
+        [] => "no node needs to be updated".to_owned(),
+        order => format!("nodes will be updated in this order: {}", order.join(", ")),
     };
     Ok(Outcome::new(false, msg)
         .with("order", plan.order)

@@ -1,4 +1,4 @@
-//! The order of a rolling update, and what each node's maintenance may ignore.
+//! Plans the order of a rolling update, and which maintenance refusals to ignore for each node.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::spec::Args;
 
-/// Packages that a node's line names.
-const NAMED: usize = 12;
+/// Maximum number of package names in a node's report line.
+const MAX_LISTED_PACKAGES: usize = 12;
 
 #[derive(Debug)]
 pub(super) struct Plan {
@@ -18,14 +18,14 @@ pub(super) struct Plan {
     pub(super) report: Vec<String>,
 }
 
-/// Refusals of a maintenance that do not apply before each step.
+/// Maintenance refusals to ignore before the package update and before the reboot.
 #[derive(Debug, Serialize)]
 pub(super) struct Ignored {
     packages: Vec<String>,
     reboot: Vec<String>,
 }
 
-/// A result of `pve_update`.
+/// The relevant fields of a `pve_update` result.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Updates {
@@ -47,34 +47,35 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let (mut due, mut ignore, mut report) = (Vec::new(), BTreeMap::new(), Vec::new());
     let mut may_reboot = Vec::new();
     for (name, result) in &args.updates {
-        let own = args.settings_of(name);
-        let wrong =
-            || format!("option \"updates\": {name} has no result of a successful sddc.pve.pve_update");
-        let updates = Updates::deserialize(result).with_context(wrong)?;
-        let is_due = updates.is_due.with_context(wrong)?;
-        let reboots = own.reboot && !updates.reasons().is_empty();
+        let settings = args.settings_of(name);
+        let invalid_result =
+            || format!("option \"updates\": {name} has no result from a successful run of sddc.pve.pve_update");
+        let updates = Updates::deserialize(result).with_context(invalid_result)?;
+        let is_due = updates.is_due.with_context(invalid_result)?;
+        let reboots = settings.reboot && !updates.reboot_reasons().is_empty();
         ensure!(
-            !(reboots && own.is_controller),
-            "You are running this on {name}, which must reboot. Nothing has changed. Run it from another machine, or with \
-             -e pve_update_reboot=never and reboot {name} yourself"
+            !(reboots && settings.is_controller),
+            "You are running this on {name}, which needs a reboot. Nothing was changed. Run the playbook from \
+             another host, or use -e pve_update_reboot=never and reboot {name} yourself"
         );
-        let is_behind = !updates.packages.is_empty() || !updates.unfinished.is_empty();
-        if is_due && (is_behind || updates.is_in_maintenance || own.reboot) {
+        let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty();
+        if is_due && (needs_update || updates.is_in_maintenance || settings.reboot) {
             due.push(((!updates.is_in_maintenance, !updates.has_monitor), name.clone()));
         }
-        ignore.insert(name.clone(), ignored(&own.ignore, reboots));
-        may_reboot.extend(own.reboot.then(|| name.clone()));
-        report.push(format!("{name}: {}", updates.line(own.reboot)));
+        ignore.insert(name.clone(), ignored(&settings.ignore, reboots));
+        may_reboot.extend(settings.reboot.then(|| name.clone()));
+        report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
     due.sort_by_key(|(rank, _)| *rank);
     Ok(Plan { order: due.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
 }
 
 fn ignored(accepted: &[String], reboots: bool) -> Ignored {
-    // A node that an earlier run has left out of service is not switched off.
+    // A node that an earlier run left out of service is not powered off.
     let always =
         accepted.iter().map(|id| id.trim()).filter(|id| !id.is_empty()).chain(["maintenance-forecast"]);
-    // Quorum and Ceph may depend on a node that stays on. An update can still ask for a reboot that was not foreseen.
+    // It does not matter if quorum or Ceph depends on a node that stays powered on. Both are still checked before a
+    // reboot, because an update can require one unexpectedly.
     let stays_on = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !reboots);
     Ignored {
         packages: always.clone().chain(stays_on).map(str::to_owned).collect(),
@@ -83,29 +84,29 @@ fn ignored(accepted: &[String], reboots: bool) -> Ignored {
 }
 
 impl Updates {
-    fn reasons(&self) -> Vec<&str> {
+    fn reboot_reasons(&self) -> Vec<&str> {
         self.reboot.iter().chain(&self.reboot_after).map(String::as_str).collect()
     }
 
-    fn line(&self, may_reboot: bool) -> String {
+    fn report_line(&self, may_reboot: bool) -> String {
         let names: Vec<&str> =
-            self.packages.iter().take(NAMED).map(|package| package.name.as_str()).collect();
+            self.packages.iter().take(MAX_LISTED_PACKAGES).map(|package| package.name.as_str()).collect();
         let mut parts = vec![match self.packages.len() {
             0 if self.unfinished.is_empty() => "up to date".to_owned(),
-            0 => format!("{} half configured", self.unfinished.join(", ")),
+            0 => format!("{} half-configured", self.unfinished.join(", ")),
             1 => format!("1 package ({})", names[0]),
             count => {
-                format!("{count} packages ({}{})", names.join(", "), if count > NAMED { ", …" } else { "" })
+                format!("{count} packages ({}{})", names.join(", "), if count > MAX_LISTED_PACKAGES { ", …" } else { "" })
             }
         }];
         if self.is_in_maintenance {
-            parts.push("out of service since an earlier run".to_owned());
+            parts.push("left out of service by an earlier run".to_owned());
         }
-        if !self.reasons().is_empty() {
+        if !self.reboot_reasons().is_empty() {
             parts.push(format!(
                 "{}: {}",
-                if may_reboot { "reboot" } else { "a reboot is due" },
-                self.reasons().join(", ")
+                if may_reboot { "reboot" } else { "reboot required" },
+                self.reboot_reasons().join(", ")
             ));
         }
         parts.join("; ")
@@ -133,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_out_of_service_goes_first_then_monitors_then_the_inventorys_order() {
+    fn order_is_out_of_service_nodes_then_monitors_then_inventory_order() {
         let plan = plan(&args()).unwrap();
         assert_eq!(plan.order, ["b", "c", "e", "d"]);
         assert_eq!(
@@ -141,18 +142,18 @@ mod tests {
             [
                 "e: 2 packages (apt, bash)",
                 "d: up to date; reboot: a new kernel",
-                "c: ceph half configured",
-                "b: up to date; out of service since an earlier run",
+                "c: ceph half-configured",
+                "b: up to date; left out of service by an earlier run",
                 "a: up to date"
             ]
         );
     }
 
     #[test]
-    fn a_node_that_only_lacks_a_reboot_keeps_its_guests_when_nothing_reboots() {
+    fn node_that_only_needs_a_reboot_is_skipped_when_reboots_are_disabled() {
         let plan = plan(&Args { reboot: false, controller: Some("d".into()), ..args() }).unwrap();
         assert_eq!(plan.order, ["b", "c", "e"]);
-        assert_eq!(plan.report[1], "d: up to date; a reboot is due: a new kernel");
+        assert_eq!(plan.report[1], "d: up to date; reboot required: a new kernel");
     }
 
     #[test]
@@ -165,10 +166,10 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_has_of_its_own_counts_for_it_alone() {
+    fn per_node_settings_apply_only_to_that_node() {
         let with = |reboot: bool| {
-            let own = json!([{"name": "d", "reboot": reboot, "is_controller": true, "ignore": []}]);
-            plan(&Args { settings: serde_json::from_value(own).unwrap(), ..args() })
+            let settings = json!([{"name": "d", "reboot": reboot, "is_controller": true, "ignore": []}]);
+            plan(&Args { settings: serde_json::from_value(settings).unwrap(), ..args() })
         };
         let plan = with(false).unwrap();
         assert_eq!(plan.order, ["b", "c", "e"]);
@@ -179,14 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn the_controller_is_not_rebooted() {
+    fn controller_is_not_rebooted() {
         let on = |name: &str| plan(&Args { controller: Some(name.into()), ..args() });
         assert!(on("d").unwrap_err().to_string().starts_with("You are running this on d,"));
         assert!(on("e").is_ok());
     }
 
     #[test]
-    fn a_node_that_was_not_looked_at_is_not_up_to_date() {
+    fn node_without_a_successful_result_is_an_error() {
         let mut args = args();
         args.updates.insert("f".into(), json!({"failed": true}));
         assert!(plan(&args).unwrap_err().to_string().contains("f has no result"));

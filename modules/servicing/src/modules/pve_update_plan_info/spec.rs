@@ -1,49 +1,49 @@
-//! The table of `pve_update_plan_info`.
+//! Options and documentation of `pve_update_plan_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, MSG};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Checked arguments.
+/// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// The result of M(sddc.pve.pve_update) on each node, by the node's name.
+    /// The result of M(sddc.pve.pve_update) for each node, keyed by node name.
     pub updates: Map<String, Value>,
-    /// Whether nodes that need a reboot get one.
+    /// Whether to reboot the nodes that need it.
     #[option(default = true)]
     pub reboot: bool,
-    /// The node on which Ansible runs, if any. The plan is refused if it has to reboot.
+    /// The node on which Ansible runs, if any. The plan is refused if this node would have to be rebooted.
     pub controller: Option<String>,
-    /// Refusals of M(sddc.pve.pve_maintenance) that you accept, by id.
+    /// IDs of the M(sddc.pve.pve_maintenance) refusals to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Nodes that have their own O(reboot), O(controller) and O(ignore).
+    /// Per-node overrides of O(reboot), O(controller) and O(ignore).
     #[option(default = [])]
     #[serde(default)]
     pub settings: Vec<Settings>,
 }
 
-/// What a node has of its own.
+/// Settings for a single node.
 #[derive(Clone, Deserialize, Options)]
 pub struct Settings {
-    /// Node name.
+    /// Name of the node.
     pub name: String,
-    /// As O(reboot).
+    /// Overrides O(reboot) for this node.
     #[option(default = true)]
     pub reboot: bool,
-    /// Whether Ansible runs on it.
+    /// Whether Ansible runs on this node.
     #[option(default = false)]
     pub is_controller: bool,
-    /// As O(ignore).
+    /// Overrides O(ignore) for this node.
     #[option(default = [])]
     pub ignore: Vec<String>,
 }
 
 impl Args {
-    /// What counts for a node.
+    /// Returns the effective settings for a node.
     pub(super) fn settings_of(&self, name: &str) -> Settings {
-        self.settings.iter().find(|own| own.name == name).cloned().unwrap_or_else(|| Settings {
+        self.settings.iter().find(|entry| entry.name == name).cloned().unwrap_or_else(|| Settings {
             name: name.to_owned(),
             reboot: self.reboot,
             is_controller: self.controller.as_deref() == Some(name),
@@ -52,7 +52,7 @@ impl Args {
     }
 }
 
-/// The table.
+/// Specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -63,33 +63,35 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("order", Kind::List, &["The nodes with anything to do, in their order."])
+        Ret::new("order", Kind::List, &["The nodes that need work, in the order in which they are updated."])
             .elements(Kind::Str)
             .sample(r#"["node2", "node1"]"#),
         Ret::new(
             "ignore",
             Kind::Dict,
             &[
-                "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before its C(packages) and its C(reboot).",
+                "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before the package update \
+                 (C(packages)) and before the reboot (C(reboot)).",
             ],
         ),
-        Ret::new("may_reboot", Kind::List, &["Nodes that get a reboot if they need one after their update."])
+        Ret::new("may_reboot", Kind::List, &["Nodes that are rebooted if their update requires it."])
             .elements(Kind::Str),
-        Ret::new("report", Kind::List, &["What will be done, a line for each node."]).elements(Kind::Str),
+        Ret::new("report", Kind::List, &["The planned actions, one line per node."]).elements(Kind::Str),
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Looks for updates, and installs them.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_update", "Finds and installs updates.")],
     author: AUTHOR,
     former_name: Some("pve_update_plan"),
     ..Spec::new(
         "pve_update_plan_info",
         "Plan the rolling update of a Proxmox VE cluster",
         &[
-            "A node that an earlier run left out of service goes first, then those with a Ceph monitor, then the others.",
+            "A node that an earlier run left out of service is updated first, followed by the nodes with a Ceph \
+             monitor, and then the rest.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Plan from what sddc.pve.pve_update returned on each node
+const EXAMPLES: &str = r#"- name: Plan the update from each node's sddc.pve.pve_update result
   sddc.pve.pve_update_plan_info:
     updates:
       node1: {is_due: false}

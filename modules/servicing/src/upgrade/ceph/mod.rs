@@ -96,7 +96,7 @@ struct Changed {
 fn faults(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
     let lost =
-        update::vital_losses(changes).into_iter().chain(removed.filter(|name| OF_DAEMONS.contains(name)));
+        update::essential_removals(changes).into_iter().chain(removed.filter(|name| OF_DAEMONS.contains(name)));
     let mut faults: Vec<String> = lost.map(|name| format!("apt would remove {name}")).collect();
     faults.extend(unreached(node, PACKAGE, to, changes)?);
     if let Some(Change { from: Some(from), to: Some(offered), .. }) =

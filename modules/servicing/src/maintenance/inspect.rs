@@ -1,4 +1,4 @@
-//! What runs on this node, and what the cluster has for it elsewhere. Reads only.
+//! Gathers facts about the guests on this node and the resources available to them on other nodes. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -12,25 +12,26 @@ use operation::audit;
 use tools::guests::{self, Kind};
 use tools::{ceph, ha_manager, lrm, names, tasks};
 
-use super::{Action, Facts, Guest, LOOK, Moved, Record, Request, Stopped, TOOL_TIMEOUT, record};
+use super::{Action, Facts, Guest, POLL_INTERVAL, Moved, Record, Request, Stopped, TOOL_TIMEOUT, record};
 
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 
-/// Names of the nodes that are out of service, by the record of it or by high availability's own mode.
+/// Returns the names of the nodes that are out of service, according to either their maintenance record or HA's
+/// maintenance mode.
 pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let mut names: BTreeSet<String> = record::out_of_service(node)?.into_iter().collect();
     names.extend(lrm::ManagerStatus::read(node)?.nodes_in_maintenance().map(str::to_owned));
     Ok(names)
 }
 
-/// Looks at this node. `nodes` report what the others have for guests.
-pub fn look(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Result<Facts> {
+/// Gathers the facts for planning on this node. `nodes` reports the resources that the other nodes provide to guests.
+pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Result<Facts> {
     let own = names::own_name(node)?;
     let conf = observe::shared_conf(node)?
-        .context("this node is not in a cluster: there is nowhere for its guests to go")?;
-    let (running, mut here) = (running(node, &own)?, Vec::new());
-    let has_machines = running.iter().any(|(_, kind)| *kind == Kind::Qemu);
-    let paused = if has_machines { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
+        .context("this node is not in a cluster, so there is no other node to migrate its guests to")?;
+    let (running, mut here) = (running_guests(node, &own)?, Vec::new());
+    let has_vms = running.iter().any(|(_, kind)| *kind == Kind::Qemu);
+    let paused = if has_vms { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
     for (vmid, kind) in running {
         let config = guests::config(node, &own, kind, vmid)?;
         let machine = if config.has_vnc_clipboard { guests::running_machine_type(node, vmid, TOOL_TIMEOUT)? } else { None };
@@ -44,15 +45,16 @@ pub fn look(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Resu
     Ok(Facts {
         guests: here,
         standing: MembershipState::query(node, &conf)?,
-        // Also those that somebody has put there by high availability's own mode.
+        // This includes nodes that the administrator has put into HA maintenance mode directly.
         in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha::Config::read(node)?.placement(),
         supplies: Supplies::read(node, rooms)?,
         tasks: tasks::running(node)?,
-        controller: controller(node)?,
-        // After a reboot, Ceph may be without a manager for a while, and then does not answer this.
+        controller: controller_addresses(node)?,
+        // Only needed when the node leaves. After a reboot, Ceph may have no manager for a while and cannot answer this
+        // query.
         ceph: if matches!(action, Action::Leave) { ceph::stop_blockers(node, &own)? } else { Vec::new() },
         ceph_restarts: match action {
             Action::Leave if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
@@ -62,35 +64,35 @@ pub fn look(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Resu
     })
 }
 
-/// Whether there is nothing to do.
+/// Returns whether the requested state has already been reached.
 pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<bool> {
-    let is_marked = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own));
+    let is_in_ha_maintenance = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own));
     Ok(match &request.action {
         Action::Leave => {
-            let is_known = Record::load(node, &facts.own)?.is_some_and(|record| !record.is_back);
+            let is_recorded = Record::load(node, &facts.own)?.is_some_and(|record| !record.is_back);
             let is_empty = facts.guests.iter().all(|guest| request.stays.contains(&guest.vmid));
-            is_known && is_empty && (facts.ha.is_none() || is_marked)
+            is_recorded && is_empty && (facts.ha.is_none() || is_in_ha_maintenance)
         }
-        Action::Return { .. } => Record::load(node, &facts.own)?.is_none() && !is_marked,
+        Action::Return { .. } => Record::load(node, &facts.own)?.is_none() && !is_in_ha_maintenance,
         Action::SendHome { to } => guests_of(node, to, &facts.own)?.is_empty(),
     })
 }
 
-/// Waits until this node has no guest that runs: for who is about to switch it off.
+/// Waits until no guest is running on this node. Call this before powering the node off.
 pub fn ensure_empty(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     let own = names::own_name(node)?;
-    deadline.wait(node, &format!("all guests to leave {own}"), LOOK, || {
-        let left: Vec<String> = running(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
+    deadline.wait(node, &format!("all guests to leave {own}"), POLL_INTERVAL, || {
+        let left: Vec<String> = running_guests(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
         Ok(if left.is_empty() { Progress::Done(()) } else { Progress::Pending(left.join(", ")) })
     })
 }
 
-/// Guests of this node that run, or those that are on it and off.
-pub(crate) fn running(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>> {
+/// Returns the ID and type of each guest that is running on this node.
+pub(crate) fn running_guests(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>> {
     let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
     let mut found = Vec::new();
     for kind in [Kind::Qemu, Kind::Lxc] {
-        // Each program takes a second: only who has such guests is asked.
+        // Each tool takes a second to run, so it is only called if the node has guests of its type.
         if here.iter().any(|guest| Kind::from_vmlist(&guest.kind) == kind) {
             found.extend(guests::running(node, kind, TOOL_TIMEOUT)?.into_iter().map(|vmid| (vmid, kind)));
         }
@@ -98,17 +100,18 @@ pub(crate) fn running(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>
     Ok(found)
 }
 
-pub(super) fn is_here(node: &Node, name: &str, vmid: u32) -> anyhow::Result<bool> {
+pub(super) fn is_on_node(node: &Node, name: &str, vmid: u32) -> anyhow::Result<bool> {
     Ok(observe::guests(node, name)?.contains(&vmid))
 }
 
-/// The mode of a node outlives the last resource, and the next one would find it so.
+/// Returns whether HA has resources or has a node in maintenance mode. The mode outlasts the last resource, and would
+/// affect the next resource that is added.
 pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
     let has_resources = node.pmxcfs().read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
     Ok(has_resources || lrm::ManagerStatus::read(node)?.has_node_in_maintenance())
 }
 
-/// Those of the guests that high availability manages, and the others.
+/// Splits guests into those that HA manages and the rest.
 pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
     if guests.is_empty() || !has_ha(node)? {
         return Ok((Vec::new(), guests));
@@ -117,20 +120,21 @@ pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(
     Ok(guests.into_iter().partition(|guest| status.manages(&guest.kind.sid(guest.vmid))))
 }
 
-/// Guests of another node that went to this one for its maintenance, and are here still.
+/// Returns the guests that were migrated to this node for the maintenance of node `name` and are still here.
 pub fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved>> {
     let here = observe::guests(node, own)?;
     let record = Record::load(node, name)?.unwrap_or_default();
     Ok(record.moved.into_iter().filter(|guest| guest.to == own && here.contains(&guest.vmid)).collect())
 }
 
-/// The IP address that Ansible comes from, and the MAC address that this node reaches it at (proc(5), `net/arp`).
-fn controller(node: &Node) -> anyhow::Result<Vec<String>> {
+/// Returns the IP address from which Ansible connects, and the MAC address at which this node reaches it (proc(5),
+/// `net/arp`).
+fn controller_addresses(node: &Node) -> anyhow::Result<Vec<String>> {
     let Some(connection) = audit::ssh_connection(node) else { return Ok(Vec::new()) };
     let address = connection.split(' ').next().unwrap_or_default().to_lowercase();
     let table = node.read("/proc/net/arp")?.unwrap_or_default();
     let neighbours = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let hardware = neighbours.filter(|words| words.first() == Some(&address.as_str()));
-    let hardware: Vec<String> = hardware.filter_map(|words| Some(words.get(3)?.to_lowercase())).collect();
+    let hardware = neighbours.filter(|columns| columns.first() == Some(&address.as_str()));
+    let hardware: Vec<String> = hardware.filter_map(|columns| Some(columns.get(3)?.to_lowercase())).collect();
     Ok([address].into_iter().chain(hardware).collect())
 }

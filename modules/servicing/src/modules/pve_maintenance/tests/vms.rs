@@ -1,12 +1,12 @@
-//! Virtual machines that are slow, paused, in a backup or replicated.
+//! Tests maintenance with VMs that are slow, paused, being backed up or replicated.
 
 use formats::replication::{JOBS, STATES};
 use host::Output;
 
 use super::*;
 
-/// pve3 with these machines, from 201 on.
-fn with(configs: &[&str]) -> Fake {
+/// Returns pve3 with one VM per configuration, numbered from 201.
+fn member_with_vms(configs: &[&str]) -> Fake {
     let fake =
         Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     fake.write("/etc/pve/storage.cfg", NAS);
@@ -16,9 +16,9 @@ fn with(configs: &[&str]) -> Fake {
     fake
 }
 
-fn calls(fake: &Fake, more: Value) -> Map<String, Value> {
+fn call_with(fake: &Fake, overrides: Value) -> Map<String, Value> {
     let mut all = args("present");
-    all.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    all.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
     call(fake, all)
 }
 
@@ -26,44 +26,44 @@ fn failed(stdout: &str, stderr: &str) -> Option<Result<Output, host::RunError>> 
     Some(Ok(Output { code: Some(255), stdout: stdout.to_owned(), stderr: stderr.to_owned() }))
 }
 
-fn ran(fake: &Fake, start: &str) -> Vec<String> {
-    fake.calls().into_iter().filter(|line| line.starts_with(start)).collect()
+fn commands_starting_with(fake: &Fake, prefix: &str) -> Vec<String> {
+    fake.calls().into_iter().filter(|line| line.starts_with(prefix)).collect()
 }
 
-const BOUND: &str = "hostpci0: 0000:01:00.0\n";
+const PCI_PASSTHROUGH: &str = "hostpci0: 0000:01:00.0\n";
 
 #[test]
-fn guests_stop_and_start_in_their_order_and_with_their_delays() {
-    let fake = with(&[
-        &format!("{BOUND}memory: 4096\nstartup: order=1,up=50,down=600\n"),
-        BOUND,
-        &format!("{BOUND}startup: order=2\n"),
+fn guests_stop_and_start_with_their_configured_order_and_delays() {
+    let fake = member_with_vms(&[
+        &format!("{PCI_PASSTHROUGH}memory: 4096\nstartup: order=1,up=50,down=600\n"),
+        PCI_PASSTHROUGH,
+        &format!("{PCI_PASSTHROUGH}startup: order=2\n"),
     ]);
-    calls(&fake, json!({"shutdown": [201, 202, 203], "timeout": 10}));
+    call_with(&fake, json!({"shutdown": [201, 202, 203], "timeout": 10}));
     assert_eq!(
-        ran(&fake, "qm shutdown"),
+        commands_starting_with(&fake, "qm shutdown"),
         ["qm shutdown 202 --timeout 180", "qm shutdown 203 --timeout 180", "qm shutdown 201 --timeout 600"]
     );
     let before = fake.machine().clock;
-    assert_eq!(calls(&fake, json!({"state": "absent", "timeout": 10}))["changed"], true);
+    assert_eq!(call_with(&fake, json!({"state": "absent", "timeout": 10}))["changed"], true);
     assert_eq!(fake.machine().guests.running, [201, 203, 202]);
     assert_eq!((fake.machine().clock - before).as_secs(), 50);
 }
 
 #[test]
-fn a_guest_that_powers_off_after_the_run_is_started_by_the_next() {
-    let fake = with(&[BOUND]);
+fn guest_that_powers_off_after_the_run_is_started_by_the_next_run() {
+    let fake = member_with_vms(&[PCI_PASSTHROUGH]);
     fake.on(|machine, cmd| {
         cmd.line().starts_with("qm shutdown").then(|| machine.clock += Duration::from_secs(180))?;
         failed("", "VM quit/powerdown failed - got timeout")
     });
-    let result = calls(&fake, json!({"shutdown": [201]}));
-    assert!(!result["msg"].as_str().unwrap().contains("undone"), "{result:?}");
+    let result = call_with(&fake, json!({"shutdown": [201]}));
+    assert!(!result["msg"].as_str().unwrap().contains("were rolled back"), "{result:?}");
     assert!(
         result["warnings"][0]
             .as_str()
             .unwrap()
-            .contains("VM 201 was asked to shut down, and may yet power off")
+            .contains("VM 201 was asked to shut down and may still power off")
     );
     fake.machine().guests.running.clear();
     call(&fake, args("absent"));
@@ -72,34 +72,34 @@ fn a_guest_that_powers_off_after_the_run_is_started_by_the_next() {
 }
 
 #[test]
-fn a_guest_that_does_not_start_is_ours_until_it_does_or_is_given_up() {
-    let fake = with(&[BOUND]);
-    calls(&fake, json!({"shutdown": [201]}));
+fn guest_that_fails_to_start_is_retried_until_it_starts_or_is_ignored() {
+    let fake = member_with_vms(&[PCI_PASSTHROUGH]);
+    call_with(&fake, json!({"shutdown": [201]}));
     fake.on(|_, cmd| (cmd.line() == "qm start 201").then(|| failed("", "no PCI device"))?);
     for _ in 0..2 {
         assert!(call(&fake, args("absent"))["msg"].as_str().unwrap().contains("no PCI device"));
     }
-    assert_eq!(calls(&fake, json!({"state": "absent", "ignore": ["guest-off"]}))["changed"], true);
+    assert_eq!(call_with(&fake, json!({"state": "absent", "ignore": ["guest-off"]}))["changed"], true);
     assert_eq!(call(&fake, args("absent"))["changed"], false);
 }
 
 #[test]
-fn a_paused_machine_is_not_planned_to_shut_down_and_a_refusal_ends_the_wait() {
-    let fake = with(&[BOUND]);
+fn shutdown_of_a_paused_vm_is_refused_without_waiting() {
+    let fake = member_with_vms(&[PCI_PASSTHROUGH]);
     fake.machine().guests.paused = vec![201];
-    let refused = calls(&fake, json!({"shutdown": [201]}));
+    let refused = call_with(&fake, json!({"shutdown": [201]}));
     assert!(refused["msg"].as_str().unwrap().ends_with("run \"qm resume 201\" first"), "{refused:?}");
-    // It is paused after the plan.
+    // The VM is paused only after the plan has been made.
     fake.answer("qm list --full", 0, "");
-    let result = calls(&fake, json!({"shutdown": [201]}));
-    assert!(result["msg"].as_str().unwrap().contains("keeps running: VM is paused"), "{result:?}");
+    let result = call_with(&fake, json!({"shutdown": [201]}));
+    assert!(result["msg"].as_str().unwrap().contains("is still running: VM is paused"), "{result:?}");
     assert!(fake.machine().clock < Duration::from_secs(10));
 }
 
 #[test]
-fn after_a_late_error_a_paused_machine_has_arrived_and_one_that_ran_runs() {
+fn after_a_late_migration_error_a_vm_is_resumed_unless_it_was_paused_before() {
     for was_paused in [true, false] {
-        let fake = with(&["scsi0: nas:201/a\n"]);
+        let fake = member_with_vms(&["scsi0: nas:201/a\n"]);
         fake.machine().guests.paused = Vec::from_iter(was_paused.then_some(201));
         fake.on(|machine, cmd| {
             cmd.line().starts_with("qm migrate").then(|| machine.put_guest(201, "qemu", "pve1", ""))?;
@@ -108,7 +108,7 @@ fn after_a_late_error_a_paused_machine_has_arrived_and_one_that_ran_runs() {
         });
         let result = call(&fake, args("present"));
         assert!(
-            result["changed"] == true && result["warnings"].to_string().contains("to tidy up"),
+            result["changed"] == true && result["warnings"].to_string().contains("to clean up"),
             "{result:?}"
         );
         assert_eq!(fake.machine().guests.paused.is_empty(), !was_paused);
@@ -116,47 +116,47 @@ fn after_a_late_error_a_paused_machine_has_arrived_and_one_that_ran_runs() {
 }
 
 #[test]
-fn a_backup_is_named_and_waited_for_also_on_a_node_without_running_guests() {
-    let fake = with(&[]);
+fn backup_is_reported_and_awaited_even_without_running_guests() {
+    let fake = member_with_vms(&[]);
     fake.machine().begin_task(7, "vzdump", "100");
-    let refused = calls(&fake, json!({"timeout": 100}));
+    let refused = call_with(&fake, json!({"timeout": 100}));
     assert!(
         refused["refusals"][0]
             .as_str()
             .unwrap()
-            .starts_with("[tasks-running] the backup of guest 100 did not end")
+            .starts_with("[tasks-running] the backup of guest 100 did not finish")
     );
-    let interim = calls(&fake, json!({"timeout": 50, "interim": 30}));
+    let interim = call_with(&fake, json!({"timeout": 50, "interim": 30}));
     assert_eq!(
         (&interim["msg"], &interim["changed"]),
-        (&json!("pve3 waits for the backup of guest 100"), &json!(false))
+        (&json!("pve3 is waiting for the backup of guest 100"), &json!(false))
     );
     let again = json!({"timeout": 50, "interim": 30, "resume": interim["resume"]});
-    assert_eq!(calls(&fake, again.clone())["failed"], true);
+    assert_eq!(call_with(&fake, again.clone())["failed"], true);
     fake.machine().end_task(7);
-    assert_eq!(calls(&fake, again)["msg"], "pve3 is out of service");
+    assert_eq!(call_with(&fake, again)["msg"], "pve3 is out of service");
 }
 
 #[test]
-fn a_look_ahead_does_not_refuse_the_lock_of_a_backup_that_runs() {
-    let fake = with(&["lock: backup\n"]);
+fn check_mode_accepts_the_lock_of_a_running_backup() {
+    let fake = member_with_vms(&["lock: backup\n"]);
     fake.machine().begin_task(7, "vzdump", "");
-    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
-    assert_eq!(foretold["report"], json!(["VM 201 migrates to pve1"]), "{foretold:?}");
-    assert_eq!(foretold["warnings"], json!(["pve3 waits for a backup"]));
+    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args("present")), true)));
+    assert_eq!(predicted["report"], json!(["VM 201 migrates to pve1"]), "{predicted:?}");
+    assert_eq!(predicted["warnings"], json!(["pve3 is waiting for a backup"]));
 }
 
 #[test]
-fn replication_is_waited_for_before_and_during_the_migration() {
-    let fake = with(&["scsi0: local:201/a\n"]);
+fn replication_is_awaited_before_and_during_the_migration() {
+    let fake = member_with_vms(&["scsi0: local:201/a\n"]);
     fake.write(JOBS, "local: 201-0\n\ttarget pve2\n");
     fake.write(STATES, r#"{"201":{"local/pve2":{"last_sync":4000000000,"pid":9,"ptime":42}}}"#);
     fake.machine().begin_process(9);
     assert!(
-        calls(&fake, json!({"timeout": 5}))["msg"]
+        call_with(&fake, json!({"timeout": 5}))["msg"]
             .as_str()
             .unwrap()
-            .contains("replication job 201-0 did not end")
+            .contains("replication job 201-0 did not finish")
     );
     fake.machine().end_task(9);
     let mut refusals = 0..3;
@@ -165,12 +165,12 @@ fn replication_is_waited_for_before_and_during_the_migration() {
         failed("", "can't lock file '/var/lock/pve-manager/pve-migrate-201' - got timeout")
     });
     assert_eq!(call(&fake, args("present"))["moved"][0]["to"], "pve2");
-    assert_eq!(ran(&fake, "qm migrate").len(), 4);
+    assert_eq!(commands_starting_with(&fake, "qm migrate").len(), 4);
 }
 
 #[test]
-fn migrations_may_take_longer_than_the_time_out() {
-    let fake = with(&["", ""]);
+fn migrations_may_take_longer_than_the_timeout() {
+    let fake = member_with_vms(&["", ""]);
     fake.on(|machine, cmd| {
         if cmd.line().starts_with("qm migrate") {
             assert!(cmd.has_idle_timeout);
@@ -182,8 +182,8 @@ fn migrations_may_take_longer_than_the_time_out() {
 }
 
 #[test]
-fn a_processor_that_does_not_do_sends_the_machine_to_the_next_node() {
-    let fake = with(&["cpu: Skylake-Server\n"]);
+fn vm_migrates_to_the_next_node_if_the_target_cpu_is_incompatible() {
+    let fake = member_with_vms(&["cpu: Skylake-Server\n"]);
     let log = "[pve1] kvm: Host doesn't support requested features";
     fake.on(move |_, cmd| {
         cmd.line().starts_with("qm migrate 201 pve1").then(|| failed(log, "migration problems"))?
@@ -193,60 +193,60 @@ fn a_processor_that_does_not_do_sends_the_machine_to_the_next_node() {
 }
 
 #[test]
-fn open_connections_move_along_where_both_nodes_can_do_that() {
+fn conntrack_state_is_migrated_if_both_nodes_support_it() {
     for code in [0, 1] {
-        let fake = with(&["net0: virtio=1,bridge=vmbr0,firewall=1\n"]);
+        let fake = member_with_vms(&["net0: virtio=1,bridge=vmbr0,firewall=1\n"]);
         fake.write("/usr/libexec/qemu-server/dbus-vmstate", "");
         fake.on(move |_, cmd| {
             cmd.line().contains(" test -f ").then(|| Ok(Output { code: Some(code), ..Output::default() }))
         });
         call(&fake, args("present"));
-        assert_eq!(ran(&fake, "qm migrate")[0].ends_with("--with-conntrack-state"), code == 0);
+        assert_eq!(commands_starting_with(&fake, "qm migrate")[0].ends_with("--with-conntrack-state"), code == 0);
     }
 }
 
 #[test]
-fn disks_that_were_copied_on_the_way_out_are_copied_on_the_way_back() {
-    let fake = with(&["scsi0: local:201/a\n"]);
-    calls(&fake, json!({"local_disks": true}));
+fn permission_to_copy_local_disks_also_applies_to_the_migration_back() {
+    let fake = member_with_vms(&["scsi0: local:201/a\n"]);
+    call_with(&fake, json!({"local_disks": true}));
     let record = fake.node().read("/etc/pve/priv/sddc-pve/maintenance/pve3.json").unwrap().unwrap();
-    // The same machine, as if it had come here from pve2.
-    let host = with(&["scsi0: local:201/a\n"]);
+    // Set up the same VM as if it had been migrated here from pve2.
+    let host = member_with_vms(&["scsi0: local:201/a\n"]);
     host.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
-    assert_eq!(calls(&host, json!({"node": "pve2", "state": "absent"}))["changed"], true);
-    assert_eq!(ran(&host, "qm migrate"), ["qm migrate 201 pve2 --online --with-local-disks"]);
+    assert_eq!(call_with(&host, json!({"node": "pve2", "state": "absent"}))["changed"], true);
+    assert_eq!(commands_starting_with(&host, "qm migrate"), ["qm migrate 201 pve2 --online --with-local-disks"]);
 }
 
 #[test]
-fn a_failure_after_guests_have_moved_is_not_called_undone() {
-    let fake = with(&["", ""]);
+fn failure_after_guests_have_moved_is_not_reported_as_rolled_back() {
+    let fake = member_with_vms(&["", ""]);
     fake.machine().guests.stuck = vec![202];
     let result = call(&fake, args("present"));
     assert!(
-        !result["msg"].as_str().unwrap().contains("undone") && result["rolled_back"] == false,
+        !result["msg"].as_str().unwrap().contains("were rolled back") && result["rolled_back"] == false,
         "{result:?}"
     );
     assert!(result["warnings"].to_string().contains("201 on pve1"));
 }
 
 #[test]
-fn a_backup_is_waited_for_before_guests_go_back() {
-    let fake = with(&[""]);
+fn backup_is_awaited_before_guests_migrate_back() {
+    let fake = member_with_vms(&[""]);
     call(&fake, args("present"));
     let record = fake.node().read("/etc/pve/priv/sddc-pve/maintenance/pve3.json").unwrap().unwrap();
-    let host = with(&[""]);
+    let host = member_with_vms(&[""]);
     host.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
     host.machine().begin_task(7, "vzdump", "");
     let back = json!({"node": "pve2", "state": "absent", "timeout": 20});
-    let refused = calls(&host, back.clone());
-    assert!(refused["msg"].as_str().unwrap().contains("[tasks-running] a backup did not end"), "{refused:?}");
+    let refused = call_with(&host, back.clone());
+    assert!(refused["msg"].as_str().unwrap().contains("[tasks-running] a backup did not finish"), "{refused:?}");
     host.machine().end_task(7);
-    calls(&host, back);
-    assert_eq!(ran(&host, "qm migrate"), ["qm migrate 201 pve2 --online"]);
+    call_with(&host, back);
+    assert_eq!(commands_starting_with(&host, "qm migrate"), ["qm migrate 201 pve2 --online"]);
 }
 
 #[test]
-fn attempts_of_high_availability_that_met_a_replication_do_not_count() {
+fn ha_migration_attempts_blocked_by_replication_do_not_count_as_failures() {
     let attempt = json!({"exit_code": 1, "sid": "vm:102", "state": "migrate"});
     for (seconds, text) in [(60, "pve3 is out of service"), (2, "2 migrations failed")] {
         let fake = member();
@@ -264,9 +264,9 @@ fn attempts_of_high_availability_that_met_a_replication_do_not_count() {
 }
 
 #[test]
-fn high_availability_has_time_for_as_long_as_its_migration_makes_progress() {
+fn ha_does_not_time_out_while_its_migration_makes_progress() {
     for (step, text) in
-        [(1, "pve3 is out of service"), (0, "nothing has moved within pve_maintenance_timeout")]
+        [(1, "pve3 is out of service"), (0, "no migration made progress within pve_maintenance_timeout")]
     {
         let (fake, mut copied) = (member(), 0);
         fake.machine().guests.polls_until_evacuated = 10;
@@ -280,7 +280,7 @@ fn high_availability_has_time_for_as_long_as_its_migration_makes_progress() {
             }
             None
         });
-        let result = calls(&fake, json!({"timeout": 200}));
+        let result = call_with(&fake, json!({"timeout": 200}));
         assert!(result["msg"].as_str().unwrap().contains(text), "{result:?}");
     }
 }
