@@ -1,5 +1,5 @@
-//! Makes what is missing. Every step is looked for before it is taken, so one that was cut off is taken again, and what is there
-//! stays as it is.
+//! Creates the missing Ceph components. Each step is derived from the current state just before it runs, so an
+//! interrupted step is repeated and existing components are left unchanged.
 
 use std::time::Duration;
 
@@ -11,160 +11,166 @@ use operation::Run;
 use serde_json::Value;
 use tools::{apt, apt_get, ceph, disks, pvesm, services};
 
-use super::did::Did;
-use super::look::{conf, installed, status};
-use super::missing::{LISTS, STAGES, Step, has, pools};
-use super::place::{self, Place};
+use super::step_log::StepLog;
+use super::facts::{conf, installed, status};
+use super::missing::{LIST_TIMEOUT, STAGES, Step, has_daemon, pools};
+use super::reservation::{self, Reservation};
 use super::{
-    Request, Service, attempt, ceph_json, firewall, last_lines, plan, pveceph, release, run_ceph, succession,
+    Request, Service, failed_osd, ceph_json, firewall, last_lines, plan, pveceph, release, run_ceph, config_keys,
 };
 
-/// A daemon is up within seconds; a monitor that has to fetch a large store needs longer.
-const UP: Duration = Duration::from_secs(180);
-/// Each `ceph` starts Python, and takes the processor from the daemon that is awaited.
-const LOOK: Duration = Duration::from_secs(1);
-/// Managers report every two seconds.
-const REPORTED: Duration = Duration::from_secs(15);
+/// Timeout for a daemon to start. This usually takes seconds, but a monitor that has to fetch a large store needs
+/// longer.
+const START_TIMEOUT: Duration = Duration::from_secs(180);
+/// Interval between status queries. Each `ceph` call starts Python and competes for CPU time with the daemon that is
+/// starting.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for a new storage to become active. Managers report their statistics every two seconds.
+const STORAGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Makes it.
-pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let mut did = Did::default();
+/// Runs the pending steps of each stage in order.
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    let mut log = StepLog::default();
     for stage in STAGES {
         for step in stage(run.node, request)? {
-            did.step(run, step.line(), |run| carry_out(run, request, &step))?;
+            log.step(run, step.name(), |run| apply_step(run, request, &step))?;
             match &step {
                 Step::Pool(DesiredPool { name, storage: true, .. }) | Step::Storage(name) => {
-                    try_storage(run, name)
+                    warn_if_storage_inactive(run, name)
                 }
                 _ => {}
             }
         }
     }
-    Ok(did.into_result())
+    Ok(log.into_result())
 }
 
-/// An older pve-storage takes the storage, and then can't read the key of a current Ceph.
-fn try_storage(run: &mut Run<'_>, name: &str) {
-    // A new pool has no figures until a manager has reported them.
-    let seen = run.deadline.within(run.node, REPORTED).wait(run.node, "it to be active", LOOK, || {
-        Ok(match pvesm::active(run.node, LISTS)?.contains_key(name) {
+/// Warns if a new storage does not become active. An older pve-storage accepts the storage but cannot read the key of a
+/// current Ceph release.
+fn warn_if_storage_inactive(run: &mut Run<'_>, name: &str) {
+    // A new pool has no statistics until a manager has reported them.
+    let activation = run.deadline.within(run.node, STORAGE_TIMEOUT).wait(run.node, "the storage to become active", POLL_INTERVAL, || {
+        Ok(match pvesm::active(run.node, LIST_TIMEOUT)?.contains_key(name) {
             true => Progress::Done(()),
             false => Progress::Pending("inactive".to_owned()),
         })
     });
-    if let Err(error) = seen {
+    if let Err(error) = activation {
         run.warn(format!(
-            "the new storage {name} may not work ({error:#}): \"pvesm status\" says why. Where Proxmox VE is older than its Ceph, \
-             run sddc.pve.update"
+            "the new storage {name} may not work ({error:#}): \"pvesm status\" shows the cause. If Proxmox VE is \
+             older than its Ceph release, run sddc.pve.update"
         ));
     }
 }
 
-fn carry_out(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<String> {
+fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<String> {
     let own = &request.own;
     match step {
         Step::Firewall(networks) => firewall::open(run, networks).map(|()| String::new()),
         Step::Install => install(run, request),
         Step::Init => {
             let network = request.network.as_deref().unwrap_or_default();
-            let beside = request.cluster_network.as_deref().unwrap_or(network);
-            let output = pveceph(run, &["init", "--network", network, "--cluster-network", beside])?;
-            let there = conf(run.node)?.map(|conf| conf.public_network).unwrap_or_default();
+            let cluster_network = request.cluster_network.as_deref().unwrap_or(network);
+            let output = pveceph(run, &["init", "--network", network, "--cluster-network", cluster_network])?;
+            let actual = conf(run.node)?.map(|conf| conf.public_network).unwrap_or_default();
             ensure!(
-                there == network,
-                "ceph.conf has {there:?} as its public network: {}",
+                actual == network,
+                "the public network in ceph.conf is {actual:?} instead of the requested one: {}",
                 last_lines(&output)
             );
             Ok(format!("network {network}"))
         }
-        Step::Former(daemon) => super::former::bring_back(run, daemon, own).map(|()| String::new()),
+        Step::Restore(daemon) => super::reinstall::restore_daemon(run, daemon, own).map(|()| String::new()),
         Step::Service(service) => {
-            let kind = service.word();
+            let kind = service.short_name();
             let output = match ceph::daemon_id(&ceph::local_daemons(run.node)?, kind, own) {
-                // Made by a run that was cut off, or stopped since.
+                // The daemon was created by an interrupted run, or has been stopped since.
                 Some(id) => {
                     let unit = format!("ceph-{kind}@{id}.service");
-                    let output = services::systemctl(run.node, &["enable", "--now", &unit], UP);
+                    let output = services::systemctl(run.node, &["enable", "--now", &unit], START_TIMEOUT);
                     output.err().map(|error| error.to_string())
                 }
-                // PVE/API2/Ceph/MDS.pm, `createmds`: such an id can't begin with a digit.
+                // The ID of a metadata server cannot start with a digit (PVE/API2/Ceph/MDS.pm, `createmds`).
                 None if *service == Service::Mds
                     && own.starts_with(|letter: char| letter.is_ascii_digit()) =>
                 {
                     Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own}")])?))
                 }
-                None => Some(create(run, kind)?),
+                None => Some(create_daemon(run, kind)?),
             };
-            let what = format!("the {} of {own} ({})", service.title(), output.unwrap_or_default());
-            wait(run, &what, |status| has(status, *service, own))?;
+            let what = format!("the {} on {own} to start ({})", service.display_name(), output.unwrap_or_default());
+            wait_for_status(run, &what, |status| has_daemon(status, *service, own))?;
             Ok(String::new())
         }
-        Step::Osd(osd, disk) => make_osd(run, request, osd, disk),
-        Step::Pool(pool) => make_pool(run, request, pool),
+        Step::Osd(osd, disk) => add_osd(run, request, osd, disk),
+        Step::Pool(pool) => create_pool(run, request, pool),
         Step::Settings(name, changes) => {
             let options: Vec<String> =
                 changes.iter().flat_map(|(key, value)| [format!("--{key}"), value.clone()]).collect();
             let args: Vec<&str> =
                 ["pool", "set", name].into_iter().chain(options.iter().map(String::as_str)).collect();
             let output = pveceph(run, &args)?;
-            let left = pools(run.node, request)?;
-            let is_left = left.iter().any(|one| matches!(one, Step::Settings(pool, _) if pool == name));
+            let pending = pools(run.node, request)?;
+            let is_pending = pending.iter().any(|one| matches!(one, Step::Settings(pool, _) if pool == name));
             let remedy = match changes.contains(&("size", "1".to_owned())) {
                 true => format!(
-                    ". One failed disk loses such a pool. If you mean it: \"ceph config set mon mon_allow_pool_size_one true\", \
-                     \"ceph osd pool set {name} size 1 {}\"",
-                    place::REALLY
+                    ". With a single copy, one disk failure destroys the pool. To accept this risk, run \"ceph \
+                     config set mon mon_allow_pool_size_one true\" and \"ceph osd pool set {name} size 1 {}\"",
+                    reservation::CONFIRM_FLAG
                 ),
                 false => String::new(),
             };
-            ensure!(!is_left, "Ceph refused it: {}{remedy}", last_lines(&output));
+            ensure!(!is_pending, "Ceph rejected the pool settings: {}{remedy}", last_lines(&output));
             Ok(String::new())
         }
         Step::Storage(name) => {
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
-            let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
+            let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
             let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
             let own = LocalCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(own.has_pool(&text, name), "pvesm added no storage: {}", last_lines(&output));
+            ensure!(own.has_pool(&text, name), "pvesm did not add the storage: {}", last_lines(&output));
             Ok(String::new())
         }
         Step::Filesystem(name) => {
             let output =
                 pveceph(run, &["fs", "create", "--name", name, "--pg_num", "32", "--add-storage", "1"])?;
-            let left = pools(run.node, request)?;
-            ensure!(!left.contains(step), "Ceph has no file system {name}: {}", last_lines(&output));
-            match left.iter().find(|step| matches!(step, Step::FilesStorage(_))) {
-                Some(step) => carry_out(run, request, step),
+            let pending = pools(run.node, request)?;
+            ensure!(!pending.contains(step), "the file system {name} was not created: {}", last_lines(&output));
+            match pending.iter().find(|step| matches!(step, Step::FilesystemStorage(_))) {
+                Some(step) => apply_step(run, request, step),
                 None => Ok(String::new()),
             }
         }
-        Step::FilesStorage(name) => {
-            run.deadline.within(run.node, UP).wait(
+        Step::FilesystemStorage(name) => {
+            run.deadline.within(run.node, START_TIMEOUT).wait(
                 run.node,
-                "a metadata server to be active",
-                LOOK,
+                "a metadata server to become active",
+                POLL_INTERVAL,
                 || {
                     Ok(match ceph_json(run.node, &["mds", "stat"])?.to_string().contains("up:active") {
                         true => Progress::Done(()),
-                        false => Progress::Pending("none is".to_owned()),
+                        false => Progress::Pending("no metadata server is active".to_owned()),
                     })
                 },
             )?;
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
-            let output = run.node.run(&Cmd::new("pvesm", args, LISTS))?;
+            let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
             let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
             let own = LocalCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(own.has_filesystem(&text, name), "pvesm added no storage: {}", last_lines(&output));
+            ensure!(own.has_filesystem(&text, name), "pvesm did not add the storage: {}", last_lines(&output));
             Ok(String::new())
         }
     }
 }
 
-/// Has `pveceph` make a daemon, and returns what it said. Proxmox VE believes in the monitor of a Ceph that was purged until that node's
-/// pvestatd has seen the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`), and makes no first one meanwhile.
-fn create(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
-    let what = "Proxmox VE to forget the monitors of the former Ceph (all nodes must be on)";
-    run.deadline.within(run.node, UP).wait(run.node, what, LOOK, || {
+/// Creates a daemon with `pveceph` and returns the last lines of its output.
+///
+/// After a purge, Proxmox VE keeps listing a monitor of the old Ceph cluster until the pvestatd of that node has read
+/// the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`). Until then it refuses to create the first
+/// monitor, so the command is retried.
+fn create_daemon(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
+    let what = "Proxmox VE to discard the monitors of the previous Ceph cluster (all nodes must be online)";
+    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, what, POLL_INTERVAL, || {
         let message = last_lines(&pveceph(run, &[kind, "create"])?);
         let is_stale = message.contains("despite configured monitors") && !ceph::is_used(run.node)?;
         Ok(if is_stale { Progress::Pending(message) } else { Progress::Done(message) })
@@ -180,58 +186,64 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     };
     let mut args = vec!["DEBIAN_FRONTEND=noninteractive", "pveceph", "install", "--repository", repository];
     args.extend(request.version.iter().flat_map(|version| ["--version", version.as_str()]));
-    // Before pve-manager 9.1.13 it calls Tentacle experimental, and asks. Who names a release has chosen it.
+    // Before pve-manager 9.1.13, `pveceph` treats Tentacle as experimental and asks for confirmation. Specifying a
+    // release explicitly counts as that confirmation.
     args.extend(request.version.iter().flat_map(|_| ["--allow-experimental", "1"]));
-    // dpkg is not stopped for a deadline that has just passed.
-    let limit = run.deadline.remaining(run.node) + Duration::from_secs(120);
-    apt_get::configure_pending(run.node, limit)?;
-    // apt-get is called without --yes.
-    let output = apt_get::retry_while_locked(run.node, limit, |left| {
+    // Allow extra time so that dpkg is not killed when the deadline has only just passed.
+    let timeout = run.deadline.remaining(run.node) + Duration::from_secs(120);
+    apt_get::configure_pending(run.node, timeout)?;
+    // `pveceph` calls apt-get without --yes, so the confirmation is sent on standard input.
+    let output = apt_get::retry_while_locked(run.node, timeout, |left| {
         Ok(run.node.run(&Cmd::new("env", args.iter().copied(), left).stdin(SecretString::from("y\n")))?)
     })?;
     let (version, missing) = installed(run.node)?;
     ensure!(
         missing.is_empty(),
-        "{} are still missing: {}: check that apt can read the repository {repository}, or choose another with pve_ceph_repository",
+        "packages are still missing after the installation ({}): {}: check that apt can read the {repository} \
+         repository, or choose another one with pve_ceph_repository",
         missing.join(", "),
         last_lines(&output)
     );
     let version = version.unwrap_or_default();
-    // Another source on the node may offer a newer one, which apt takes whatever pveceph was asked for.
-    if let Some(wanted) = request.version.as_deref().and_then(release::number) {
+    // If another package source on the node offers a newer release, apt installs it regardless of the release passed to
+    // `pveceph`.
+    if let Some(requested) = request.version.as_deref().and_then(release::number) {
         ensure!(
-            release::major(&version) == Some(wanted),
-            "apt has installed Ceph {version}, not release {wanted} as asked: see with \"apt-cache policy ceph-osd\" \
-             which package source offers it, and remove that before any daemon of Ceph is created on this node"
+            release::major(&version) == Some(requested),
+            "apt has installed Ceph {version} instead of the requested release {requested}: find the package source \
+             that provides it with \"apt-cache policy ceph-osd\", and remove that source before any Ceph daemon is \
+             created on this node"
         );
     }
     Ok(version)
 }
 
-fn make_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) -> anyhow::Result<String> {
+fn add_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) -> anyhow::Result<String> {
     let own = &request.own;
-    // Time has passed since the look, and what comes now overwrites the disk.
-    if let Some(fault) = disks::current_problem(run.node, own, disk)? {
-        anyhow::bail!("{} is not empty any more: {fault}", osd.device);
+    // Check the disk again, because it may have changed since it was inspected and the next step overwrites it.
+    if let Some(problem) = disks::current_problem(run.node, own, disk)? {
+        anyhow::bail!("{} is no longer empty: {problem}", osd.device);
     }
     for id in &request.replaces {
-        succession::note(run.node, *id)?;
+        config_keys::mark_replaced(run.node, *id)?;
     }
-    let heir =
-        DesiredOsd { class: osd.class.clone().or(inherited(run.node, &request.replaces)?), ..osd.clone() };
-    let osd = &heir;
+    let with_class =
+        DesiredOsd { class: osd.class.clone().or(inherited_class(run.node, &request.replaces)?), ..osd.clone() };
+    let osd = &with_class;
     let count = osd.osds.unwrap_or(1);
-    // More than one have no common number.
-    let place = if count == 1 { place::take(run, own) } else { Ok(None) };
-    let made = place.and_then(|place| create_osd(run, own, osd, disk, place.as_ref()));
-    // A place that nobody took is kept for the next run.
-    place::restore(run)?;
-    made
+    // Several OSDs on one disk cannot share a single reserved ID.
+    let reserved = if count == 1 { reservation::take(run, own) } else { Ok(None) };
+    let created = reserved.and_then(|reserved| create_osd(run, own, osd, disk, reserved.as_ref()));
+    // If the reserved ID was not used, keep it for the next run.
+    reservation::restore(run)?;
+    created
 }
 
-/// The class of the OSDs whose data a new one takes over, where a pool uses that class alone: its data has no place on another, and what Ceph
-/// finds by itself may be one, as where somebody has set the old one's by hand.
-fn inherited(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<String>> {
+/// Returns the device class of the OSDs being replaced, if a pool is restricted to that class.
+///
+/// Such a pool cannot store data on an OSD of another class. Ceph may detect a different class for the new OSD, for
+/// example if the class of the old one was set manually.
+fn inherited_class(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<String>> {
     if replaces.is_empty() {
         return Ok(None);
     }
@@ -249,17 +261,17 @@ fn create_osd(
     own: &str,
     osd: &DesiredOsd,
     disk: &Disk,
-    place: Option<&Place>,
+    reserved: Option<&Reservation>,
 ) -> anyhow::Result<String> {
     let before = status(run.node)?.osds.get(own).cloned().unwrap_or_default();
     let mut args = vec!["osd".to_owned(), "create".to_owned(), disk.device.clone()];
     let mut add = |key: &str, value: String| args.extend([format!("--{key}"), value]);
-    let class = osd.class.as_ref().or(place.map(|place| &place.class).filter(|class| !class.is_empty()));
+    let class = osd.class.as_ref().or(reserved.map(|reserved| &reserved.class).filter(|class| !class.is_empty()));
     if let Some(class) = class {
         add("crush-device-class", class.clone());
     }
     if let Some(name) = &osd.db_device {
-        let all = disks::list(run.node, own, LISTS)?;
+        let all = disks::list(run.node, own, LIST_TIMEOUT)?;
         add("db_dev", plan::database(&all, name, true)?.device.clone());
     }
     if let Some(size) = osd.db_size {
@@ -275,27 +287,27 @@ fn create_osd(
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let output = pveceph(run, &args)?;
     if !output.is_success() {
-        let left = attempt::undo(run.node, own, &disk.path).err();
-        let left = left.map(|error| format!("; {} could not be emptied again: {error:#}", osd.device));
-        anyhow::bail!("pveceph osd create fails: {}{}", attempt::cause(&output), left.unwrap_or_default());
+        let wipe_error = failed_osd::roll_back(run.node, own, &disk.path).err();
+        let wipe_error = wipe_error.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
+        anyhow::bail!("pveceph osd create did not succeed: {}{}", failed_osd::cause(&output), wipe_error.unwrap_or_default());
     }
-    let what = format!("{count} more OSD on {own} ({})", last_lines(&output));
+    let what = format!("{count} new OSD(s) on {own} ({})", last_lines(&output));
     let is_new = |id: &&u32| !before.contains(id);
-    wait(run, &what, |status| {
+    wait_for_status(run, &what, |status| {
         status.osds.get(own).is_some_and(|ids| ids.iter().filter(is_new).count() >= count as usize)
     })?;
-    // Its place was kept "out", and Ceph puts no data on an OSD that stays so.
-    if let Some(place) = place
-        && super::osds::list(run.node)?.iter().any(|osd| osd.id == place.id && !osd.is_in)
+    // The reserved ID was marked "out", and Ceph stores no data on an OSD in that state.
+    if let Some(reserved) = reserved
+        && super::osds::list(run.node)?.iter().any(|osd| osd.id == reserved.id && !osd.is_in)
     {
-        run_ceph(run.node, &["osd", "in", &place.id.to_string()])?;
+        run_ceph(run.node, &["osd", "in", &reserved.id.to_string()])?;
     }
-    let there = status(run.node)?.osds.remove(own).unwrap_or_default();
-    let new: Vec<String> = there.iter().filter(is_new).map(|id| format!("osd.{id}")).collect();
+    let after = status(run.node)?.osds.remove(own).unwrap_or_default();
+    let new: Vec<String> = after.iter().filter(is_new).map(|id| format!("osd.{id}")).collect();
     Ok(new.join(", "))
 }
 
-fn make_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyhow::Result<String> {
+fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyhow::Result<String> {
     let (size, min_size) = (pool.initial_size().to_string(), pool.initial_min_size().to_string());
     let (pg_num, autoscale) =
         (pool.pg_num.unwrap_or(32).to_string(), pool.autoscale.as_deref().unwrap_or("on"));
@@ -307,21 +319,21 @@ fn make_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyhow
     args.extend(ratio.iter().flat_map(|ratio| ["--target_size_ratio", ratio.as_str()]));
     args.extend(["--add_storages", if pool.storage { "1" } else { "0" }]);
     let output = pveceph(run, &args)?;
-    // It ends with 0 when it failed.
-    let left = pools(run.node, request)?;
-    let is_left = left.iter().any(|one| matches!(one, Step::Pool(other) if other.name == pool.name));
-    ensure!(!is_left, "Ceph has no pool {}: {}", pool.name, last_lines(&output));
-    // Also when Ceph has refused one of its settings.
-    match left.iter().find(|one| matches!(one, Step::Settings(name, _) if *name == pool.name)) {
-        Some(step) => carry_out(run, request, step),
+    // `pveceph pool create` exits with 0 even when it fails.
+    let pending = pools(run.node, request)?;
+    let is_pending = pending.iter().any(|one| matches!(one, Step::Pool(other) if other.name == pool.name));
+    ensure!(!is_pending, "the pool {} was not created: {}", pool.name, last_lines(&output));
+    // It also exits with 0 when Ceph rejects one of the pool's settings.
+    match pending.iter().find(|one| matches!(one, Step::Settings(name, _) if *name == pool.name)) {
+        Some(step) => apply_step(run, request, step),
         None => Ok(String::new()),
     }
 }
 
-pub(super) fn wait(run: &Run<'_>, what: &str, is_so: impl Fn(&Status) -> bool) -> anyhow::Result<()> {
-    run.deadline.within(run.node, UP).wait(run.node, what, LOOK, || {
+pub(super) fn wait_for_status(run: &Run<'_>, what: &str, condition: impl Fn(&Status) -> bool) -> anyhow::Result<()> {
+    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, what, POLL_INTERVAL, || {
         Ok(match status(run.node) {
-            Ok(status) if is_so(&status) => Progress::Done(()),
+            Ok(status) if condition(&status) => Progress::Done(()),
             Ok(status) => Progress::Pending(format!("monitors in quorum: {}", status.quorum.join(", "))),
             Err(error) => Progress::Pending(format!("{error:#}")),
         })

@@ -1,5 +1,8 @@
-//! Proxmox VE's firewall lets other nodes reach the API, ssh and corosync by itself, and nothing of Ceph (PVE/Firewall.pm,
-//! `enable_host_firewall`): without a rule the second monitor never gets an answer. The rules are for all nodes, one for each network.
+//! Opens the Proxmox VE firewall for Ceph.
+//!
+//! The firewall automatically allows API, SSH and corosync traffic between nodes, but no Ceph traffic (PVE/Firewall.pm,
+//! `enable_host_firewall`). Without a rule, the second monitor never gets a response. The rules apply to the whole
+//! cluster, with one rule per network.
 
 use std::time::Duration;
 
@@ -9,26 +12,27 @@ use operation::Run;
 use operation::cluster_lock::ClusterLock;
 use tools::pve_firewall::{self, HOST_IN, LOAD_TIMEOUT};
 
-/// The comment of our rules.
+/// The comment that identifies the rules added by this collection.
 const MARK: &str = "# sddc.pve.ceph";
-/// Proxmox VE's own name for Ceph's ports.
+/// The start of a rule that uses the Proxmox VE macro for the Ceph ports.
 const MACRO: &str = "IN Ceph(ACCEPT)";
 
-/// Networks from which Ceph is let in; `None` where the firewall filters nothing on this node.
-pub(super) fn look(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
+/// Returns the sources from which Ceph traffic is allowed, or `None` if the firewall is disabled on this node.
+pub(super) fn allowed_sources(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     if !pve_firewall::is_enabled(node)? {
         return Ok(None);
     }
-    Ok(Some(let_in(&node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default())))
+    Ok(Some(parse_sources(&node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default())))
 }
 
-/// Sources of all rules that let Ceph in, the administrator's own too. One of ours that was switched off, with a "|" before it, counts: nobody
-/// switches it on again unasked.
-fn let_in(text: &str) -> Vec<String> {
+/// Returns the sources of all rules that allow Ceph traffic, including the administrator's own rules.
+///
+/// One of our rules still counts if it was disabled with a leading "|", so that it is never re-enabled automatically.
+fn parse_sources(text: &str) -> Vec<String> {
     let rule = |line: &str| {
         let line = line.trim();
-        let is_off = line.starts_with('|') && line.ends_with(MARK);
-        line.trim_start_matches(if is_off { "|" } else { "" }).strip_prefix(MACRO).map(str::to_owned)
+        let is_disabled = line.starts_with('|') && line.ends_with(MARK);
+        line.trim_start_matches(if is_disabled { "|" } else { "" }).strip_prefix(MACRO).map(str::to_owned)
     };
     let mut found = Vec::new();
     for rule in text.lines().filter_map(rule) {
@@ -36,7 +40,7 @@ fn let_in(text: &str) -> Vec<String> {
         let value = |key: &str| words.iter().position(|word| *word == key).and_then(|at| words.get(at + 1));
         match value("-source") {
             Some(sources) => found.extend(sources.split(',').map(str::to_owned)),
-            // One for a single interface or address is not for all of Ceph.
+            // A rule that is limited to one interface or address does not cover all Ceph traffic.
             None if words.iter().all(|word| !word.starts_with('-') || *word == "-log") => {
                 found.extend(["0.0.0.0/0".to_owned(), "::/0".to_owned()]);
             }
@@ -46,42 +50,43 @@ fn let_in(text: &str) -> Vec<String> {
     found
 }
 
-/// Networks from which Ceph is not let in yet.
-pub(super) fn lacking(wanted: &[Network], let_in: &[String]) -> Vec<Network> {
-    let open: Vec<Network> = let_in.iter().filter_map(|source| source.parse().ok()).collect();
+/// Returns the networks that no allowed source covers, without duplicates.
+pub(super) fn blocked_networks(networks: &[Network], allowed: &[String]) -> Vec<Network> {
+    let open: Vec<Network> = allowed.iter().filter_map(|source| source.parse().ok()).collect();
     let is_closed = |network: &&Network| !open.iter().any(|open| open.covers(network));
-    let mut lacking: Vec<Network> = Vec::new();
-    for network in wanted.iter().filter(is_closed) {
-        if !lacking.contains(network) {
-            lacking.push(*network);
+    let mut blocked: Vec<Network> = Vec::new();
+    for network in networks.iter().filter(is_closed) {
+        if !blocked.contains(network) {
+            blocked.push(*network);
         }
     }
-    lacking
+    blocked
 }
 
-/// Whether anything is to be done so that these networks reach Ceph on this node.
-pub(super) fn is_due(node: &Node, networks: &[Network]) -> anyhow::Result<bool> {
-    Ok(match look(node)? {
+/// Returns whether a rule for one of these networks is missing or not yet loaded on this node.
+pub(super) fn needs_update(node: &Node, networks: &[Network]) -> anyhow::Result<bool> {
+    Ok(match allowed_sources(node)? {
         None => false,
-        Some(let_in) => !lacking(networks, &let_in).is_empty() || waits_for(node, networks)?.is_some(),
+        Some(allowed) => !blocked_networks(networks, &allowed).is_empty() || first_unloaded(node, networks)?.is_some(),
     })
 }
 
-/// Adds the rules that are missing, and returns when the firewall of this node has them.
+/// Adds the missing rules and waits until the firewall on this node has loaded them.
 pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
     let deadline = run.deadline.within(run.node, LOAD_TIMEOUT);
     {
         let _lock = ClusterLock::acquire(run.node, pve_firewall::LOCK, deadline)?;
         pve_firewall::edit(run.node, |text| {
-            let new = lacking(networks, &let_in(text));
+            let new = blocked_networks(networks, &parse_sources(text));
             pve_firewall::with_rules_added(text, MARK, new.iter().map(rule).collect())
         })?;
     }
-    let what = "pve-firewall to let Ceph in (\"pve-firewall compile\" says what keeps it from loading /etc/pve/firewall/cluster.fw)";
+    let what = "the firewall to allow Ceph traffic (\"pve-firewall compile\" shows why /etc/pve/firewall/cluster.fw is not \
+         loaded)";
     deadline.wait(run.node, what, Duration::from_millis(500), || {
-        Ok(match waits_for(run.node, networks)? {
+        Ok(match first_unloaded(run.node, networks)? {
             None => Progress::Done(()),
-            Some(network) => Progress::Pending(format!("nothing lets {network} in")),
+            Some(network) => Progress::Pending(format!("no loaded rule allows {network}")),
         })
     })
 }
@@ -90,8 +95,8 @@ fn rule(network: &Network) -> String {
     format!("{MACRO} -source {network} {MARK}")
 }
 
-/// The first network for which there is a rule of ours that is not in force yet.
-fn waits_for(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network>> {
+/// Returns the first network for which one of our rules exists but is not loaded yet.
+fn first_unloaded(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network>> {
     let text = node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
     for network in networks.iter().filter(|network| text.lines().any(|line| line == rule(network))) {
         if !is_loaded(node, network)? {
@@ -101,20 +106,21 @@ fn waits_for(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network
     Ok(None)
 }
 
-/// Whether the node filters by the rule. Where that can't be seen, there is nothing to wait for.
+/// Returns whether the node has loaded the rule. Returns `true` if the loaded rules cannot be listed, as there is then
+/// nothing to wait for.
 fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
     let Some(listed) = pve_firewall::loaded_rules(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
-    let lets_in = |line: &str| {
+    let allows_ceph = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let value = |key: &str| words.iter().position(|word| *word == key).and_then(|at| words.get(at + 1));
         let source =
             value("-s").map_or(Some(true), |source| Some(source.parse::<Network>().ok()?.covers(network)));
         value("--dport") == Some(&"3300") && source == Some(true)
     };
-    Ok(listed.lines().any(lets_in))
+    Ok(listed.lines().any(allows_ceph))
 }
 
-/// Takes the rules away, as there is no Ceph any more.
+/// Removes our rules after Ceph has been destroyed.
 pub(super) fn close(run: &Run<'_>) -> anyhow::Result<()> {
     let text = run.node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
     if pve_firewall::marked_rules(&text, MARK).is_empty() {
@@ -130,19 +136,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_lets_ceph_in_already_needs_no_rule() {
+    fn existing_rule_that_allows_ceph_makes_a_new_one_unnecessary() {
         let networks = Network::parse_list("10.98.0.0/24 10.99.0.0/24").unwrap();
-        let lacks = |rules: &str| {
+        let blocked_with = |rules: &str| {
             let text = format!("[OPTIONS]\nenable: 1\n[RULES]\n{rules}\n");
-            lacking(&networks, &let_in(&text)).iter().map(Network::to_string).collect::<Vec<_>>().join(" ")
+            blocked_networks(&networks, &parse_sources(&text)).iter().map(Network::to_string).collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(lacks(""), "10.98.0.0/24 10.99.0.0/24");
-        assert_eq!(lacks("IN Ceph(ACCEPT) -source 10.98.0.0/16 -log nolog # storage"), "10.99.0.0/24");
-        assert_eq!(lacks("IN Ceph(ACCEPT) -source 10.98.0.11,10.99.0.7/24"), "10.98.0.0/24");
-        assert_eq!(lacks("IN Ceph(ACCEPT) -log nolog"), "");
-        assert_eq!(lacks("|IN Ceph(ACCEPT) -source 10.98.0.0/24 # sddc.pve.ceph"), "10.99.0.0/24");
+        assert_eq!(blocked_with(""), "10.98.0.0/24 10.99.0.0/24");
+        assert_eq!(blocked_with("IN Ceph(ACCEPT) -source 10.98.0.0/16 -log nolog # storage"), "10.99.0.0/24");
+        assert_eq!(blocked_with("IN Ceph(ACCEPT) -source 10.98.0.11,10.99.0.7/24"), "10.98.0.0/24");
+        assert_eq!(blocked_with("IN Ceph(ACCEPT) -log nolog"), "");
+        assert_eq!(blocked_with("|IN Ceph(ACCEPT) -source 10.98.0.0/24 # sddc.pve.ceph"), "10.99.0.0/24");
         for other in ["|IN Ceph(ACCEPT)", "IN Ceph(DROP)", "IN Ceph(ACCEPT) -i vmbr1", "OUT Ceph(ACCEPT)"] {
-            assert_eq!(lacks(other), "10.98.0.0/24 10.99.0.0/24", "{other}");
+            assert_eq!(blocked_with(other), "10.98.0.0/24 10.99.0.0/24", "{other}");
         }
     }
 }

@@ -1,5 +1,7 @@
-//! Takes OSDs and daemons of this node out of Ceph. An OSD is destroyed only when Ceph says that every copy of its data is elsewhere; or,
-//! where the copies have no other place until the next disk is there, that all data can be read without it.
+//! Removes OSDs and daemons of this node from Ceph.
+//!
+//! An OSD is destroyed only when Ceph confirms that every copy of its data is stored elsewhere. If the copies have
+//! nowhere to go until the replacement disk is added, it is sufficient that all data can be read without the OSD.
 
 use std::time::Duration;
 
@@ -12,149 +14,154 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::{ceph, disks, services};
 
-use super::did::Did;
+use super::step_log::StepLog;
 use super::osds::{self, Map, Osd};
 use super::plan::Successor;
-use super::{Service, apply, ceph_json, last_lines, place, pveceph, run_ceph, succession};
+use super::{Service, apply, ceph_json, last_lines, reservation, pveceph, run_ceph, config_keys};
 
-const LISTS: Duration = Duration::from_secs(60);
-/// A daemon that is stopped says so to the monitors within seconds.
-const DOWN: Duration = Duration::from_secs(90);
-const LOOK: Duration = Duration::from_secs(2);
-/// Each look is three questions, and data moves for minutes or hours.
-const LOOK_AT_DATA: Duration = Duration::from_secs(10);
+const LIST_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for an OSD to be reported as down. A stopped daemon notifies the monitors within seconds.
+const STOP_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval for polling data movement. Each poll takes three queries, and the data moves for minutes or hours.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What leaves.
+/// The OSDs and daemons to remove.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Request {
     /// Cluster name.
     pub cluster_name: String,
-    /// This node's name.
+    /// The name of this node.
     pub own: String,
-    /// OSDs.
+    /// The IDs of the OSDs to remove.
     pub osds: Vec<u32>,
-    /// Daemons.
+    /// The other daemons to remove.
     pub services: Vec<Service>,
-    /// Who comes after the OSDs.
+    /// Whether and when the OSDs are replaced.
     pub successor: Successor,
-    /// Disks that have nothing but these OSDs, and are empty afterwards.
+    /// The disks that hold only these OSDs, which are wiped.
     pub disks: Vec<String>,
-    /// Whether the data has moved: until then the OSDs are only marked "out".
+    /// Whether the data has been moved off the OSDs. Until then, they are only marked "out".
     pub is_emptied: bool,
 }
 
 impl Request {
-    /// Those that are there still. Of one that was destroyed its place is, which a successor takes.
+    /// Returns the requested OSDs that still exist. The reserved ID of a destroyed OSD counts only if no successor is
+    /// going to take it.
     pub fn present<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
-        let is_there = |osd: &&Osd| !osd.is_destroyed || self.successor == Successor::None;
-        self.osds.iter().filter_map(|id| map.osd(*id)).filter(is_there).collect()
+        let exists = |osd: &&Osd| !osd.is_destroyed || self.successor == Successor::None;
+        self.osds.iter().filter_map(|id| map.osd(*id)).filter(exists).collect()
     }
 
-    /// Those that may have data.
-    fn full<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
+    /// Returns the requested OSDs that may still hold data.
+    fn with_data<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
         self.present(map).into_iter().filter(|osd| !osd.is_destroyed).collect()
     }
 }
 
-/// Daemons of the request that are there still.
+/// Returns the requested daemons that still exist on this node.
 pub fn present_services(node: &Node, request: &Request) -> anyhow::Result<Vec<Service>> {
-    let here = ceph::local_daemons(node)?;
-    let is_here = |service: &Service| ceph::daemon_id(&here, service.word(), &request.own).is_some();
+    let daemons = ceph::local_daemons(node)?;
+    let is_here = |service: &Service| ceph::daemon_id(&daemons, service.short_name(), &request.own).is_some();
     Ok(request.services.iter().copied().filter(is_here).collect())
 }
 
-/// Disks on which nothing is but OSDs that leave for good, or databases of OSDs that leave: the next one's may be put there.
-pub fn freed(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
+/// Returns the disks that the removal frees. These hold only OSDs that are removed permanently, or only databases of
+/// removed OSDs. A freed database disk can be reused for the replacement OSD.
+pub fn freed_disks(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     if request.osds.is_empty() {
         return Ok(Vec::new());
     }
-    let all = disks::list(node, &request.own, LISTS)?;
+    let all = disks::list(node, &request.own, LIST_TIMEOUT)?;
     disks::ensure_unique_osd_ids(&all)?;
     let databases = match all.iter().any(|disk| disk.databases > 0) {
         true => osds::databases(node, &request.osds)?,
         false => Vec::new(),
     };
-    let leaves = |disk: &&Disk| match disk.osds.is_empty() {
+    let is_freed = |disk: &&Disk| match disk.osds.is_empty() {
         true => {
             let leaving = databases.iter().filter(|devices| devices.contains(&disk.device)).count();
             disk.databases > 0 && leaving == disk.databases as usize
         }
         false => request.successor == Successor::None && disk.osds.iter().all(|id| request.osds.contains(id)),
     };
-    Ok(all.iter().filter(leaves).map(|disk| disk.path.clone()).collect())
+    Ok(all.iter().filter(is_freed).map(|disk| disk.path.clone()).collect())
 }
 
-/// What prevents it, each with the id of the reason. `moving` is what still keeps the OSDs; `is_foretold` says that their successors may
-/// not be there yet.
-pub fn faults(map: &Map, request: &Request, moving: &Moving, is_foretold: bool) -> Vec<String> {
+/// Returns the reasons why the OSDs cannot be removed, each prefixed with its ID.
+///
+/// `progress` describes the data that still has to move. In a dry run, the replacement OSDs may not exist yet.
+pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dry_run: bool) -> Vec<String> {
     let leaving = request.present(map);
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     for osd in leaving.iter().filter(|osd| osd.host != request.own) {
-        // PVE/API2/Ceph/OSD.pm, `osd_belongs_to_node`
-        faults.push(format!(
-            "[ceph-node] osd.{id} is below {} in the CRUSH map, not below {own}, and Proxmox VE can't destroy it there. If \
-             its disk is in {own}, \"ceph osd crush move osd.{id} host={own}\" puts it there, which moves data",
+        // See PVE/API2/Ceph/OSD.pm, `osd_belongs_to_node`.
+        problems.push(format!(
+            "[ceph-node] osd.{id} is under {} instead of {own} in the CRUSH map, so Proxmox VE cannot destroy it. If \
+             its disk is in {own}, run \"ceph osd crush move osd.{id} host={own}\", which causes data movement",
             osd.host,
             id = osd.id,
             own = request.own
         ));
     }
-    // Who has no data any more needs no room elsewhere.
-    let full: Vec<u32> = request.full(map).iter().map(|osd| osd.id).collect();
-    if full.is_empty() {
-        return faults;
+    // An OSD that holds no data needs no free space elsewhere.
+    let with_data: Vec<u32> = request.with_data(map).iter().map(|osd| osd.id).collect();
+    if with_data.is_empty() {
+        return problems;
     }
-    // Copies that are missing, as those of an OSD that is down, are made all the same.
+    // With `norebalance`, Ceph still recreates missing copies, such as those of an OSD that is down.
     let is_up = leaving.iter().any(|osd| osd.is_up);
-    for flag in moving.stopped_by.iter().filter(|flag| is_up || *flag != STOPPING[0]) {
-        faults.push(format!(
-            "[ceph-flags] the flag {flag} is set, and keeps the data where it is: \"ceph osd unset {flag}\" once nobody needs it any more"
+    for flag in progress.blocking_flags.iter().filter(|flag| is_up || *flag != BLOCKING_FLAGS[0]) {
+        problems.push(format!(
+            "[ceph-flags] the {flag} flag prevents the data from moving: run \"ceph osd unset {flag}\" when the flag \
+             is no longer needed"
         ));
     }
-    let (homeless, shortage) = (map.homeless(&full), map.shortage(&full));
+    let (unplaceable, shortage) = (map.placement_problems(&with_data), map.capacity_shortage(&with_data));
     let (id, why, remedy) = match shortage {
-        _ if !homeless.is_empty() => (
+        _ if !unplaceable.is_empty() => (
             "ceph-hosts",
-            homeless.join("; "),
-            "add OSDs on another node first, or give the pool a smaller size",
+            unplaceable.join("; "),
+            "add OSDs on another node first, or reduce the size of the pool",
         ),
         Some(shortage) => ("ceph-space", shortage, "add disks first, or delete data"),
-        None => return faults,
+        None => return problems,
     };
     match request.successor {
-        Successor::None => faults.push(format!("[{id}] {why}: {remedy}")),
-        // The successor is in the map, and is no place for the data: out, of another class, or elsewhere in the CRUSH map.
-        Successor::There if id == "ceph-hosts" && !is_foretold => faults.push(format!(
-            "[{id}] the new OSD can't take over the data of osd.{}, which stays as it is ({why}): \"ceph osd tree\" shows the class and the \
-             place of both",
-            full[0]
+        Successor::None => problems.push(format!("[{id}] {why}: {remedy}")),
+        // The successor exists but cannot hold the data: it is out, has another class, or is elsewhere in the CRUSH
+        // map.
+        Successor::There if id == "ceph-hosts" && !is_dry_run => problems.push(format!(
+            "[{id}] the new OSD cannot take over the data of osd.{}, which was left unchanged ({why}): compare their \
+             device classes and CRUSH locations with \"ceph osd tree\"",
+            with_data[0]
         )),
-        // The data is complete without it, or nobody can help.
+        // Either the data is complete without the OSD, or there is no remedy.
         Successor::Now | Successor::There => {}
         Successor::Later if leaving.iter().all(|osd| !osd.is_up) => {}
-        Successor::Later => faults.push(format!(
-            "[{id}] the OSD works, and its copies have no other place ({why}). Add the new disk to pve_ceph_osds first; if \
-             there is no free slot, run \"systemctl stop ceph-osd@{}\" on {}",
-            full[0], request.own
+        Successor::Later => problems.push(format!(
+            "[{id}] the OSD is still running, and its data cannot be moved elsewhere ({why}). Add the new disk to \
+             pve_ceph_osds first. If there is no free drive bay, run \"systemctl stop ceph-osd@{}\" on {}",
+            with_data[0], request.own
         )),
     }
-    faults
+    problems
 }
 
-/// What keeps the OSDs from being destroyed; `None` where nothing does.
-pub fn left(node: &Node, map: &Map, request: &Request) -> anyhow::Result<Option<Moving>> {
-    let leaving = request.full(map);
+/// Returns the data movement that must finish before the OSDs can be destroyed, or `None` if they can be destroyed now.
+pub fn pending_recovery(node: &Node, map: &Map, request: &Request) -> anyhow::Result<Option<RecoveryProgress>> {
+    let leaving = request.with_data(map);
     if leaving.is_empty() {
         return Ok(None);
     }
     let ids: Vec<String> = leaving.iter().map(|osd| osd.id.to_string()).collect();
-    let asked = |verb: &str, ids: &[String]| {
+    let confirms = |verb: &str, ids: &[String]| {
         let words: Vec<&str> = ["osd", verb].into_iter().chain(ids.iter().map(String::as_str)).collect();
-        // Its exit status is the answer (Ceph's manual, "Removing OSDs").
+        // The result is reported through the exit status (Ceph manual, "Removing OSDs").
         run_ceph(node, &words).is_ok()
     };
-    if asked("safe-to-destroy", &ids) {
+    if confirms("safe-to-destroy", &ids) {
         return Ok(None);
     }
     let status = ceph_json(node, &["status"])?;
@@ -166,20 +173,20 @@ pub fn left(node: &Node, map: &Map, request: &Request) -> anyhow::Result<Option<
         Successor::Now => true,
     };
     if may_lack_copies
-        && (!map.homeless(&all).is_empty() || map.shortage(&all).is_some())
-        && is_whole(&status)
-        && (up.is_empty() || asked("ok-to-stop", &up))
+        && (!map.placement_problems(&all).is_empty() || map.capacity_shortage(&all).is_some())
+        && is_data_available(&status)
+        && (up.is_empty() || confirms("ok-to-stop", &up))
     {
         return Ok(None);
     }
-    Ok(Some(Moving::of(&status)))
+    Ok(Some(RecoveryProgress::from_status(&status)))
 }
 
-/// Whether all data can be read and written.
-pub(super) fn is_whole(status: &Value) -> bool {
+/// Returns whether all data can be read and written.
+pub(super) fn is_data_available(status: &Value) -> bool {
     let groups = &status["pgmap"];
     let states = groups["pgs_by_state"].as_array().into_iter().flatten();
-    // What nobody serves any more is "stale", and has the state that it was last seen in.
+    // A placement group that no OSD serves is "stale", but it also keeps its last known state.
     let is_active = |state: &Value| {
         let words: Vec<&str> = state["state_name"].as_str().unwrap_or_default().split('+').collect();
         words.contains(&"active") && !words.contains(&"stale")
@@ -187,177 +194,178 @@ pub(super) fn is_whole(status: &Value) -> bool {
     states.into_iter().all(is_active) && groups["unfound_objects"].as_u64().unwrap_or(0) == 0
 }
 
-/// How far Ceph is with moving data.
+/// The progress of data movement in Ceph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Moving {
-    /// Objects that are not all where they should be.
+pub struct RecoveryProgress {
+    /// The number of misplaced or degraded object copies.
     pub objects: u64,
-    /// Objects that come to their place in a second.
+    /// The number of objects recovered per second.
     pub rate: u64,
-    /// Flags by which somebody keeps data from moving.
-    pub stopped_by: Vec<String>,
+    /// The flags that are set and prevent data from moving.
+    pub blocking_flags: Vec<String>,
 }
 
-/// PrimaryLogPG.cc, `start_recovery_ops`.
-const STOPPING: [&str; 3] = ["norebalance", "nobackfill", "norecover"];
+/// The flags that can prevent data from moving (PrimaryLogPG.cc, `start_recovery_ops`).
+const BLOCKING_FLAGS: [&str; 3] = ["norebalance", "nobackfill", "norecover"];
 
-impl Moving {
-    fn of(status: &Value) -> Self {
+impl RecoveryProgress {
+    fn from_status(status: &Value) -> Self {
         let number = |key: &str| status["pgmap"][key].as_u64().unwrap_or(0);
-        // "noout,norebalance flag(s) set"
+        // The message looks like "noout,norebalance flag(s) set".
         let flags =
             status["health"]["checks"]["OSDMAP_FLAGS"]["summary"]["message"].as_str().unwrap_or_default();
-        let flags = flags.split([',', ' ']).filter(|flag| STOPPING.contains(flag));
+        let flags = flags.split([',', ' ']).filter(|flag| BLOCKING_FLAGS.contains(flag));
         Self {
             objects: number("misplaced_objects") + number("degraded_objects"),
             rate: number("recovering_objects_per_sec"),
-            stopped_by: flags.map(str::to_owned).collect(),
+            blocking_flags: flags.map(str::to_owned).collect(),
         }
     }
 
-    /// In words, with an estimate.
-    pub fn line(&self) -> String {
+    /// Describes the progress, with an estimate of the remaining time.
+    pub fn summary(&self) -> String {
         match (self.objects, self.rate) {
             (0, _) => "Ceph has not updated its statistics yet".to_owned(),
-            (objects, 0) => format!("{objects} copies are still to be moved"),
+            (objects, 0) => format!("{objects} object copies left to move"),
             (objects, rate) => {
                 let minutes = (objects / rate).div_ceil(60).max(1);
-                format!("{objects} copies are still to be moved, {rate} a second: about {minutes} min")
+                format!("{objects} object copies left to move at {rate} per second (about {minutes} min)")
             }
         }
     }
 }
 
-/// Waits for the data to move. What is still to be moved when the time is up; an error where nothing moved in all that time.
-pub fn wait(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Option<Moving>> {
-    let (mut first, mut last, mut moved) = (None, Moving::default(), false);
-    let ended = deadline.wait(node, "the data to move to other OSDs", LOOK_AT_DATA, || {
-        let map = Map::look(node)?;
-        Ok(match left(node, &map, request)? {
+/// Waits for the data to move off the OSDs. At the deadline, returns the remaining work, or an error if no data has
+/// moved at all.
+pub fn wait_for_recovery(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Option<RecoveryProgress>> {
+    let (mut first, mut last, mut moved) = (None, RecoveryProgress::default(), false);
+    let outcome = deadline.wait(node, "the data to move to other OSDs", RECOVERY_POLL_INTERVAL, || {
+        let map = Map::query(node)?;
+        Ok(match pending_recovery(node, &map, request)? {
             None => Progress::Done(()),
-            Some(moving) => {
-                moved |= moving.rate > 0 || first.get_or_insert(moving.objects) != &moving.objects;
-                last = moving;
-                Progress::Pending(last.line())
+            Some(progress) => {
+                moved |= progress.rate > 0 || first.get_or_insert(progress.objects) != &progress.objects;
+                last = progress;
+                Progress::Pending(last.summary())
             }
         })
     });
-    match ended {
+    match outcome {
         Ok(()) => Ok(None),
         Err(error) if error.downcast_ref::<Expired>().is_none() => Err(error),
         Err(_) if moved => Ok(Some(last)),
         Err(error) => {
-            Err(error.context("Ceph is not moving any data: \"ceph -s\" and \"ceph health detail\" say why"))
+            Err(error.context("Ceph is not moving any data: check \"ceph -s\" and \"ceph health detail\" for the cause"))
         }
     }
 }
 
-/// Does it.
-pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let mut did = Did::default();
-    let map = Map::look(run.node)?;
+/// Marks the OSDs out. Once their data has moved, destroys them instead, wipes their disks and removes the daemons.
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    let mut log = StepLog::default();
+    let map = Map::query(run.node)?;
     let leaving: Vec<u32> = request.present(&map).iter().map(|osd| osd.id).collect();
     if !request.is_emptied {
         for id in leaving {
-            did.step(run, format!("mark osd.{id} out"), |run| mark_out(run.node, id))?;
+            log.step(run, format!("mark osd.{id} out"), |run| mark_out(run.node, id))?;
         }
-        return Ok(did.into_result());
+        return Ok(log.into_result());
     }
     for id in leaving {
-        did.step(run, format!("destroy osd.{id}"), |run| destroy(run, request, id))?;
+        log.step(run, format!("destroy osd.{id}"), |run| destroy_osd(run, request, id))?;
     }
     for path in &request.disks {
-        did.step(run, format!("empty {path}"), |run| clear(run.node, request, path))?;
+        log.step(run, format!("empty {path}"), |run| wipe_disk(run.node, request, path))?;
     }
-    // The monitor last: the others need it to be taken away.
+    // Remove the monitor last, because it is needed to remove the other daemons.
     for kind in [Service::Mds, Service::Mgr, Service::Mon] {
         if present_services(run.node, request)?.contains(&kind) {
-            did.step(run, format!("remove the {} of {}", kind.title(), request.own), |run| {
-                remove(run, request, kind)
+            log.step(run, format!("remove the {} of {}", kind.display_name(), request.own), |run| {
+                remove_daemon(run, request, kind)
             })?;
         }
     }
-    Ok(did.into_result())
+    Ok(log.into_result())
 }
 
 fn mark_out(node: &Node, id: u32) -> anyhow::Result<String> {
     run_ceph(node, &["osd", "out", &id.to_string()])?;
     let is_in = osds::list(node)?.iter().any(|osd| osd.id == id && osd.is_in);
-    ensure!(!is_in, "Ceph still puts data on osd.{id}");
+    ensure!(!is_in, "osd.{id} is still marked in");
     Ok(String::new())
 }
 
-fn destroy(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<String> {
-    let map = Map::look(run.node)?;
-    let one = Request { osds: vec![id], ..request.clone() };
-    // Time has passed since the look, and another disk may have failed.
-    if let Some(moving) = left(run.node, &map, &one)? {
-        bail!("osd.{id} has data that is not complete elsewhere: {}", moving.line());
+fn destroy_osd(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<String> {
+    let map = Map::query(run.node)?;
+    let single = Request { osds: vec![id], ..request.clone() };
+    // Check again, because another disk may have failed since the last check.
+    if let Some(progress) = pending_recovery(run.node, &map, &single)? {
+        bail!("the data of osd.{id} is not fully replicated on other OSDs: {}", progress.summary());
     }
     if request.successor == Successor::None {
-        succession::note_gone(run.node, &format!("osd.{id}"))?;
+        config_keys::mark_removed(run.node, &format!("osd.{id}"))?;
     }
     if map.osd(id).is_some_and(|osd| osd.is_destroyed) {
-        run_ceph(run.node, &["osd", "purge", &id.to_string(), place::REALLY])?;
-        return Ok("its place was kept for another disk".to_owned());
+        run_ceph(run.node, &["osd", "purge", &id.to_string(), reservation::CONFIRM_FLAG])?;
+        return Ok("released the ID that was reserved for a replacement disk".to_owned());
     }
-    // `pveceph` destroys none that is "in" or up.
+    // `pveceph` refuses to destroy an OSD that is "in" or up.
     mark_out(run.node, id)?;
-    stop(run, id)?;
-    // After three crashes systemd starts the unit no more for half an hour, also for a new OSD with this id. The command fails for a
-    // unit that is not loaded, which has no such count.
-    let _ = services::systemctl(run.node, &["reset-failed", &format!("ceph-osd@{id}.service")], DOWN);
-    let has_place = matches!(request.successor, Successor::Later | Successor::Now);
-    if let Some(osd) = map.osd(id).filter(|_| has_place) {
-        place::note(run, osd)?;
+    stop_osd(run, id)?;
+    // After three crashes, systemd refuses to start the unit for half an hour, even for a new OSD with the same ID.
+    // Errors are ignored because the command fails for a unit that is not loaded, and such a unit has no failure count.
+    let _ = services::systemctl(run.node, &["reset-failed", &format!("ceph-osd@{id}.service")], STOP_TIMEOUT);
+    let keeps_id = matches!(request.successor, Successor::Later | Successor::Now);
+    if let Some(osd) = map.osd(id).filter(|_| keeps_id) {
+        reservation::record(run, osd)?;
     }
     let output = pveceph(run, &["osd", "destroy", &id.to_string(), "--cleanup", "1"])?;
-    let is_there = osds::list(run.node)?.iter().any(|osd| osd.id == id);
-    ensure!(!is_there, "Ceph still has osd.{id}: {}", last_lines(&output));
-    place::restore(run)?;
+    let exists = osds::list(run.node)?.iter().any(|osd| osd.id == id);
+    ensure!(!exists, "osd.{id} still exists in Ceph: {}", last_lines(&output));
+    reservation::restore(run)?;
     if request.successor == Successor::There {
-        succession::forget(run.node, id)?;
+        config_keys::unmark_replaced(run.node, id)?;
     }
-    // As where its disk can't be read any more.
+    // `pveceph` can fail after removing the OSD, for example if the disk is no longer readable.
     Ok(if output.is_success() { String::new() } else { last_lines(&output) })
 }
 
-/// Stops an OSD, and waits until its monitors know.
-pub(super) fn stop(run: &Run<'_>, id: u32) -> anyhow::Result<()> {
-    services::systemctl(run.node, &["stop", &format!("ceph-osd@{id}.service")], DOWN)?;
-    run.deadline.within(run.node, DOWN).wait(run.node, &format!("osd.{id} to be down"), LOOK, || {
+/// Stops an OSD and waits until the monitors report it as down.
+pub(super) fn stop_osd(run: &Run<'_>, id: u32) -> anyhow::Result<()> {
+    services::systemctl(run.node, &["stop", &format!("ceph-osd@{id}.service")], STOP_TIMEOUT)?;
+    run.deadline.within(run.node, STOP_TIMEOUT).wait(run.node, &format!("osd.{id} to be down"), POLL_INTERVAL, || {
         let is_up = osds::list(run.node)?.iter().any(|osd| osd.id == id && osd.is_up);
-        Ok(if is_up { Progress::Pending("it is up".to_owned()) } else { Progress::Done(()) })
+        Ok(if is_up { Progress::Pending("the OSD is still up".to_owned()) } else { Progress::Done(()) })
     })
 }
 
-/// What is left of an OSD on its disk has no signature, and would keep the disk from being used again.
-pub(super) fn clear(node: &Node, request: &Request, path: &str) -> anyhow::Result<String> {
-    let all = disks::list(node, &request.own, LISTS)?;
+/// Wipes the leftovers of an OSD from its disk. They have no signature and would prevent the disk from being reused.
+pub(super) fn wipe_disk(node: &Node, request: &Request, path: &str) -> anyhow::Result<String> {
+    let all = disks::list(node, &request.own, LIST_TIMEOUT)?;
     let Some(disk) = all.iter().find(|disk| disk.path == path) else {
-        return Ok("it is not there any more".to_owned());
+        return Ok("the disk is no longer present".to_owned());
     };
-    ensure!(disk.osds.is_empty(), "{path} has osd.{}", disk.osds[0]);
+    ensure!(disk.osds.is_empty(), "{path} still holds osd.{}", disk.osds[0]);
     match &disk.fault {
-        None => return Ok("it is empty".to_owned()),
+        None => return Ok("the disk is already empty".to_owned()),
         Some(_) if disk.databases == 0 && disks::has_leftover_data(disk) => disks::clear(node, disk)?,
-        // As a partition for a database, beside others.
-        Some(fault) => return Ok(format!("left as it is: {fault}")),
+        // For example, the disk has other partitions besides the one for the database.
+        Some(problem) => return Ok(format!("not wiped: {problem}")),
     }
-    Ok("its first 200 MiB and its last one are zeros".to_owned())
+    Ok("zeroed the first 200 MiB and the last MiB".to_owned())
 }
 
-fn remove(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<String> {
-    let (own, here) = (&request.own, ceph::local_daemons(run.node)?);
-    let Some(id) = ceph::daemon_id(&here, service.word(), own) else { return Ok(String::new()) };
+fn remove_daemon(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<String> {
+    let (own, daemons) = (&request.own, ceph::local_daemons(run.node)?);
+    let Some(id) = ceph::daemon_id(&daemons, service.short_name(), own) else { return Ok(String::new()) };
     if service == Service::Mon {
         run_ceph(run.node, &["mon", "ok-to-rm", id])?;
     }
-    let output = pveceph(run, &[service.word(), "destroy", id])?;
-    let is_left = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.word()));
-    ensure!(!is_left, "it is still there: {}", last_lines(&output));
-    let what = format!("Ceph to forget the {} of {own}", service.title());
-    apply::wait(run, &what, |status| !super::missing::has(status, service, own))?;
+    let output = pveceph(run, &[service.short_name(), "destroy", id])?;
+    let still_exists = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.short_name()));
+    ensure!(!still_exists, "the daemon still exists: {}", last_lines(&output));
+    let what = format!("Ceph to stop listing the {} of {own}", service.display_name());
+    apply::wait_for_status(run, &what, |status| !super::missing::has_daemon(status, service, own))?;
     Ok(String::new())
 }
 
@@ -368,33 +376,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_that_keep_data_where_it_is_are_reported() {
+    fn flags_that_block_data_movement_are_reported() {
         let flags = |text: &str| {
-            Moving::of(&json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": text}}}}}))
-                .stopped_by
+            RecoveryProgress::from_status(&json!({"health": {"checks": {"OSDMAP_FLAGS": {"summary": {"message": text}}}}}))
+                .blocking_flags
         };
         assert_eq!(flags("noout,norebalance,nobackfill flag(s) set"), ["norebalance", "nobackfill"]);
-        assert!(flags("noout flag(s) set").is_empty() && Moving::of(&json!({})).stopped_by.is_empty());
+        assert!(flags("noout flag(s) set").is_empty() && RecoveryProgress::from_status(&json!({})).blocking_flags.is_empty());
     }
 
     #[test]
-    fn data_is_whole_where_every_group_is_active() {
+    fn data_is_available_only_if_every_placement_group_is_active() {
         let status = |states: &[&str], unfound: u64| {
             let states: Vec<Value> =
                 states.iter().map(|state| json!({"state_name": state, "count": 1})).collect();
             json!({"pgmap": {"pgs_by_state": states, "unfound_objects": unfound}})
         };
-        assert!(is_whole(&status(&["active+clean", "active+undersized+degraded"], 0)));
-        assert!(!is_whole(&status(&["active+clean", "stale+active+clean"], 0)));
-        assert!(!is_whole(&status(&["active+clean", "down"], 0)) && !is_whole(&status(&["inactive"], 0)));
-        assert!(!is_whole(&status(&["active+recovering"], 1)));
+        assert!(is_data_available(&status(&["active+clean", "active+undersized+degraded"], 0)));
+        assert!(!is_data_available(&status(&["active+clean", "stale+active+clean"], 0)));
+        assert!(!is_data_available(&status(&["active+clean", "down"], 0)) && !is_data_available(&status(&["inactive"], 0)));
+        assert!(!is_data_available(&status(&["active+recovering"], 1)));
     }
 
     #[test]
-    fn what_is_left_is_reported_with_an_estimate() {
-        let line = |objects, rate| Moving { objects, rate, ..Moving::default() }.line();
-        assert_eq!(line(90_000, 100), "90000 copies are still to be moved, 100 a second: about 15 min");
-        assert_eq!(line(5, 100), "5 copies are still to be moved, 100 a second: about 1 min");
-        assert_eq!(line(5, 0), "5 copies are still to be moved");
+    fn progress_includes_an_estimate_of_the_remaining_time() {
+        let summary = |objects, rate| RecoveryProgress { objects, rate, ..RecoveryProgress::default() }.summary();
+        assert_eq!(summary(90_000, 100), "90000 object copies left to move at 100 per second (about 15 min)");
+        assert_eq!(summary(5, 100), "5 object copies left to move at 100 per second (about 1 min)");
+        assert_eq!(summary(5, 0), "5 object copies left to move");
     }
 }

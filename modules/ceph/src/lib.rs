@@ -1,25 +1,26 @@
-//! Ceph on the nodes of a cluster: what is there, making what is missing for what is wanted, and taking it away. Success is what
-//! `ceph --format json` shows, never an exit status: `pveceph pool create` ends with 0 when it failed. No disk is wiped but those of
-//! OSDs that were taken away.
+//! Manages Ceph on the nodes of a cluster: gathers its state, creates what is missing, and removes it.
+//!
+//! Success is determined from the output of `ceph --format json`, never from an exit status, because `pveceph pool
+//! create` exits with 0 even when it fails. Only the disks of removed OSDs are ever wiped.
 
 mod apply;
-mod attempt;
+mod failed_osd;
 pub mod destroy;
-mod did;
+mod step_log;
 mod firewall;
-pub mod former;
+pub mod reinstall;
 pub mod keys;
 pub mod leave;
-pub mod look;
+pub mod facts;
 pub mod lost;
 mod missing;
 pub mod modules;
 pub mod osds;
-mod place;
+mod reservation;
 pub mod plan;
 pub mod refusals;
 pub mod release;
-mod succession;
+mod config_keys;
 
 use std::time::Duration;
 
@@ -33,32 +34,32 @@ use serde_json::Value;
 use tools::ceph;
 use tools::ceph::CONF;
 
-pub use missing::{Step, due};
+pub use missing::{Step, pending_steps};
 
-/// Monitors that are busy, as while data moves, may answer late.
-const ANSWER: Duration = Duration::from_secs(60);
-/// The mark that holds the change.
+/// Timeout for a `ceph` command. Busy monitors may respond slowly, for example while data is being moved.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+/// The journal mark that stores the serialised change.
 const MARK: &str = "ceph";
 
-/// What is done to Ceph.
+/// An operation that changes Ceph.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change {
-    /// Makes what is missing.
+    /// Creates whatever is missing.
     Make(Request),
-    /// Takes OSDs and daemons of a node away.
+    /// Removes OSDs and daemons from this node.
     Leave(leave::Request),
-    /// Takes out what a node had that is gone for good.
+    /// Removes the OSDs and daemons of a permanently lost node.
     Forget(lost::Request),
-    /// Takes all of Ceph away, with its data.
+    /// Destroys Ceph completely, including its data.
     End(destroy::Request),
-    /// Replaces keys of the old type.
+    /// Replaces keys of the old, insecure type.
     Keys(keys::Request),
 }
 
 impl Change {
-    /// Cluster and node.
-    pub fn place(&self) -> (&str, &str) {
+    /// Returns the cluster name and the name of this node.
+    pub fn cluster_and_node(&self) -> (&str, &str) {
         match self {
             Self::Make(request) => (&request.cluster_name, &request.own),
             Self::Leave(request) => (&request.cluster_name, &request.own),
@@ -69,22 +70,22 @@ impl Change {
     }
 }
 
-/// What [`Change::Make`] is about.
+/// Returns the journal target of [`Change::Make`].
 pub fn target(own: &str) -> String {
     format!("Ceph on {own}")
 }
 
-/// What [`Change::Leave`] is about.
+/// Returns the journal target of [`Change::Leave`].
 pub fn leave_target(own: &str) -> String {
     format!("{own} out of Ceph")
 }
 
-/// What [`Change::Forget`] is about.
+/// Returns the journal target of [`Change::Forget`].
 pub fn forget_target(own: &str) -> String {
     format!("what a lost node had of Ceph, from {own}")
 }
 
-/// What [`Change::End`] is about.
+/// Returns the journal target of [`Change::End`].
 pub fn end_target(own: &str) -> String {
     format!("all of Ceph from {own}")
 }
@@ -96,7 +97,7 @@ impl Operation for Change {
     const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
-        let (_, own) = self.place();
+        let (_, own) = self.cluster_and_node();
         match self {
             Self::Make(_) => target(own),
             Self::Leave(_) => leave_target(own),
@@ -107,35 +108,35 @@ impl Operation for Change {
     }
 
     fn audit_entry(&self) -> Entry {
-        let (cluster, own) = self.place();
+        let (cluster, own) = self.cluster_and_node();
         Entry::about(cluster, vec![own.to_owned()])
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         run.mark(MARK, &serde_json::to_string(&self)?)?;
-        phases(run, &self)
+        execute(run, &self)
     }
 
-    /// Goes on with what was cut off.
+    /// Resumes an interrupted change.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let Some(text) = run.mark_value(MARK).map(str::to_owned) else { return Ok(None) };
-        let change: Change = serde_json::from_str(&text).context("the journal's mark \"ceph\"")?;
-        place::restore(run)?;
-        phases(run, &change).map(Some)
+        let change: Change = serde_json::from_str(&text).context("cannot parse the journal mark \"ceph\"")?;
+        reservation::restore(run)?;
+        execute(run, &change).map(Some)
     }
 }
 
-fn phases(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
+fn execute(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
     match change {
-        Change::Make(request) => apply::phases(run, request),
-        Change::Leave(request) => leave::phases(run, request),
-        Change::Forget(request) => lost::phases(run, request),
-        Change::End(request) => destroy::phases(run, request),
-        Change::Keys(request) => keys::phases(run, request),
+        Change::Make(request) => apply::execute(run, request),
+        Change::Leave(request) => leave::execute(run, request),
+        Change::Forget(request) => lost::execute(run, request),
+        Change::End(request) => destroy::execute(run, request),
+        Change::Keys(request) => keys::execute(run, request),
     }
 }
 
-/// A daemon that a node may have, apart from OSDs.
+/// A type of Ceph daemon other than an OSD.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Service {
@@ -148,8 +149,8 @@ pub enum Service {
 }
 
 impl Service {
-    /// As `pveceph` and systemd call it.
-    pub fn word(self) -> &'static str {
+    /// Returns the short name that `pveceph` and systemd use.
+    pub fn short_name(self) -> &'static str {
         match self {
             Self::Mon => "mon",
             Self::Mgr => "mgr",
@@ -157,8 +158,8 @@ impl Service {
         }
     }
 
-    /// As a person calls it.
-    pub fn title(self) -> &'static str {
+    /// Returns the name used in messages.
+    pub fn display_name(self) -> &'static str {
         match self {
             Self::Mon => "monitor",
             Self::Mgr => "manager",
@@ -167,62 +168,62 @@ impl Service {
     }
 }
 
-/// What of Ceph a node should have, or the cluster by this node's hand.
+/// The Ceph components to create on this node, and the cluster-wide ones that this node creates.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct Request {
     /// Cluster name.
     pub cluster_name: String,
-    /// This node's name.
+    /// The name of this node.
     pub own: String,
-    /// Where its packages come from, where it lacks any.
+    /// The repository from which missing packages are installed.
     pub repository: Option<String>,
-    /// Their release, as in `squid`; Proxmox VE's own choice when absent.
+    /// The Ceph release to install, such as `squid`. Proxmox VE chooses one if this is `None`.
     pub version: Option<String>,
-    /// Network of monitors and clients, for a Ceph that is not there yet.
+    /// The public network, used by monitors and clients. Applies only to a new Ceph cluster.
     pub network: Option<String>,
-    /// Network of the OSDs among themselves.
+    /// The network for traffic between OSDs.
     pub cluster_network: Option<String>,
-    /// Whether the daemons come back that Ceph knows of this node.
+    /// Whether to restore the daemons that Ceph has on record for this node.
     pub reinstalled: bool,
-    /// Daemons.
+    /// The daemons to run, other than OSDs.
     pub services: Vec<Service>,
-    /// Disks with OSDs.
+    /// The disks that should hold OSDs.
     pub osds: Vec<DesiredOsd>,
-    /// OSDs whose data these take over.
+    /// The IDs of the OSDs whose data the new OSDs take over.
     pub replaces: Vec<u32>,
-    /// Pools.
+    /// The pools that should exist.
     pub pools: Vec<DesiredPool>,
-    /// Name of a CephFS.
+    /// The name of a CephFS that should exist.
     pub filesystem: Option<String>,
 }
 
-/// What Ceph answers, as JSON.
+/// Runs a `ceph` command and parses its JSON output.
 fn ceph_json(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
     let arguments: Vec<&str> = args.iter().chain(&["--format", "json"]).copied().collect();
     serde_json::from_str(ceph_output(node, &arguments)?.stdout.trim())
-        .with_context(|| format!("ceph {} prints no JSON", args.join(" ")))
+        .with_context(|| format!("ceph {} did not print valid JSON", args.join(" ")))
 }
 
-/// Has Ceph do something.
+/// Runs a `ceph` command and discards its output.
 fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
     ceph_output(node, args).map(drop)
 }
 
 fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
-    let output = node.run(&ceph::command(args, ANSWER))?;
+    let output = node.run(&ceph::command(args, COMMAND_TIMEOUT))?;
     if !output.is_success() {
-        bail!("ceph {} fails: {}", args.join(" "), output.tail().replace('\n', " | "));
+        bail!("ceph {} did not succeed: {}", args.join(" "), output.tail().replace('\n', " | "));
     }
     Ok(output)
 }
 
 fn pveceph(run: &Run<'_>, args: &[&str]) -> anyhow::Result<Output> {
-    let limit = run.deadline.remaining(run.node).max(Duration::from_secs(30));
-    Ok(run.node.run(&Cmd::new("pveceph", args.iter().copied(), limit))?)
+    let timeout = run.deadline.remaining(run.node).max(Duration::from_secs(30));
+    Ok(run.node.run(&Cmd::new("pveceph", args.iter().copied(), timeout))?)
 }
 
-/// The end of what a program said.
+/// Joins the last three lines of a program's standard error, or of its standard output if standard error is empty.
 fn last_lines(output: &Output) -> String {
     let text = if output.stderr.trim().is_empty() { &output.stdout } else { &output.stderr };
     text.trim().lines().rev().take(3).collect::<Vec<_>>().into_iter().rev().collect::<Vec<_>>().join(" | ")

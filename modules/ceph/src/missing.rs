@@ -1,4 +1,5 @@
-//! What a node lacks of the Ceph that is wanted, as steps. Reads only; `apply` takes the steps.
+//! Compares the current state of Ceph with the request and lists the steps that are still needed. This file only reads;
+//! `apply` runs the steps.
 
 use std::time::Duration;
 
@@ -9,43 +10,43 @@ use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks};
 
-use super::look::{conf, installed, status};
+use super::facts::{conf, installed, status};
 use super::{Request, Service, ceph_json, firewall, plan};
 
-pub(super) const LISTS: Duration = Duration::from_secs(60);
-/// The type of a pool (osd_types.h, `TYPE_ERASURE`).
+pub(super) const LIST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pool type of an erasure-coded pool (osd_types.h, `TYPE_ERASURE`).
 const ERASURE_CODED: u64 = 3;
 
-/// Something that is missing.
+/// A step that creates or configures one Ceph component.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// Rules of Proxmox VE's firewall.
+    /// Adds Proxmox VE firewall rules for these networks.
     Firewall(Vec<Network>),
-    /// Packages.
+    /// Installs the Ceph packages.
     Install,
-    /// The configuration of the cluster.
+    /// Creates the cluster's ceph.conf.
     Init,
-    /// A daemon that the node had before it was reinstalled, as in `osd.2`.
-    Former(String),
-    /// A daemon.
+    /// Restores a daemon that the node had before it was reinstalled, such as `osd.2`.
+    Restore(String),
+    /// Creates or starts a daemon.
     Service(Service),
-    /// OSDs on a disk.
+    /// Creates OSDs on a disk.
     Osd(DesiredOsd, Disk),
-    /// A pool.
+    /// Creates a pool.
     Pool(DesiredPool),
-    /// Settings of a pool that is there.
+    /// Changes the settings of an existing pool.
     Settings(String, Vec<(&'static str, String)>),
-    /// The storage of a pool.
+    /// Adds the storage for a pool.
     Storage(String),
-    /// A CephFS.
+    /// Creates a CephFS.
     Filesystem(String),
-    /// The storage of a CephFS.
-    FilesStorage(String),
+    /// Adds the storage for a CephFS.
+    FilesystemStorage(String),
 }
 
 impl Step {
-    /// In words.
-    pub fn line(&self) -> String {
+    /// Returns the name of the step, as it appears in the journal and the result.
+    pub fn name(&self) -> String {
         match self {
             Self::Firewall(networks) => {
                 let names: Vec<String> = networks.iter().map(Network::to_string).collect();
@@ -53,8 +54,8 @@ impl Step {
             }
             Self::Install => "install Ceph's packages".to_owned(),
             Self::Init => "write ceph.conf".to_owned(),
-            Self::Former(daemon) => format!("bring {daemon} back"),
-            Self::Service(service) => format!("make a {}", service.title()),
+            Self::Restore(daemon) => format!("bring {daemon} back"),
+            Self::Service(service) => format!("make a {}", service.display_name()),
             Self::Osd(osd, _) => format!("make an OSD of {}", osd.device),
             Self::Pool(pool) => format!("make pool {}", pool.name),
             Self::Settings(pool, changes) => {
@@ -64,17 +65,17 @@ impl Step {
             }
             Self::Storage(pool) => format!("add storage {pool}"),
             Self::Filesystem(name) => format!("make CephFS {name}"),
-            Self::FilesStorage(name) => format!("add storage {name} of CephFS"),
+            Self::FilesystemStorage(name) => format!("add storage {name} of CephFS"),
         }
     }
 }
 
 pub(super) type Stage = fn(&Node, &Request) -> anyhow::Result<Vec<Step>>;
-/// What a later stage finds depends on the earlier ones.
-pub(super) const STAGES: [Stage; 7] = [ports, packages, configuration, former, daemons, osds, pools];
+/// The stages in the order in which they run. The steps of each stage depend on the outcome of the earlier stages.
+pub(super) const STAGES: [Stage; 7] = [ports, packages, configuration, daemons_to_restore, daemons, osds, pools];
 
-/// Everything that is missing now.
-pub fn due(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
+/// Returns all steps that are needed in the current state.
+pub fn pending_steps(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     let mut steps = Vec::new();
     for stage in STAGES {
         steps.extend(stage(node, request)?);
@@ -93,38 +94,38 @@ fn ports(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
         }
     };
     let networks = Network::parse_list(&texts.join(","))?;
-    Ok(if firewall::is_due(node, &networks)? { vec![Step::Firewall(networks)] } else { Vec::new() })
+    Ok(if firewall::needs_update(node, &networks)? { vec![Step::Firewall(networks)] } else { Vec::new() })
 }
 
 fn packages(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
-    let is_due = request.repository.is_some() && !installed(node)?.1.is_empty();
-    Ok(if is_due { vec![Step::Install] } else { Vec::new() })
+    let is_needed = request.repository.is_some() && !installed(node)?.1.is_empty();
+    Ok(if is_needed { vec![Step::Install] } else { Vec::new() })
 }
 
 fn configuration(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
-    // A second `pveceph init` writes another network under the daemons that run.
-    let is_due = request.network.is_some() && conf(node)?.is_none();
-    Ok(if is_due { vec![Step::Init] } else { Vec::new() })
+    // A second `pveceph init` would change the network while daemons are using it.
+    let is_needed = request.network.is_some() && conf(node)?.is_none();
+    Ok(if is_needed { vec![Step::Init] } else { Vec::new() })
 }
 
-fn former(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
+fn daemons_to_restore(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if !request.reinstalled {
         return Ok(Vec::new());
     }
-    Ok(super::former::look(node, &request.own)?.daemons.into_iter().map(Step::Former).collect())
+    Ok(super::reinstall::missing_daemons(node, &request.own)?.daemons.into_iter().map(Step::Restore).collect())
 }
 
 fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.services.is_empty() {
         return Ok(Vec::new());
     }
-    let here = ceph::local_daemons(node)?;
-    // Where Ceph does not answer, the directories count.
+    let present = ceph::local_daemons(node)?;
+    // If Ceph does not respond, rely on the daemon directories alone.
     let status =
         if conf(node)?.is_some_and(|conf| !conf.monitors.is_empty()) { status(node).ok() } else { None };
     let is_up = |service: Service| {
-        let is_here = ceph::daemon_id(&here, service.word(), &request.own).is_some();
-        is_here && status.as_ref().is_none_or(|status| has(status, service, &request.own))
+        let is_present = ceph::daemon_id(&present, service.short_name(), &request.own).is_some();
+        is_present && status.as_ref().is_none_or(|status| has_daemon(status, service, &request.own))
     };
     Ok(request
         .services
@@ -134,7 +135,7 @@ fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
         .collect())
 }
 
-pub(super) fn has(status: &Status, service: Service, own: &str) -> bool {
+pub(super) fn has_daemon(status: &Status, service: Service, own: &str) -> bool {
     let hosts = match service {
         Service::Mon => &status.quorum,
         Service::Mgr => &status.managers,
@@ -147,10 +148,10 @@ fn osds(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.osds.is_empty() {
         return Ok(Vec::new());
     }
-    let all = disks::list(node, &request.own, LISTS)?;
+    let all = disks::list(node, &request.own, LIST_TIMEOUT)?;
     let known = match conf(node)? {
         None => Some(Status::default()),
-        // Where Ceph does not answer, it may know any.
+        // If Ceph does not respond, any OSD on a disk may belong to it.
         Some(_) => status(node).ok(),
     };
     let mut steps = Vec::new();
@@ -165,61 +166,63 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     if request.pools.is_empty() && request.filesystem.is_none() {
         return Ok(Vec::new());
     }
-    // Before the first monitor there is none.
-    let is_there = conf(node)?.is_some_and(|conf| !conf.monitors.is_empty());
-    let ceph_json = |args: &[&str]| if is_there { ceph_json(node, args) } else { Ok(json!([])) };
+    // There are no pools or file systems to query until the first monitor exists.
+    let has_monitors = conf(node)?.is_some_and(|conf| !conf.monitors.is_empty());
+    let ceph_json = |args: &[&str]| if has_monitors { ceph_json(node, args) } else { Ok(json!([])) };
     let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
     let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
     let own = LocalCeph { monitors: &monitors };
-    for wanted in &request.pools {
+    for requested in &request.pools {
         let Some(pool) =
-            pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == wanted.name.as_str())
+            pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == requested.name.as_str())
         else {
-            steps.push(Step::Pool(wanted.clone()));
+            steps.push(Step::Pool(requested.clone()));
             continue;
         };
-        let changes = differing(node, wanted, pool)?;
+        let changes = changed_settings(node, requested, pool)?;
         if !changes.is_empty() {
-            steps.push(Step::Settings(wanted.name.clone(), changes));
+            steps.push(Step::Settings(requested.name.clone(), changes));
         }
-        // One that is erasure-coded is used by way of another pool (Ceph's manual, "Erasure code", `--data-pool`), which has the storage.
+        // An erasure-coded pool is used through another pool, which has the storage (Ceph manual, "Erasure code",
+        // `--data-pool`).
         let can_have_storage = pool["type"] != ERASURE_CODED;
-        if wanted.storage && can_have_storage && !own.has_pool(&storages, &wanted.name) {
-            steps.push(Step::Storage(wanted.name.clone()));
+        if requested.storage && can_have_storage && !own.has_pool(&storages, &requested.name) {
+            steps.push(Step::Storage(requested.name.clone()));
         }
     }
     if let Some(name) = &request.filesystem {
-        let there = ceph_json(&["fs", "ls"])?;
-        if !there.as_array().into_iter().flatten().any(|one| one["name"] == name.as_str()) {
+        let existing = ceph_json(&["fs", "ls"])?;
+        if !existing.as_array().into_iter().flatten().any(|filesystem| filesystem["name"] == name.as_str()) {
             steps.push(Step::Filesystem(name.clone()));
         } else if !own.has_filesystem(&storages, name) {
-            // Proxmox VE adds it last, and not where the metadata server took its time.
-            steps.push(Step::FilesStorage(name.clone()));
+            // Proxmox VE adds the storage last, and skips it if the metadata server is slow to start.
+            steps.push(Step::FilesystemStorage(name.clone()));
         }
     }
     Ok(steps)
 }
 
-/// Settings that a pool has not as it should. How many placement groups it began with is of no account later.
-fn differing(node: &Node, wanted: &DesiredPool, pool: &Value) -> anyhow::Result<Vec<(&'static str, String)>> {
+/// Returns the settings of a pool that differ from the requested ones. The number of placement groups is only an
+/// initial value and is not compared.
+fn changed_settings(node: &Node, requested: &DesiredPool, pool: &Value) -> anyhow::Result<Vec<(&'static str, String)>> {
     let mut changes = Vec::new();
-    for (key, value) in [("size", wanted.size), ("min_size", wanted.min_size)] {
+    for (key, value) in [("size", requested.size), ("min_size", requested.min_size)] {
         if let Some(value) = value.filter(|value| pool[key].as_u64() != Some(u64::from(*value))) {
             changes.push((key, value.to_string()));
         }
     }
-    if let Some(mode) = wanted.autoscale.as_ref().filter(|mode| pool["pg_autoscale_mode"] != mode.as_str()) {
+    if let Some(mode) = requested.autoscale.as_ref().filter(|mode| pool["pg_autoscale_mode"] != mode.as_str()) {
         changes.push(("pg_autoscale_mode", mode.clone()));
     }
-    if let Some(ratio) = wanted.target_ratio {
-        let there = pool["options"]["target_size_ratio"].as_f64().unwrap_or(0.0);
-        // Ceph keeps it with 32 bits.
-        if (there - ratio).abs() > 1e-4 {
+    if let Some(ratio) = requested.target_ratio {
+        let existing = pool["options"]["target_size_ratio"].as_f64().unwrap_or(0.0);
+        // Ceph stores the ratio with 32-bit precision.
+        if (existing - ratio).abs() > 1e-4 {
             changes.push(("target_size_ratio", ratio.to_string()));
         }
     }
-    if let Some(rule) = &wanted.rule {
+    if let Some(rule) = &requested.rule {
         let id = ceph_json(node, &["osd", "crush", "rule", "dump", rule])?["rule_id"].clone();
         if pool["crush_rule"] != id {
             changes.push(("crush_rule", rule.clone()));

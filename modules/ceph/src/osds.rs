@@ -1,4 +1,5 @@
-//! OSDs and pools as Ceph has them, and whether every copy finds a place without some of the OSDs.
+//! Reads the OSDs and pools from Ceph, and checks whether every copy of the data can still be stored after some OSDs
+//! are removed.
 
 use std::collections::BTreeSet;
 
@@ -8,28 +9,29 @@ use serde_json::Value;
 
 use super::ceph_json;
 
-/// What of all room may be taken before Ceph warns (`mon_osd_nearfull_ratio`).
-const NEARLY_FULL: f64 = 0.85;
-/// Devices that Proxmox VE lists, by how the kernel calls them.
-const LISTED: [&str; 6] = ["sd", "hd", "vd", "xvd", "nvme", "cciss"];
+/// The fraction of the capacity that can be used before Ceph warns (`mon_osd_nearfull_ratio`).
+const NEARFULL_RATIO: f64 = 0.85;
+/// The kernel name prefixes of the devices that Proxmox VE lists.
+const LISTED_DEVICE_PREFIXES: [&str; 6] = ["sd", "hd", "vd", "xvd", "nvme", "cciss"];
 
-/// All OSDs, without what is on them.
+/// Returns all OSDs, without their usage figures.
 pub(super) fn list(node: &Node) -> anyhow::Result<Vec<Osd>> {
-    Ok(osds(&ceph_json(node, &["osd", "tree"])?, &Value::Null))
+    Ok(parse_osds(&ceph_json(node, &["osd", "tree"])?, &Value::Null))
 }
 
-/// All pools.
+/// Returns all pools.
 pub(super) fn pools(node: &Node) -> anyhow::Result<Vec<Pool>> {
     let pools = ceph_json(node, &["osd", "pool", "ls", "detail"])?;
-    Ok(pools_of(&pools, &ceph_json(node, &["osd", "crush", "rule", "dump"])?))
+    Ok(parse_pools(&pools, &ceph_json(node, &["osd", "crush", "rule", "dump"])?))
 }
 
-/// Devices with the databases of these OSDs, where those are on others than the data: the disk, and what of it the OSD uses.
+/// Returns the database devices of each given OSD that has a separate one: the underlying disks and the volume that the
+/// OSD uses.
 pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<String>>> {
     let metadata = ceph_json(node, &["osd", "metadata"])?;
-    let is_one = |osd: &&Value| {
-        let is_asked = osd["id"].as_u64().is_some_and(|id| osds.iter().any(|one| u64::from(*one) == id));
-        is_asked && osd["bluefs_dedicated_db"] == "1"
+    let has_separate_database = |osd: &&Value| {
+        let is_requested = osd["id"].as_u64().is_some_and(|id| osds.iter().any(|one| u64::from(*one) == id));
+        is_requested && osd["bluefs_dedicated_db"] == "1"
     };
     let text = |osd: &Value, key: &str| osd[key].as_str().unwrap_or_default().to_owned();
     let devices = |osd: &Value| {
@@ -37,11 +39,14 @@ pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<Str
         let disks = disks.split(',').filter(|name| !name.is_empty()).map(|name| format!("/dev/{name}"));
         disks.chain([text(osd, "bluefs_db_dev_node")]).collect()
     };
-    Ok(metadata.as_array().into_iter().flatten().filter(is_one).map(devices).collect())
+    Ok(metadata.as_array().into_iter().flatten().filter(has_separate_database).map(devices).collect())
 }
 
-/// Those of these OSDs whose disks Proxmox VE does not list, wherever they are (PVE/Diskmanage.pm, `get_disks`): on several devices, as by
-/// multipath and RAID, over iSCSI, or of another kind. Ceph keeps what an OSD has reported about itself when it began.
+/// Returns those of the given OSDs whose disks Proxmox VE never lists, even if they are present (PVE/Diskmanage.pm,
+/// `get_disks`).
+///
+/// These are OSDs on several devices (multipath or RAID), on iSCSI, or on another type of device. The information comes
+/// from the metadata that each OSD reported to Ceph when it started.
 pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
     if osds.is_empty() {
         return Ok(Vec::new());
@@ -51,7 +56,7 @@ pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
         let osd = metadata.as_array().into_iter().flatten().find(|osd| osd["id"] == *id);
         let text = |key: &str| osd.and_then(|osd| osd[key].as_str()).unwrap_or_default();
         let device = text("bluestore_bdev_devices");
-        let is_known = LISTED.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
+        let is_known = LISTED_DEVICE_PREFIXES.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
         is_known
             && !text("device_paths")
                 .split(',')
@@ -63,73 +68,74 @@ pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
 /// All OSDs and pools.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Map {
-    /// OSDs, also those that were destroyed and keep their place.
+    /// The OSDs, including destroyed ones whose IDs are still reserved.
     pub osds: Vec<Osd>,
-    /// Pools.
+    /// The pools, including Ceph's internal ones.
     pub pools: Vec<Pool>,
 }
 
-/// An OSD.
+/// An OSD and its state in the CRUSH map.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Osd {
-    /// Its number.
+    /// The OSD ID.
     pub id: u32,
-    /// The node, or whatever else it is below in the CRUSH map.
+    /// The node that the OSD is under in the CRUSH map, or another bucket if it is not under a node.
     pub host: String,
     /// Device class.
     pub class: String,
-    /// Its weight in the CRUSH map.
+    /// The weight in the CRUSH map.
     pub weight: f64,
-    /// Whether its daemon runs.
+    /// Whether the daemon is running.
     pub is_up: bool,
-    /// Whether data is put on it.
+    /// Whether Ceph places data on the OSD.
     pub is_in: bool,
-    /// Only its place is left, for a disk to come.
+    /// Whether the OSD was destroyed and only its ID is reserved for a replacement disk.
     pub is_destroyed: bool,
     total: u64,
     used: u64,
 }
 
-/// A pool.
+/// A pool and its placement requirements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pool {
-    /// Its name.
+    /// The pool name.
     pub name: String,
-    /// Copies, or parts, of each object.
+    /// The number of copies or erasure-coded chunks of each object.
     pub size: usize,
-    /// What no two of them may share: `host` or `osd`, in most maps.
+    /// The failure domain, which no two copies may share. Usually `host` or `osd`.
     pub domain: String,
-    /// The one class of devices that it uses.
+    /// The device class that the pool is restricted to, if any.
     pub class: Option<String>,
 }
 
 impl Pool {
-    fn takes(&self, osd: &Osd) -> bool {
+    fn can_use(&self, osd: &Osd) -> bool {
         self.class.as_ref().is_none_or(|class| *class == osd.class)
     }
 }
 
 impl Map {
-    /// Asks Ceph.
-    pub fn look(node: &Node) -> anyhow::Result<Self> {
+    /// Queries Ceph for its OSDs, their usage and its pools.
+    pub fn query(node: &Node) -> anyhow::Result<Self> {
         let tree = ceph_json(node, &["osd", "tree"])?;
         let used = ceph_json(node, &["osd", "df"])?;
-        Ok(Self { osds: osds(&tree, &used), pools: pools(node)? })
+        Ok(Self { osds: parse_osds(&tree, &used), pools: pools(node)? })
     }
 
-    /// An OSD by its number.
+    /// Returns the OSD with the given ID.
     pub fn osd(&self, id: u32) -> Option<&Osd> {
         self.osds.iter().find(|osd| osd.id == id)
     }
 
-    fn staying(&self, leaving: &[u32]) -> impl Iterator<Item = &Osd> {
+    fn remaining(&self, leaving: &[u32]) -> impl Iterator<Item = &Osd> {
         self.osds.iter().filter(move |osd| osd.is_up && osd.is_in && !leaving.contains(&osd.id))
     }
 
-    /// Places for the copies of a pool, each of which must be somewhere else; `None` for racks and the like: Ceph itself says later whether the
-    /// data has found its place.
-    fn places<'m>(pool: &Pool, osds: impl Iterator<Item = &'m Osd>) -> Option<(usize, &'static str)> {
-        let usable = osds.filter(|osd| pool.takes(osd));
+    /// Counts the failure domains that the OSDs provide for a pool, and returns the count with their plural name.
+    /// Returns `None` for other domains such as racks, for which Ceph itself reports later whether the data could be
+    /// placed.
+    fn failure_domains<'m>(pool: &Pool, osds: impl Iterator<Item = &'m Osd>) -> Option<(usize, &'static str)> {
+        let usable = osds.filter(|osd| pool.can_use(osd));
         match pool.domain.as_str() {
             "osd" => Some((usable.count(), "OSDs")),
             "host" => Some((usable.map(|osd| osd.host.as_str()).collect::<BTreeSet<_>>().len(), "nodes")),
@@ -137,21 +143,22 @@ impl Map {
         }
     }
 
-    /// Nodes on which a pool would have OSDs without these.
+    /// Returns the nodes on which a pool still has usable OSDs after the given ones are removed.
     fn hosts(&self, pool: &Pool, leaving: &[u32]) -> BTreeSet<&str> {
-        self.staying(leaving).filter(|osd| pool.takes(osd)).map(|osd| osd.host.as_str()).collect()
+        self.remaining(leaving).filter(|osd| pool.can_use(osd)).map(|osd| osd.host.as_str()).collect()
     }
 
-    /// Pools whose copies would not all have a place without these OSDs. One that has too few with them as well loses none.
-    pub fn homeless(&self, leaving: &[u32]) -> Vec<String> {
+    /// Describes each pool that could not place all its copies without the given OSDs. A pool that already has too few
+    /// failure domains is reported only if it would lose another one.
+    pub fn placement_problems(&self, leaving: &[u32]) -> Vec<String> {
         let mut found = Vec::new();
         for pool in &self.pools {
-            let Some((left, what)) = Self::places(pool, self.staying(leaving)) else { continue };
-            let leavers = self.osds.iter().filter(|osd| leaving.contains(&osd.id));
-            let now = Self::places(pool, self.staying(leaving).chain(leavers)).map_or(0, |(now, _)| now);
-            if left < pool.size && left < now {
+            let Some((after, what)) = Self::failure_domains(pool, self.remaining(leaving)) else { continue };
+            let removed = self.osds.iter().filter(|osd| leaving.contains(&osd.id));
+            let before = Self::failure_domains(pool, self.remaining(leaving).chain(removed)).map_or(0, |(before, _)| before);
+            if after < pool.size && after < before {
                 found.push(format!(
-                    "pool {} needs {} copies on different {what}, and {left} would be left",
+                    "pool {} needs {} copies on different {what}, but only {after} would remain",
                     pool.name, pool.size
                 ));
             }
@@ -159,38 +166,38 @@ impl Map {
         found
     }
 
-    /// Whether the other OSDs have no room for what is on these: all that a pool may use, or those of a node where each node must have
-    /// a copy.
-    pub fn shortage(&self, leaving: &[u32]) -> Option<String> {
-        let describe = |used: u64, room: u64, whose: &str| {
-            (used as f64 > room as f64 * NEARLY_FULL).then(|| {
+    /// Describes the shortage if the remaining OSDs lack the capacity for the data of the given ones. Checks all OSDs
+    /// that a pool can use, and also those of each affected node if every node must hold a copy.
+    pub fn capacity_shortage(&self, leaving: &[u32]) -> Option<String> {
+        let describe = |used: u64, capacity: u64, scope: &str| {
+            (used as f64 > capacity as f64 * NEARFULL_RATIO).then(|| {
                 format!(
-                    "{} GiB are in use, and the other OSDs{whose} have {} GiB in all",
+                    "{} GiB are in use, but the remaining OSDs{scope} have a total capacity of only {} GiB",
                     used >> 20,
-                    room >> 20
+                    capacity >> 20
                 )
             })
         };
         for pool in &self.pools {
-            let usable: Vec<&Osd> = self.osds.iter().filter(|osd| pool.takes(osd)).collect();
-            let sums = |is_its: &dyn Fn(&Osd) -> bool| {
-                let used: u64 = usable.iter().filter(|osd| is_its(osd)).map(|osd| osd.used).sum();
-                let staying = self.staying(leaving).filter(|osd| pool.takes(osd) && is_its(osd));
-                (used, staying.map(|osd| osd.total).sum::<u64>())
+            let usable: Vec<&Osd> = self.osds.iter().filter(|osd| pool.can_use(osd)).collect();
+            let sums = |in_scope: &dyn Fn(&Osd) -> bool| {
+                let used: u64 = usable.iter().filter(|osd| in_scope(osd)).map(|osd| osd.used).sum();
+                let remaining = self.remaining(leaving).filter(|osd| pool.can_use(osd) && in_scope(osd));
+                (used, remaining.map(|osd| osd.total).sum::<u64>())
             };
-            let (used, room) = sums(&|_| true);
-            if let Some(text) = describe(used, room, "") {
+            let (used, capacity) = sums(&|_| true);
+            if let Some(text) = describe(used, capacity, "") {
                 return Some(text);
             }
             let hosts = self.hosts(pool, leaving);
             if pool.domain != "host" || hosts.len() > pool.size {
                 continue;
             }
-            let loses =
+            let is_affected =
                 |host: &&&str| usable.iter().any(|osd| osd.host == ***host && leaving.contains(&osd.id));
-            for host in hosts.iter().filter(loses) {
-                let (used, room) = sums(&|osd| osd.host == *host);
-                if let Some(text) = describe(used, room, &format!(" of {host}")) {
+            for host in hosts.iter().filter(is_affected) {
+                let (used, capacity) = sums(&|osd| osd.host == *host);
+                if let Some(text) = describe(used, capacity, &format!(" on {host}")) {
                     return Some(text);
                 }
             }
@@ -199,7 +206,7 @@ impl Map {
     }
 }
 
-fn osds(tree: &Value, used: &Value) -> Vec<Osd> {
+fn parse_osds(tree: &Value, used: &Value) -> Vec<Osd> {
     let nodes: Vec<&Value> = tree["nodes"].as_array().into_iter().flatten().collect();
     let parent = |id: &Value| {
         nodes.iter().find(|node| node["children"].as_array().is_some_and(|children| children.contains(id)))
@@ -210,13 +217,13 @@ fn osds(tree: &Value, used: &Value) -> Vec<Osd> {
     };
     let osd = |node: &&&Value| {
         let id = &node["id"];
-        let mut above = parent(id);
+        let mut ancestor = parent(id);
         while let Some(next) =
-            above.filter(|node| node["type"] != "host").and_then(|node| parent(&node["id"]))
+            ancestor.filter(|node| node["type"] != "host").and_then(|node| parent(&node["id"]))
         {
-            above = Some(next);
+            ancestor = Some(next);
         }
-        let host = above.or_else(|| parent(id)).and_then(|node| node["name"].as_str()).unwrap_or_default();
+        let host = ancestor.or_else(|| parent(id)).and_then(|node| node["name"].as_str()).unwrap_or_default();
         Some(Osd {
             id: u32::try_from(id.as_u64()?).ok()?,
             host: node_name(host).to_owned(),
@@ -232,12 +239,12 @@ fn osds(tree: &Value, used: &Value) -> Vec<Osd> {
     nodes.iter().filter(|node| node["type"] == "osd").filter_map(|node| osd(&node)).collect()
 }
 
-fn pools_of(pools: &Value, rules: &Value) -> Vec<Pool> {
+fn parse_pools(pools: &Value, rules: &Value) -> Vec<Pool> {
     let steps = |id: &Value| {
         let rule = rules.as_array().into_iter().flatten().find(|rule| rule["rule_id"] == *id);
         rule.and_then(|rule| rule["steps"].as_array()).into_iter().flatten()
     };
-    // `default~ssd` is what of `default` has the class `ssd`.
+    // `default~ssd` is the part of the `default` bucket that has the class `ssd`.
     let class = |id: &Value| {
         let root = steps(id).find_map(|step| step["item_name"].as_str())?;
         root.split_once('~').map(|(_, class)| class.to_owned())
@@ -263,7 +270,7 @@ mod tests {
 
     use super::*;
 
-    /// As many nodes as there are numbers, with so many OSDs each of 8 GiB.
+    /// Builds a map with one node per entry of `counts`, each with that number of 8 GiB OSDs.
     fn map(counts: &[u32], size: u64, used: u64) -> Map {
         let (mut nodes, mut usage, mut id, mut hosts) = (Vec::new(), Vec::new(), 0u32, Vec::new());
         for (number, count) in counts.iter().enumerate() {
@@ -283,26 +290,26 @@ mod tests {
         let pools = json!([{"pool_name": "vm", "size": size, "crush_rule": 0}]);
         let rules = json!([{"rule_id": 0, "steps": [{"op": "take"}, {"op": "chooseleaf_firstn", "type": "host"}, {"op": "emit"}]}]);
         Map {
-            osds: osds(&json!({"nodes": nodes}), &json!({"nodes": usage})),
-            pools: pools_of(&pools, &rules),
+            osds: parse_osds(&json!({"nodes": nodes}), &json!({"nodes": usage})),
+            pools: parse_pools(&pools, &rules),
         }
     }
 
     #[test]
-    fn copies_need_as_many_nodes_as_the_pool_wants() {
+    fn pool_needs_as_many_nodes_as_it_has_copies() {
         let three = map(&[2, 1, 1], 3, 0);
         assert_eq!((three.osds[2].host.as_str(), three.osds[2].class.as_str()), ("pve2", "hdd"));
-        assert!(three.homeless(&[0]).is_empty(), "the other OSD of the node takes them");
-        assert_eq!(three.homeless(&[2]), ["pool vm needs 3 copies on different nodes, and 2 would be left"]);
-        assert!(map(&[1, 1, 1, 1], 3, 0).homeless(&[3]).is_empty());
-        assert!(map(&[1, 1, 1], 2, 0).homeless(&[0]).is_empty());
-        // Two nodes and three copies: the third has no place, whatever goes.
-        assert!(map(&[2, 1], 3, 0).homeless(&[0]).is_empty());
-        assert_eq!(map(&[2, 1], 3, 0).homeless(&[2]).len(), 1);
+        assert!(three.placement_problems(&[0]).is_empty(), "the other OSD on the same node can take the copies");
+        assert_eq!(three.placement_problems(&[2]), ["pool vm needs 3 copies on different nodes, but only 2 would remain"]);
+        assert!(map(&[1, 1, 1, 1], 3, 0).placement_problems(&[3]).is_empty());
+        assert!(map(&[1, 1, 1], 2, 0).placement_problems(&[0]).is_empty());
+        // With two nodes and three copies, the third copy cannot be placed whichever OSD is removed.
+        assert!(map(&[2, 1], 3, 0).placement_problems(&[0]).is_empty());
+        assert_eq!(map(&[2, 1], 3, 0).placement_problems(&[2]).len(), 1);
     }
 
     #[test]
-    fn a_disk_that_is_not_listed_is_not_gone() {
+    fn disks_that_proxmox_ve_never_lists_are_recognised() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let metadata = r#"[{"id":0,"bluestore_bdev_devices":"sdb","device_paths":"nvme0n1=/dev/disk/by-path/a,sdb=/dev/disk/by-path/pci-0-ata-2"},
             {"id":1,"bluestore_bdev_devices":"sdc,sdd"},{"id":2,"bluestore_bdev_devices":"md127"},
@@ -317,42 +324,43 @@ mod tests {
     }
 
     #[test]
-    fn data_needs_room_on_the_others() {
-        assert_eq!(map(&[1, 1, 1, 1], 3, 5 << 20).shortage(&[3]), None);
-        let message = map(&[1, 1, 1, 1], 3, 6 << 20).shortage(&[3]).unwrap();
-        assert_eq!(message, "24 GiB are in use, and the other OSDs have 24 GiB in all");
+    fn remaining_osds_must_have_capacity_for_the_data() {
+        assert_eq!(map(&[1, 1, 1, 1], 3, 5 << 20).capacity_shortage(&[3]), None);
+        let message = map(&[1, 1, 1, 1], 3, 6 << 20).capacity_shortage(&[3]).unwrap();
+        assert_eq!(message, "24 GiB are in use, but the remaining OSDs have a total capacity of only 24 GiB");
     }
 
     #[test]
-    fn where_each_node_has_a_copy_the_room_of_the_node_counts() {
-        // Two OSDs on each of three nodes, 4.5 of 8 GiB used: in all there is room for one less, on the node there is not.
+    fn capacity_is_checked_per_node_if_every_node_holds_a_copy() {
+        // Three nodes have two OSDs each, with 4.5 of 8 GiB used. The cluster as a whole can spare one OSD, but a
+        // single node cannot.
         let full = map(&[2, 2, 2], 3, 9 << 19);
-        let message = full.shortage(&[0]).unwrap();
-        assert_eq!(message, "9 GiB are in use, and the other OSDs of pve1 have 8 GiB in all");
-        assert_eq!(map(&[2, 2, 2, 2], 3, 9 << 19).shortage(&[0]), None);
-        assert_eq!(map(&[2, 2, 2], 3, 3 << 20).shortage(&[0]), None);
+        let message = full.capacity_shortage(&[0]).unwrap();
+        assert_eq!(message, "9 GiB are in use, but the remaining OSDs on pve1 have a total capacity of only 8 GiB");
+        assert_eq!(map(&[2, 2, 2, 2], 3, 9 << 19).capacity_shortage(&[0]), None);
+        assert_eq!(map(&[2, 2, 2], 3, 3 << 20).capacity_shortage(&[0]), None);
     }
 
     #[test]
-    fn a_pool_of_one_class_has_only_the_devices_of_that_class() {
+    fn pool_with_a_device_class_counts_only_osds_of_that_class() {
         let mut map = map(&[2, 2, 2, 1], 3, 0);
         for id in [0, 2, 4] {
             map.osds[id].class = "ssd".to_owned();
         }
-        assert!(map.homeless(&[0]).is_empty());
+        assert!(map.placement_problems(&[0]).is_empty());
         let rules = json!([{"rule_id": 1, "steps": [{"op": "take", "item_name": "default~ssd"}, {"op": "chooseleaf_firstn", "type": "host"}]}]);
-        map.pools = pools_of(&json!([{"pool_name": "fast", "size": 3, "crush_rule": 1}]), &rules);
-        assert_eq!(map.homeless(&[0]), ["pool fast needs 3 copies on different nodes, and 2 would be left"]);
-        assert!(map.homeless(&[1]).is_empty());
+        map.pools = parse_pools(&json!([{"pool_name": "fast", "size": 3, "crush_rule": 1}]), &rules);
+        assert_eq!(map.placement_problems(&[0]), ["pool fast needs 3 copies on different nodes, but only 2 would remain"]);
+        assert!(map.placement_problems(&[1]).is_empty());
     }
 
     #[test]
-    fn one_that_is_below_a_host_by_another_bucket_is_of_the_host() {
+    fn osd_in_a_nested_bucket_belongs_to_the_enclosing_host() {
         let tree = json!({"nodes": [
             {"id": -1, "type": "root", "name": "default", "children": [-2]}, {"id": -2, "type": "host", "name": "pve1", "children": [-3]},
             {"id": -3, "type": "chassis", "name": "shelf", "children": [0]}, {"id": 0, "type": "osd", "status": "destroyed", "reweight": 0}
         ]});
-        let osds = osds(&tree, &Value::Null);
+        let osds = parse_osds(&tree, &Value::Null);
         assert_eq!((osds[0].host.as_str(), osds[0].is_destroyed, osds[0].is_in), ("pve1", true, false));
     }
 }

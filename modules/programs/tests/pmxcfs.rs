@@ -114,7 +114,7 @@ fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
         ("watchdog", |node| failure(observe::gather::is_ha_active(node, "pve1"))),
         ("Ceph", |node| failure(tools::ceph::risks(node))),
         ("Ceph's daemons", |node| failure(tools::ceph::daemons_on(node, "pve2"))),
-        ("Ceph's facts", |node| failure(ceph::look::look(node, LIMIT))),
+        ("Ceph's facts", |node| failure(ceph::facts::gather(node, LIMIT))),
         ("firewall", |node| failure(tools::pve_firewall::edit(node, str::to_owned))),
         ("maintenance", |node| failure(maintenance::in_maintenance(node))),
         ("its record", |node| failure(maintenance::Record::load(node, "pve1"))),

@@ -1,7 +1,10 @@
-//! Replaces the keys that Ceph calls insecure (CVE-2025-30156), in the three steps of Proxmox's manual ("Migrate Cephx Keys"). Proxmox's
-//! own program does the work. It ends with 0 also where it did nothing, and its words change: what counts is what Ceph shows afterwards.
+//! Replaces the keys that Ceph reports as insecure (CVE-2025-30156), in the three steps of the Proxmox VE manual
+//! ("Migrate Cephx Keys").
+//!
+//! The Proxmox migration tool does the work. It exits with 0 even if it did nothing, and its messages change between
+//! versions, so success is determined from the state of Ceph afterwards.
 
-mod look;
+mod state;
 #[cfg(test)]
 mod tests;
 
@@ -14,187 +17,195 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::ceph;
 
-use super::did::Did;
-use look::Keys;
-pub(super) use look::{JOURNAL, staged};
+use super::step_log::StepLog;
+use state::Keys;
+pub(super) use state::{JOURNAL, staged};
 
-/// Of pve-manager.
-const PROGRAM: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
-/// The manual wants this one; earlier ones lack options.
-const MANAGER: &str = "pve-manager>=9.2.19";
-/// After SIGTERM it takes its locks and flags back. Killed, it leaves them for hours.
-const GRACE: Duration = Duration::from_secs(120);
+/// The migration tool, which is part of pve-manager.
+const MIGRATION_TOOL: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
+/// The pve-manager version that the manual requires. Earlier versions lack some options.
+const REQUIRED_PACKAGE: &str = "pve-manager>=9.2.19";
+/// Time allowed after SIGTERM for the tool to release its locks and clear its flags. If it is killed, they remain for
+/// hours.
+const GRACE_PERIOD: Duration = Duration::from_secs(120);
 
-const REMOUNT: &str = "mount CephFS with its new key where it was busy";
-const BUSY: &str = "a CephFS is busy, and still mounted with the old key: eject its ISOs from VMs, and run pve_ceph_keys=clients again";
+const REMOUNT_ACTION: &str = "mount CephFS with its new key where it was busy";
+const BUSY_MOUNT_MESSAGE: &str = "a CephFS is busy and still mounted with the old key: eject its ISOs from all VMs, then run again with \
+     pve_ceph_keys=clients";
 
-/// A step, in their order.
+/// The steps of the migration, in order.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
-    /// The keys that only the cluster itself uses. No client notices.
+    /// Replaces the keys that only the Ceph cluster itself uses. Clients are not affected.
     #[default]
     Daemons,
-    /// New keys for Proxmox VE's storages, beside the old ones.
+    /// Adds new keys for the Proxmox VE storages, while the old ones remain valid.
     Clients,
-    /// The old keys of clients end.
+    /// Revokes the old client keys.
     ClientsRefreshed,
 }
 
-/// What is wanted.
+/// The parameters of a key migration step.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Request {
     /// Cluster name.
     pub cluster_name: String,
-    /// This node's name.
+    /// The name of this node.
     pub own: String,
-    /// Which step.
+    /// The step to run.
     pub step: Step,
 }
 
-/// What a step has to do now.
+/// The work that remains for a step.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// In words; empty where it is done.
-    pub lines: Vec<String>,
-    /// What prevents it.
-    pub faults: Vec<String>,
-    /// What a person has to do next.
+    /// Descriptions of the remaining actions. Empty if the step is complete.
+    pub actions: Vec<String>,
+    /// The reasons why the step cannot run.
+    pub problems: Vec<String>,
+    /// Instructions for what the administrator must do next.
     pub next: Vec<String>,
     options: Vec<&'static str>,
 }
 
-/// What the operation is about.
+/// Returns the journal target of the operation.
 pub fn target(own: &str) -> String {
     format!("the keys of Ceph, from {own}")
 }
 
-/// Looks at the keys, and at what would prevent their change. Proxmox's own preview is not asked for: it takes a lock, and may write.
+/// Inspects the keys and checks whether the step can run. Avoids the dry run of the migration tool, because it takes a
+/// lock and may write.
 pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
-    ensure!(ceph::is_used(node)?, "this cluster has no Ceph: leave pve_ceph_keys out to set it up");
-    let Some(keys) = Keys::look(node)? else {
-        let fault = "its monitors know no newer keys. They need Ceph 19.2.6 or 20.2.4: run sddc.pve.update, and restart all daemons";
-        return Ok(Plan { faults: vec![fault.to_owned()], ..Plan::default() });
+    ensure!(ceph::is_used(node)?, "Ceph is not set up on this cluster: run without pve_ceph_keys to set it up");
+    let Some(keys) = Keys::read(node)? else {
+        let problem = "the monitors do not support the new key type. They need Ceph 19.2.6 or 20.2.4: run sddc.pve.update, \
+             then restart all Ceph daemons";
+        return Ok(Plan { problems: vec![problem.to_owned()], ..Plan::default() });
     };
     let mut plan = decide(&keys, step);
-    if !plan.lines.is_empty() {
-        if !node.exists(PROGRAM) || !tools::packages::missing(node, &[MANAGER.to_owned()])?.is_empty() {
-            plan.faults.push(format!("Proxmox's program for it needs {MANAGER}: run sddc.pve.update"));
+    if !plan.actions.is_empty() {
+        if !node.exists(MIGRATION_TOOL) || !tools::packages::missing(node, &[REQUIRED_PACKAGE.to_owned()])?.is_empty() {
+            plan.problems.push(format!("the Proxmox migration tool needs {REQUIRED_PACKAGE}: run sddc.pve.update"));
         }
-        // What an interrupted run has stopped, only that program can start again.
+        // Skip the health check after an interruption, because only the tool can restart the daemons that it stopped.
         if !keys.is_interrupted {
-            plan.faults.extend(ceph::risks(node)?.iter().map(|risk| format!("Ceph is not healthy: {risk}")));
+            plan.problems.extend(ceph::risks(node)?.iter().map(|risk| format!("Ceph is not healthy: {risk}")));
         }
-        plan.faults.extend(ceph::bulk_restarts(node)?);
+        plan.problems.extend(ceph::bulk_restarts(node)?);
     }
     Ok(plan)
 }
 
 fn decide(keys: &Keys, step: Step) -> Plan {
-    let mut plan = Plan { next: next(keys), ..Plan::default() };
+    let mut plan = Plan { next: next_instructions(keys), ..Plan::default() };
     let mut add = |option: &'static str, line: String| {
         plan.options.push(option);
-        plan.lines.push(line);
+        plan.actions.push(line);
     };
-    let mut fault = None;
+    let mut problem = None;
     match step {
-        Step::Daemons if keys.are_daemons_due() => {
+        Step::Daemons if keys.needs_daemon_step() => {
             add(
                 "--rotate-cluster-keys",
                 "replace the keys of Ceph's daemons, and restart its monitors in turn".to_owned(),
             );
         }
         Step::Daemons => {}
-        _ if keys.has_old_daemons => fault = Some("the daemons go first: pve_ceph_keys=daemons".to_owned()),
-        Step::Clients if !keys.of_storages.is_empty() => {
-            let line = format!("give {} a new key beside the old one", keys.of_storages.join(", "));
+        _ if keys.has_old_daemons => problem = Some("the daemon keys must be replaced first: run with pve_ceph_keys=daemons".to_owned()),
+        Step::Clients if !keys.storage_users.is_empty() => {
+            let line = format!("give {} a new key beside the old one", keys.storage_users.join(", "));
             add("--rotate-all-storage-keys", line);
             plan.options.push("--rotate-admin-key");
         }
         Step::Clients if keys.has_stale_mounts => {
-            add("--rotate-all-storage-keys", REMOUNT.to_owned());
+            add("--rotate-all-storage-keys", REMOUNT_ACTION.to_owned());
         }
         Step::Clients => {}
-        Step::ClientsRefreshed if !keys.of_storages.is_empty() => {
-            let names = keys.of_storages.join(", ");
-            fault = Some(format!("{names} has no new key yet: pve_ceph_keys=clients goes first"));
+        Step::ClientsRefreshed if !keys.storage_users.is_empty() => {
+            let names = keys.storage_users.join(", ");
+            problem = Some(format!("{names} has no new key yet: run with pve_ceph_keys=clients first"));
         }
-        Step::ClientsRefreshed if keys.has_stale_mounts => fault = Some(BUSY.to_owned()),
+        Step::ClientsRefreshed if keys.has_stale_mounts => problem = Some(BUSY_MOUNT_MESSAGE.to_owned()),
         Step::ClientsRefreshed => {
-            // The program fails where there is nothing to confirm.
+            // The tool fails if there is nothing to confirm.
             if !keys.unconfirmed.is_empty() {
                 add(
                     "--confirm-all-clients-refreshed",
                     format!("end the old key of {}", keys.unconfirmed.join(", ")),
                 );
             }
-            if keys.allows_old && keys.of_others.is_empty() && keys.orphans.is_empty() {
+            if keys.allows_old && keys.other_clients.is_empty() && keys.orphans.is_empty() {
                 add("--restrict-ciphers", "let no key of the old type in any more".to_owned());
             }
         }
     }
-    plan.faults.extend(fault);
+    plan.problems.extend(problem);
     plan
 }
 
-fn next(keys: &Keys) -> Vec<String> {
-    let text = if keys.are_daemons_due() {
+fn next_instructions(keys: &Keys) -> Vec<String> {
+    let text = if keys.needs_daemon_step() {
         "Next: pve_ceph_keys=daemons.".to_owned()
-    } else if !keys.of_storages.is_empty() {
-        "Next: pve_ceph_keys=clients, once all clients can use new keys. Containers and CephFS need a running kernel 7.0.".to_owned()
+    } else if !keys.storage_users.is_empty() {
+        "Next: pve_ceph_keys=clients, once all clients support the new keys. Containers and CephFS require the node \
+         to run kernel 7.0.".to_owned()
     } else if !keys.unconfirmed.is_empty() {
-        "Next: migrate each VM on Ceph, stop and start each container, and give the new key to clients elsewhere. Only then: \
-         pve_ceph_keys=clients-refreshed, which locks out each client that still has the old key."
+        "Next: migrate each VM on Ceph, stop and start each container, and give the new key to external clients. \
+         Only then run with pve_ceph_keys=clients-refreshed, which locks out every client that still uses the old \
+         key."
             .to_owned()
-    } else if !keys.of_others.is_empty() {
+    } else if !keys.other_clients.is_empty() {
         format!(
-            "No storage of this cluster uses {}, so their old keys stay. Replace them as Ceph's manual says; then \
-             pve_ceph_keys=clients-refreshed ends the old type.",
-            keys.of_others.join(", ")
+            "No storage of this cluster uses {}, so their old keys were not replaced. Replace them as described in \
+             the Ceph manual, then run with pve_ceph_keys=clients-refreshed to disable the old key type.",
+            keys.other_clients.join(", ")
         )
     } else if keys.allows_old {
-        "Next: pve_ceph_keys=clients-refreshed ends the old type of keys.".to_owned()
+        "Next: pve_ceph_keys=clients-refreshed, which disables the old key type.".to_owned()
     } else {
-        "All keys are new. Archives of sddc.pve.backup from before have the old ones: make a new one."
+        "All keys are new. Earlier archives from sddc.pve.backup contain the old keys, so create a new backup."
             .to_owned()
     };
     let orphans = keys.orphans.iter().map(|name| {
-        format!("An encrypted OSD that no longer exists has left an old key. Before the last step, remove it: \"ceph auth rm {name}\".")
+        format!("An encrypted OSD that no longer exists has left an old key behind. Remove it before the last step with \
+             \"ceph auth rm {name}\".")
     });
     keys.has_stale_mounts
-        .then(|| format!("First: {BUSY}."))
+        .then(|| format!("First: {BUSY_MOUNT_MESSAGE}."))
         .into_iter()
         .chain(orphans)
         .chain([text])
         .collect()
 }
 
-/// Does the step. The program goes on by itself with what an earlier run of it has left.
-pub(super) fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let (mut did, due) = (Did::default(), plan(run.node, request.step)?);
-    ensure!(due.faults.is_empty(), "{}", due.faults.join("; "));
-    if !due.lines.is_empty() {
-        did.step(run, due.lines.join(", "), |run| {
-            let args = ["--apply", "--assume-yes"].into_iter().chain(due.options.iter().copied());
-            let output = run.node.run(&Cmd::new(PROGRAM, args, run.deadline.remaining(run.node)).grace(GRACE))?;
+/// Runs the step. The migration tool automatically resumes any unfinished work from an earlier run.
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    let (mut log, pending) = (StepLog::default(), plan(run.node, request.step)?);
+    ensure!(pending.problems.is_empty(), "{}", pending.problems.join("; "));
+    if !pending.actions.is_empty() {
+        log.step(run, pending.actions.join(", "), |run| {
+            let args = ["--apply", "--assume-yes"].into_iter().chain(pending.options.iter().copied());
+            let output = run.node.run(&Cmd::new(MIGRATION_TOOL, args, run.deadline.remaining(run.node)).grace(GRACE_PERIOD))?;
             ensure!(
                 output.is_success(),
-                "Proxmox's program stops: {}. Settle that, and run this again",
-                reason(&output)
+                "the Proxmox migration tool failed: {}. Fix the cause, then run this step again",
+                failure_reason(&output)
             );
-            let mut left = plan(run.node, request.step)?.lines;
-            // The program leaves a busy mount alone, and `next` says so.
-            left.retain(|line| line != REMOUNT);
-            ensure!(left.is_empty(), "Proxmox's program did not {}: {}", left.join(", "), reason(&output));
+            let mut remaining = plan(run.node, request.step)?.actions;
+            // The tool skips a busy mount, which `next_instructions` reports.
+            remaining.retain(|line| line != REMOUNT_ACTION);
+            ensure!(remaining.is_empty(), "the Proxmox migration tool did not {}: {}", remaining.join(", "), failure_reason(&output));
             Ok(String::new())
         })?;
     }
-    Ok(did.into_result())
+    Ok(log.into_result())
 }
 
-/// It prints all on standard output: a reason begins with `FAIL:`, and its details follow.
-fn reason(output: &Output) -> String {
+/// Extracts the reason for a failure. The tool prints everything on standard output: the reason starts with `FAIL:` and
+/// is followed by its details.
+fn failure_reason(output: &Output) -> String {
     let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     match lines.iter().position(|line| line.starts_with("FAIL:")) {
         Some(first) => lines[first..].iter().take(12).copied().collect::<Vec<_>>().join(" | "),

@@ -1,4 +1,5 @@
-//! The three steps, over what Ceph 20 really says of its keys, and a program that does as Proxmox's source says.
+//! Tests the three key migration steps against recorded output of Ceph 20 and a fake migration tool that follows the
+//! Proxmox source.
 
 use fake::Fake;
 use fake::harness::{run_module, fields, invocation};
@@ -9,10 +10,10 @@ use serde_json::{Map, json};
 use super::*;
 use crate::modules::pve_ceph_keys::{MODULE, run};
 
-/// Sets the type of one of the two keys of each entity that is meant.
-fn set(answers: &mut Value, key: &str, kind: &str, is_meant: impl Fn(&Value) -> bool) {
+/// Sets the type of the current or pending key of each selected entity.
+fn set_key_type(answers: &mut Value, key: &str, kind: &str, is_selected: impl Fn(&Value) -> bool) {
     for secret in answers["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap() {
-        if is_meant(secret) {
+        if is_selected(secret) {
             secret["auth"][key]["type_str"] = json!(kind);
         }
     }
@@ -23,30 +24,30 @@ fn cluster() -> (Fake, Answers) {
     let status = fake.machine().read("/var/lib/dpkg/status").replace("Version: 9.1.10", "Version: 9.2.20");
     fake.write("/var/lib/dpkg/status", status);
     fake.answer("dpkg --compare-versions 9.2.20 ge 9.2.19", 0, "");
-    fake.write(PROGRAM, "");
+    fake.write(MIGRATION_TOOL, "");
     let ceph = answers.clone();
     fake.on(move |machine, cmd| {
-        let mut ceph = ceph.lock().ok().filter(|_| cmd.program == PROGRAM)?;
-        assert!(!cmd.grace.is_zero(), "killed, it would keep its locks");
+        let mut ceph = ceph.lock().ok().filter(|_| cmd.program == MIGRATION_TOOL)?;
+        assert!(!cmd.grace.is_zero(), "the tool needs a grace period to release its locks");
         let is_admin = |secret: &Value| secret["entity"]["id"] == "admin";
         for option in &cmd.args {
             match option.as_str() {
                 "--rotate-cluster-keys" => {
-                    set(&mut ceph, "key", "aes256k", |secret| {
+                    set_key_type(&mut ceph, "key", "aes256k", |secret| {
                         !is_admin(secret) && secret["entity"]["id"] != "k8s"
                     });
                     ceph["mon dump"]["auth_service_cipher"]["name"] = json!("aes256k");
                     machine.write(JOURNAL, r#"{"live_swap": {}, "noout_owned": []}"#);
                 }
                 "--rotate-admin-key" => {
-                    set(&mut ceph, "pending_key", "aes256k", is_admin);
+                    set_key_type(&mut ceph, "pending_key", "aes256k", is_admin);
                     machine.write(
                         JOURNAL,
                         r#"{"staged": {"client.admin": {}}, "client_refresh": {"client.admin": {}}}"#,
                     );
                 }
                 "--confirm-all-clients-refreshed" => {
-                    set(&mut ceph, "key", "aes256k", is_admin);
+                    set_key_type(&mut ceph, "key", "aes256k", is_admin);
                     machine.write(
                         JOURNAL,
                         r#"{"staged": {}, "client_refresh": {"client.admin": {"cleared": 7}}}"#,
@@ -74,21 +75,21 @@ fn refusal(fake: &Fake, step: &str) -> String {
     result["msg"].as_str().unwrap().to_owned()
 }
 
-/// The options of each call of the program.
+/// Returns the options of each call to the migration tool.
 fn options(fake: &Fake) -> Vec<String> {
-    let begin = format!("{PROGRAM} --apply --assume-yes ");
+    let prefix = format!("{MIGRATION_TOOL} --apply --assume-yes ");
     fake.calls()
         .iter()
-        .filter(|line| line.starts_with(PROGRAM))
-        .map(|line| line.replace(&begin, ""))
+        .filter(|line| line.starts_with(MIGRATION_TOOL))
+        .map(|line| line.replace(&prefix, ""))
         .collect()
 }
 
 #[test]
-fn each_step_is_done_once_in_its_turn_and_only_the_last_ends_a_key() {
+fn steps_run_once_in_order_and_only_the_last_revokes_keys() {
     let (fake, _) = cluster();
-    assert!(refusal(&fake, "clients").contains("the daemons go first"));
-    assert!(refusal(&fake, "clients-refreshed").contains("the daemons go first"));
+    assert!(refusal(&fake, "clients").contains("the daemon keys must be replaced first"));
+    assert!(refusal(&fake, "clients-refreshed").contains("the daemon keys must be replaced first"));
     for (step, next) in
         [("daemons", "=clients,"), ("clients", "locks out"), ("clients-refreshed", "All keys are new")]
     {
@@ -113,14 +114,14 @@ fn each_step_is_done_once_in_its_turn_and_only_the_last_ends_a_key() {
 }
 
 #[test]
-fn the_old_type_stays_while_a_client_of_others_has_it() {
+fn old_key_type_stays_allowed_while_an_external_client_uses_it() {
     let (fake, answers) = cluster();
     let other = json!({"entity": {"type_str": "client", "id": "k8s"}, "auth": {"key": {"type_str": "aes"}}});
     answers.lock().unwrap()["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap().push(other);
     let last = ["daemons", "clients", "clients-refreshed"].map(|step| call(&fake, step, false));
     assert_eq!(options(&fake)[2], "--confirm-all-clients-refreshed");
     assert!(last[2]["next"].to_string().contains("No storage of this cluster uses client.k8s"));
-    // One of another Ceph is none of ours.
+    // The user of a storage on an external Ceph cluster is not migrated.
     let storages = "rbd: far\n\tmonhost 10.0.0.9\n\tusername k8s\n";
     fake.write("/etc/pve/storage.cfg", storages);
     assert_eq!(call(&fake, "clients", true)["changed"], false);
@@ -128,21 +129,21 @@ fn the_old_type_stays_while_a_client_of_others_has_it() {
     assert!(call(&fake, "clients", true)["msg"].to_string().contains("give client.k8s a new key"));
 }
 
-/// The journal with a staged key, and this record of its CephFS mounts.
+/// Writes a journal with a staged key and the given record of its CephFS mounts.
 fn with_mounts(fake: &Fake, record: Value) {
-    let of_admin = |value: Value| json!({"client.admin": value});
-    let journal = json!({"staged": of_admin(json!({})), "client_refresh": of_admin(json!({})), "mount_refresh": of_admin(record)});
+    let for_admin = |value: Value| json!({"client.admin": value});
+    let journal = json!({"staged": for_admin(json!({})), "client_refresh": for_admin(json!({})), "mount_refresh": for_admin(record)});
     fake.write(JOURNAL, journal.to_string());
 }
 
 #[test]
-fn mounts_that_were_refreshed_do_not_block_the_last_step() {
+fn refreshed_mounts_do_not_block_the_last_step() {
     for pending in [json!({}), json!({"cephfs": {}})] {
         let (fake, _) = cluster();
         for step in ["daemons", "clients"] {
             call(&fake, step, false);
         }
-        // The program was interrupted before it had inspected the mounts.
+        // The tool was interrupted before it inspected the mounts.
         with_mounts(&fake, json!({"pending": pending}));
         assert_eq!(call(&fake, "clients", true)["changed"], true);
         with_mounts(&fake, json!({"pending": pending, "finished": 7}));
@@ -153,7 +154,7 @@ fn mounts_that_were_refreshed_do_not_block_the_last_step() {
 }
 
 #[test]
-fn the_lockbox_key_of_a_destroyed_osd_delays_only_the_restriction_of_ciphers() {
+fn lockbox_key_of_a_destroyed_osd_only_delays_the_cipher_restriction() {
     let (fake, answers) = cluster();
     call(&fake, "daemons", false);
     let with_lockbox = |uuid: &str| {
@@ -181,7 +182,7 @@ fn the_lockbox_key_of_a_destroyed_osd_delays_only_the_restriction_of_ciphers() {
 }
 
 #[test]
-fn a_busy_mount_is_named_and_keeps_the_old_key_valid() {
+fn busy_mount_is_reported_and_keeps_the_old_key_valid() {
     let (fake, _) = cluster();
     for step in ["daemons", "clients"] {
         call(&fake, step, false);
@@ -193,41 +194,41 @@ fn a_busy_mount_is_named_and_keeps_the_old_key_valid() {
 }
 
 #[test]
-fn an_exit_status_proves_nothing_and_a_failure_has_its_reason() {
+fn exit_status_is_not_trusted_and_a_failure_reports_its_reason() {
     let (fake, _) = cluster();
-    let line = format!("{PROGRAM} --apply --assume-yes --rotate-cluster-keys");
+    let line = format!("{MIGRATION_TOOL} --apply --assume-yes --rotate-cluster-keys");
     fake.answer(&line, 0, "INFO: This cluster is not ready for the migration yet\n");
     assert!(refusal(&fake, "daemons").contains("did not replace the keys"));
     fake.answer(&line, 1, "INFO: Collecting cluster info.\nFAIL: Restart these daemons first:\n  osd.2\n");
-    assert!(refusal(&fake, "daemons").contains("stops: FAIL: Restart these daemons first: | osd.2."));
+    assert!(refusal(&fake, "daemons").contains("failed: FAIL: Restart these daemons first: | osd.2."));
 }
 
 #[test]
-fn a_run_that_was_cut_off_goes_on_though_it_has_left_a_daemon_stopped() {
+fn interrupted_migration_resumes_even_if_it_left_a_daemon_stopped() {
     let (fake, answers) = cluster();
     answers.lock().unwrap()["health"]["checks"]["OSD_DOWN"] = json!({"summary": {"message": "1 osds down"}});
     assert!(refusal(&fake, "daemons").contains("Ceph is not healthy: OSD_DOWN"));
-    for (journal, goes_on) in [
+    for (journal, resumes) in [
         (r#"{"rotated": {"osd.1": 5}, "done": {"osd.1": 6}}"#, false),
         (r#"{"noout_owned": [1]}"#, true),
         (r#"{"previous_keys": {"osd.1": {"saved": 7}}, "done": {"osd.1": 6}}"#, true),
         (r#"{"rotated": {"osd.1": 5}}"#, true),
     ] {
         fake.write(JOURNAL, journal);
-        assert_eq!(!call(&fake, "daemons", false).contains_key("failed"), goes_on, "{journal}");
+        assert_eq!(!call(&fake, "daemons", false).contains_key("failed"), resumes, "{journal}");
     }
     fake.write(JOURNAL, r#"{"previous_keys": {"osd.1": {"key": "AQsecret" x"#);
     let damaged = refusal(&fake, "daemons");
-    assert!(damaged.contains("is damaged") && !damaged.contains("AQsecret"), "{damaged}");
+    assert!(damaged.contains("is corrupt") && !damaged.contains("AQsecret"), "{damaged}");
 }
 
 #[test]
-fn nothing_runs_with_an_old_ceph_without_the_program_or_beside_a_restart() {
+fn migration_is_refused_with_old_ceph_without_the_tool_or_during_a_restart() {
     assert!(refusal(&member(18).0, "daemons").contains("They need Ceph 19.2.6 or 20.2.4"));
     assert!(refusal(&member(20).0, "daemons").contains("needs pve-manager>=9.2.19"));
     let (fake, answers) = cluster();
     let lock = json!({"pve/ceph-bulk-restart/lock/cluster-osd": json!({"timestamp": u32::MAX}).to_string()});
     answers.lock().unwrap()["config-key dump pve/ceph-bulk-restart/"] = lock;
-    assert!(refusal(&fake, "daemons").contains("Proxmox VE is restarting daemons of Ceph"));
+    assert!(refusal(&fake, "daemons").contains("Proxmox VE is restarting Ceph daemons"));
     assert!(options(&fake).is_empty());
 }

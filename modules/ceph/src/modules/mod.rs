@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules for Ceph, each in its own directory.
 
 use ansible_module::Module;
 
@@ -8,7 +8,7 @@ pub mod pve_ceph_keys;
 pub mod pve_ceph_leave;
 pub mod pve_ceph_plan_info;
 
-/// Those of the program for nodes.
+/// The Ceph modules that the `pve` binary provides on nodes.
 pub static ON_NODES: &[&Module] = &[
     &pve_ceph::MODULE,
     &pve_ceph_info::MODULE,

@@ -1,23 +1,23 @@
-//! The disks that are to get OSDs, and those that could.
+//! Selects the disks that get new OSDs, and lists the disks that could be used.
 
 use std::collections::BTreeMap;
 
 use formats::ceph::{Disk, Status, DesiredOsd};
 use tools::disks;
 
-use super::Wanted;
-use super::leaving::{list, number, without_disk};
+use super::DesiredState;
+use super::leaving::{format_osds, parse_osd_id, without_disk};
 
-/// Disks that are to get OSDs, by node.
+/// The disks that get new OSDs, by node.
 pub(super) type Chosen = BTreeMap<String, Vec<(DesiredOsd, Disk)>>;
 
-/// Disks that can't get an OSD: the node, and why.
+/// The disks that cannot get an OSD, as pairs of node name and reason.
 pub(super) type Refused = Vec<(String, String)>;
 
-/// The disks that are to get OSDs, and what is wrong with those that can't.
-pub(super) fn osds(wanted: &Wanted, status: Option<&Status>) -> (Chosen, Refused) {
+/// Resolves the specified disks into those that get new OSDs and those that are refused.
+pub(super) fn osds(desired: &DesiredState, status: Option<&Status>) -> (Chosen, Refused) {
     let (mut chosen, mut refused) = (Chosen::new(), Refused::new());
-    for host in wanted.hosts.iter().filter(|host| !wanted.drain.contains(&host.name)) {
+    for host in desired.hosts.iter().filter(|host| !desired.drain.contains(&host.name)) {
         let Some(facts) = &host.facts else { continue };
         let mut new: Vec<(DesiredOsd, Disk)> = Vec::new();
         let mut refuse = |why: String| refused.push((host.name.clone(), why));
@@ -25,23 +25,24 @@ pub(super) fn osds(wanted: &Wanted, status: Option<&Status>) -> (Chosen, Refused
             let has_ceph_volume = !facts.missing.iter().any(|name| name == "ceph-volume");
             match find(&facts.disks, osd, status, &host.name, has_ceph_volume) {
                 Ok(Some(disk)) if new.iter().any(|(_, other)| other.device == disk.device) => {
-                    refuse(format!("{} is named twice", osd.device));
+                    refuse(format!("{} is specified twice", osd.device));
                 }
-                Ok(Some(disk)) => match seen_by(&chosen, disk) {
+                Ok(Some(disk)) => match node_sharing_disk(&chosen, disk) {
                     Some(other) => refuse(format!(
-                        "{} is the same disk as one that {other} gets an OSD on, as where both see it in a SAN: name it for one of them",
+                        "{} is the same disk as one that gets an OSD on {other}, for example a shared SAN disk: \
+                         specify it for only one node",
                         osd.device
                     )),
                     None => new.push((osd.clone(), disk.clone())),
                 },
                 Ok(None) => {}
-                // The one that is replaced may be this one.
+                // The missing disk may belong to the OSD that is being removed.
                 Err(_)
-                    if is_gone(&facts.disks, &osd.device) && loses_a_dead_one(wanted, status, &host.name) => {
+                    if is_missing_or_unreadable(&facts.disks, &osd.device) && removes_failed_osd(desired, status, &host.name) => {
                 }
                 Err(error) => {
-                    let gone = status.map_or_else(Vec::new, |status| without_disk(facts, status, &host.name));
-                    refuse(format!("{error:#}{}", advice(&gone)));
+                    let diskless = status.map_or_else(Vec::new, |status| without_disk(facts, status, &host.name));
+                    refuse(format!("{error:#}{}", missing_disk_advice(&diskless)));
                 }
             }
         }
@@ -49,7 +50,7 @@ pub(super) fn osds(wanted: &Wanted, status: Option<&Status>) -> (Chosen, Refused
             let Some(name) = &osd.db_device else { continue };
             let database = disks::find(&facts.disks, name).ok();
             if database.is_some_and(|disk| new.iter().any(|(_, other)| other.device == disk.device)) {
-                refuse(format!("{name} can't be the disk of an OSD and for the database of another"));
+                refuse(format!("{name} cannot hold both an OSD and the database of another OSD"));
             }
         }
         chosen.insert(host.name.clone(), new);
@@ -57,40 +58,41 @@ pub(super) fn osds(wanted: &Wanted, status: Option<&Status>) -> (Chosen, Refused
     (chosen, refused)
 }
 
-/// The node that gets an OSD on the same disk.
-fn seen_by<'c>(chosen: &'c Chosen, disk: &Disk) -> Option<&'c String> {
+/// Returns the node that already gets an OSD on the same physical disk, if any.
+fn node_sharing_disk<'c>(chosen: &'c Chosen, disk: &Disk) -> Option<&'c String> {
     let mut others = chosen.iter();
     others
         .find(|(_, disks)| disks.iter().any(|(_, other)| disks::is_shared(other, disk)))
         .map(|(name, _)| name)
 }
 
-/// What to do about OSDs whose disks are gone, one of which may be the one that was named.
-fn advice(gone: &[u32]) -> String {
-    let Some(first) = gone.first() else { return String::new() };
+/// Returns advice for OSDs whose disks are missing, since the specified disk may be one of them.
+fn missing_disk_advice(diskless: &[u32]) -> String {
+    let Some(first) = diskless.first() else { return String::new() };
     format!(
-        ". The disk of {} is gone: -e pve_ceph_replace={first} keeps its place for the next disk, -e \
-         pve_ceph_drain=osd.{first} removes it for good",
-        list(gone)
+        ". The disk of {} is missing: -e pve_ceph_replace={first} reserves its ID for a replacement disk, and -e \
+         pve_ceph_drain=osd.{first} removes it permanently",
+        format_osds(diskless)
     )
 }
 
-/// Whether a disk is not there any more, or can't be read.
-fn is_gone(all: &[Disk], name: &str) -> bool {
-    let fault = disks::find(all, name).map(|disk| disk.fault.clone().unwrap_or_default());
-    fault.map_or(true, |fault| fault.starts_with("it can't be read"))
+/// Returns whether a disk is missing or unreadable.
+fn is_missing_or_unreadable(all: &[Disk], name: &str) -> bool {
+    let problem = disks::find(all, name).map(|disk| disk.fault.clone().unwrap_or_default());
+    problem.map_or(true, |problem| problem.starts_with("it can't be read"))
 }
 
-/// Whether an OSD of a node leaves that does not work any more.
-fn loses_a_dead_one(wanted: &Wanted, status: Option<&Status>, name: &str) -> bool {
+/// Returns whether an OSD of the node that no longer works is being replaced or drained.
+fn removes_failed_osd(desired: &DesiredState, status: Option<&Status>, name: &str) -> bool {
     let Some(status) = status else { return false };
-    let ids = wanted.replace.iter().chain(&wanted.drain).filter_map(|asked| number(asked));
+    let ids = desired.replace.iter().chain(&desired.drain).filter_map(|requested| parse_osd_id(requested));
     let has = |osds: &BTreeMap<String, Vec<u32>>, id| osds.get(name).is_some_and(|own| own.contains(&id));
-    let mut dead = ids.filter(|id| status.kept.contains(id) || !status.working.contains(id));
-    dead.any(|id| has(&status.osds, id) || has(&status.kept_by_host, id))
+    let mut failed = ids.filter(|id| status.kept.contains(id) || !status.working.contains(id));
+    failed.any(|id| has(&status.osds, id) || has(&status.kept_by_host, id))
 }
 
-/// The disk for new OSDs; `None` where they are there. `status` is what Ceph says of all OSDs, where it answers.
+/// Returns the disk on which to create the OSDs, or `None` if they already exist. `status` is `None` if Ceph does not
+/// respond.
 pub(crate) fn find<'d>(
     all: &'d [Disk],
     osd: &DesiredOsd,
@@ -99,21 +101,21 @@ pub(crate) fn find<'d>(
     has_ceph_volume: bool,
 ) -> anyhow::Result<Option<&'d Disk>> {
     let disk = disks::find(all, &osd.device)?;
-    let is_here = |status: &Status, id| status.osds.get(own).is_some_and(|ids| ids.contains(id));
-    let stray = disk.osds.iter().find(|id| status.is_some_and(|status| !is_here(status, id)));
+    let is_on_node = |status: &Status, id| status.osds.get(own).is_some_and(|ids| ids.contains(id));
+    let stray = disk.osds.iter().find(|id| status.is_some_and(|status| !is_on_node(status, id)));
     if let Some((stray, status)) = stray.zip(status) {
         let (name, remedy) = (&osd.device, disks::remedy(disk, &osd.device, has_ceph_volume));
-        // It may have been moved with its data, which can be the only copy.
-        if let Some((home, _)) = status.osds.iter().find(|(_, ids)| ids.contains(stray)) {
+        // The disk may have been moved here with its data, which could be the only copy.
+        if let Some((listed_host, _)) = status.osds.iter().find(|(_, ids)| ids.contains(stray)) {
             anyhow::bail!(
-                "{name} has osd.{stray}, and this Ceph has an osd.{stray} on {home}: see the cluster fsid in \
-                 \"ceph-volume lvm list {name}\". If \"ceph fsid\" prints the same, do not wipe it: if it was moved here, run \
-                 \"ceph-volume lvm activate --all\" on {own}. Else it belongs to another Ceph: {remedy}"
+                "{name} holds osd.{stray}, but Ceph lists osd.{stray} on {listed_host}. If \"ceph-volume lvm list {name}\" \
+                 shows the same cluster fsid as \"ceph fsid\", do not wipe it: if it was moved here, run \
+                 \"ceph-volume lvm activate --all\" on {own}. Otherwise it belongs to another Ceph cluster: {remedy}"
             );
         }
         anyhow::bail!(
-            "{name} has osd.{stray}, which this Ceph does not know on the node: it belongs to another Ceph, or its \
-             creation was interrupted: {remedy}"
+            "{name} holds osd.{stray}, which Ceph does not list on this node. Either it belongs to another Ceph \
+             cluster, or its creation was interrupted: {remedy}"
         );
     }
     if !disk.osds.is_empty() {
@@ -125,13 +127,13 @@ pub(crate) fn find<'d>(
         let database = database(all, name, has_ceph_volume)?;
         anyhow::ensure!(
             database.device != disk.device,
-            "{name} can't be the disk of an OSD and for its own database"
+            "{name} cannot be both the data disk of an OSD and its own database device"
         );
     }
     Ok(Some(disk))
 }
 
-/// The disk for a database: an empty one, or one with databases of other OSDs.
+/// Finds a database disk, which must be empty or already hold databases of other OSDs.
 pub(crate) fn database<'d>(all: &'d [Disk], name: &str, has_ceph_volume: bool) -> anyhow::Result<&'d Disk> {
     let disk = disks::find(all, name)?;
     if disk.databases == 0 {
@@ -143,17 +145,17 @@ pub(crate) fn database<'d>(all: &'d [Disk], name: &str, has_ceph_volume: bool) -
 fn ensure_empty(disk: &Disk, name: &str, has_ceph_volume: bool) -> anyhow::Result<()> {
     match &disk.fault {
         None => Ok(()),
-        Some(fault) => {
-            anyhow::bail!("{name} is not empty: {fault}: {}", disks::remedy(disk, name, has_ceph_volume))
+        Some(problem) => {
+            anyhow::bail!("{name} is not empty: {problem}: {}", disks::remedy(disk, name, has_ceph_volume))
         }
     }
 }
 
-/// In a form that can be copied into the inventory.
+/// Lists the disks of a node as YAML that can be copied into the inventory. Unusable disks appear as comments.
 pub(super) fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
     let mut lines = vec![format!("  {name}:")];
     for disk in disks.iter().filter(|disk| disk.fault.is_none() && disk.osds.is_empty()) {
-        let words = [size(disk.size), disk.kind.clone(), disk.model.clone()];
+        let words = [format_size(disk.size), disk.kind.clone(), disk.model.clone()];
         let words: Vec<String> =
             words.into_iter().filter(|word| !word.is_empty() && word != "unknown").collect();
         lines.push(format!("    - {}  # {}", disk.path, words.join(" ")));
@@ -161,18 +163,18 @@ pub(super) fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
     for disk in disks.iter().filter(|disk| disk.fault.is_some() || !disk.osds.is_empty()) {
         let why = match disk.osds.as_slice() {
             [] => disk.fault.clone().unwrap_or_default(),
-            osds => format!("it has {}", list(osds)),
+            osds => format!("it holds {}", format_osds(osds)),
         };
-        lines.push(format!("    # not {} ({}): {why}", disk.path, size(disk.size)));
+        lines.push(format!("    # unusable: {} ({}): {why}", disk.path, format_size(disk.size)));
     }
     if disks.is_empty() {
-        lines.push("    # no disk that Proxmox VE would take".to_owned());
+        lines.push("    # no disks that Proxmox VE can use".to_owned());
     }
     lines
 }
 
-/// As makers of disks count.
-pub(super) fn size(bytes: u64) -> String {
+/// Formats a size in decimal units, as disk manufacturers do.
+pub(super) fn format_size(bytes: u64) -> String {
     let mut value = bytes as f64 / 1e9;
     let mut unit = "GB";
     if value >= 1e3 {

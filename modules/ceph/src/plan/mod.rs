@@ -1,9 +1,10 @@
-//! What is to be done for the Ceph that is wanted, and what prevents it. Pure: takes what was gathered from the nodes.
+//! Plans the changes needed to reach the desired Ceph configuration, and checks whether they are possible. The code is
+//! pure: it only uses facts gathered from the nodes.
 
 mod checks;
 mod disks;
 mod leaving;
-mod short;
+mod undersized;
 #[cfg(test)]
 mod tests;
 
@@ -22,99 +23,99 @@ use disks::Chosen;
 pub(super) use disks::{database, find};
 pub use leaving::{Leaving, Successor};
 
-const MOST_MONITORS: usize = 5;
+const MAX_MONITORS: usize = 5;
 const METADATA_SERVERS: usize = 2;
 
-/// A node and the disks that are named for it.
+/// A node, its facts and the disks specified for it.
 #[derive(Clone, Debug, Default)]
 pub struct Host {
     /// Node name.
     pub name: String,
-    /// Where others reach it.
+    /// The address at which the other nodes reach this node.
     pub address: String,
-    /// What is there; `None` where it could not be looked at.
+    /// The Ceph facts of the node, or `None` if they could not be gathered.
     pub facts: Option<CephFacts>,
-    /// Disks with OSDs.
+    /// The disks that should hold OSDs.
     pub osds: Vec<DesiredOsd>,
 }
 
-/// What is wanted.
+/// The desired Ceph configuration.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    /// All nodes, in the inventory's order.
+pub struct DesiredState {
+    /// All nodes, in inventory order.
     pub hosts: Vec<Host>,
-    /// Networks of monitors and clients.
+    /// The public networks, used by monitors and clients.
     pub network: Vec<Network>,
-    /// Networks of the OSDs among themselves.
+    /// The networks for traffic between OSDs.
     pub cluster_network: Vec<Network>,
-    /// Nodes with a monitor.
+    /// The nodes that should run a monitor.
     pub monitors: Option<Vec<String>>,
-    /// Nodes with a manager.
+    /// The nodes that should run a manager.
     pub managers: Option<Vec<String>>,
-    /// Nodes with a metadata server.
+    /// The nodes that should run a metadata server.
     pub metadata_servers: Option<Vec<String>>,
-    /// Pools.
+    /// The pools that should exist.
     pub pools: Vec<DesiredPool>,
-    /// A CephFS.
+    /// The name of a CephFS that should exist.
     pub filesystem: Option<String>,
-    /// Release of the packages.
+    /// The Ceph release to install.
     pub release: Option<String>,
-    /// Nodes that nothing of Ceph is to stay on, and OSDs that go for good.
+    /// The nodes and OSDs to remove from Ceph permanently.
     pub drain: Vec<String>,
-    /// OSDs whose disks are replaced, by number or disk.
+    /// The OSDs whose disks are replaced, each given by its ID or its disk.
     pub replace: Vec<String>,
-    /// Checks that may fail.
+    /// The IDs of the checks whose failure is ignored.
     pub ignore: Vec<String>,
 }
 
-/// What comes of it.
+/// The planned changes and the results of the checks.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Plan {
-    /// What was checked.
+    /// The result of each check.
     pub checks: Vec<Finding>,
-    /// Network of monitors and clients.
+    /// The public network, used by monitors and clients.
     pub network: String,
-    /// Network of the OSDs among themselves.
+    /// The network for traffic between OSDs.
     pub cluster_network: String,
-    /// Nodes that lack packages.
+    /// The nodes on which packages are missing.
     pub install: Vec<String>,
-    /// The release that they get; Proxmox VE's own choice where there is none yet.
+    /// The release to install on them. `None` lets Proxmox VE choose, if no node has Ceph yet.
     pub release: Option<String>,
-    /// Networks that Proxmox VE's firewall is to let in.
+    /// The networks for which the Proxmox VE firewall needs a rule.
     pub let_in: Vec<String>,
-    /// The node that begins, where there is no monitor yet.
+    /// The node that gets the first monitor, if there is no monitor yet.
     pub first: Option<String>,
-    /// Daemons that each node is to have in the end, apart from OSDs.
+    /// The daemons, other than OSDs, that each node should run afterwards.
     pub services: BTreeMap<String, Vec<Service>>,
-    /// Nodes that get OSDs.
+    /// The nodes that get new OSDs.
     pub osd_hosts: Vec<String>,
-    /// Disks that get OSDs, by node.
+    /// The disks that get new OSDs, by node.
     pub osds: BTreeMap<String, Vec<DesiredOsd>>,
-    /// Whether nodes make their OSDs one after the other: Ceph gives the lowest free number of the whole cluster to whoever asks first,
-    /// and the numbers of OSDs that are replaced belong to their nodes.
+    /// Whether the nodes must create their OSDs one at a time. Ceph gives the lowest free ID in the cluster to the
+    /// first request, but the IDs of replaced OSDs must stay with their nodes.
     pub osds_in_turn: bool,
-    /// What leaves each node.
+    /// The OSDs and daemons to remove from each node.
     pub leaving: BTreeMap<String, Leaving>,
-    /// Nodes that are gone for good, of which Ceph still knows something.
+    /// The permanently lost nodes that still have entries in Ceph.
     pub lost: Vec<String>,
-    /// What is to leave, and has left in an earlier run.
+    /// The nodes and OSDs to be drained that an earlier run has already removed.
     pub unknown: Vec<String>,
-    /// There is no OSD, and none was asked for.
+    /// Whether no OSD exists and none was requested.
     pub is_without_disks: bool,
-    /// Checks of the running cluster that can't pass with so few nodes, and for which nobody need wait.
+    /// The validation checks that cannot pass with so few nodes, and that the caller should not wait for.
     pub out_of_reach: Vec<&'static str>,
-    /// Each step, in a line.
+    /// A one-line description of each planned change.
     pub steps: Vec<String>,
-    /// Each node's disks that could serve, and why the others can't.
+    /// A listing of each node's usable disks, with the reason why each other disk cannot be used.
     pub disks: Vec<String>,
 }
 
-/// Makes the plan.
-pub fn plan(wanted: &Wanted) -> Plan {
-    let known = || wanted.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?)));
+/// Computes the plan and runs the checks on it.
+pub fn plan(desired: &DesiredState) -> Plan {
+    let known = || desired.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?)));
     let status = known().find_map(|(_, facts)| facts.status.clone()).unwrap_or_default();
     let conf = known().find_map(|(_, facts)| facts.conf.clone());
-    let mut plan = Plan { services: services(wanted, &status), ..Plan::default() };
+    let mut plan = Plan { services: services(desired, &status), ..Plan::default() };
     let own = |host: &Host| {
         let address = host.facts.as_ref()?.addresses.iter().find(|own| own.address == host.address)?;
         Network::containing(&address.address, address.prefix)
@@ -123,14 +124,14 @@ pub fn plan(wanted: &Wanted) -> Plan {
     (plan.network, plan.cluster_network) = match &conf {
         Some(conf) => (conf.public_network.clone(), conf.cluster_network.clone()),
         None => {
-            let own = wanted.hosts.iter().find_map(own).filter(|_| wanted.network.is_empty());
-            let network = text(&wanted.network.iter().copied().chain(own).collect::<Vec<_>>());
-            let beside = if wanted.cluster_network.is_empty() {
+            let own = desired.hosts.iter().find_map(own).filter(|_| desired.network.is_empty());
+            let network = text(&desired.network.iter().copied().chain(own).collect::<Vec<_>>());
+            let cluster_network = if desired.cluster_network.is_empty() {
                 network.clone()
             } else {
-                text(&wanted.cluster_network)
+                text(&desired.cluster_network)
             };
-            (network, beside)
+            (network, cluster_network)
         }
     };
     plan.install =
@@ -138,8 +139,8 @@ pub fn plan(wanted: &Wanted) -> Plan {
     let release = match plan.install.is_empty() {
         true => Ok(None),
         false => {
-            let there = status.release.or_else(|| release::there(known().map(|(_, facts)| facts)));
-            release::chosen(wanted.release.as_deref(), there)
+            let in_use = status.release.or_else(|| release::in_use(known().map(|(_, facts)| facts)));
+            release::choose(desired.release.as_deref(), in_use)
         }
     };
     plan.release = release.clone().unwrap_or_default();
@@ -147,92 +148,93 @@ pub fn plan(wanted: &Wanted) -> Plan {
     if conf.is_none_or(|conf| conf.monitors.is_empty()) {
         let has_monitor =
             |host: &&Host| plan.services.get(&host.name).is_some_and(|own| own.contains(&Service::Mon));
-        plan.first = wanted.hosts.iter().find(has_monitor).map(|host| host.name.clone());
+        plan.first = desired.hosts.iter().find(has_monitor).map(|host| host.name.clone());
     }
-    // Ceph that is there and does not answer may know any.
+    // If Ceph is configured but does not respond, any OSD on a disk may belong to it.
     let is_known = conf_is_absent || !status.monitors.is_empty();
-    let (osds, refused) = disks::osds(wanted, is_known.then_some(&status));
+    let (osds, refused) = disks::osds(desired, is_known.then_some(&status));
     for (name, new) in osds.iter().filter(|(_, new)| !new.is_empty()) {
         plan.osds.insert(name.clone(), new.iter().map(|(osd, _)| osd.clone()).collect());
     }
     plan.osd_hosts = plan.osds.keys().cloned().collect();
-    plan.let_in = let_in(wanted, &plan);
-    let farewell = leaving::leaving(wanted, &status, &plan.osds);
-    (plan.leaving, plan.lost, plan.unknown) = (farewell.of_nodes, farewell.lost, farewell.unknown);
+    plan.let_in = networks_to_allow(desired, &plan);
+    let removals = leaving::leaving(desired, &status, &plan.osds);
+    (plan.leaving, plan.lost, plan.unknown) = (removals.by_node, removals.lost, removals.already_removed);
     plan.osds_in_turn =
         !status.kept.is_empty() || plan.leaving.values().any(|leaving| !leaving.osds.is_empty());
-    let for_good = |leaving: &&Leaving| leaving.successor == Successor::None;
+    let is_permanent = |leaving: &&Leaving| leaving.successor == Successor::None;
     let leaves = |name: &String, id: &u32| {
-        plan.leaving.get(name).filter(for_good).is_some_and(|leaving| leaving.osds.contains(id))
+        plan.leaving.get(name).filter(is_permanent).is_some_and(|leaving| leaving.osds.contains(id))
     };
-    // What is gone already leaves the others no fewer places than they have.
+    // Removing a node that is already lost does not reduce the number of nodes available for data.
     let is_lost =
-        |name: &String| plan.lost.contains(name) && plan.leaving.values().any(|leaving| for_good(&leaving));
-    let keeps_one =
+        |name: &String| plan.lost.contains(name) && plan.leaving.values().any(|leaving| is_permanent(&leaving));
+    let keeps_an_osd =
         |(name, ids): &(&String, &Vec<u32>)| !is_lost(name) && ids.iter().any(|id| !leaves(name, id));
-    let hosts = status.osds.iter().filter(keeps_one).map(|(name, _)| name);
-    // A disk that is refused is still meant for an OSD.
+    let hosts = status.osds.iter().filter(keeps_an_osd).map(|(name, _)| name);
+    // A refused disk still counts, because it is intended for an OSD.
     let hosts: BTreeSet<&String> =
         hosts.chain(&plan.osd_hosts).chain(refused.iter().map(|(name, _)| name)).collect();
     plan.is_without_disks = hosts.is_empty() && refused.is_empty();
-    // A place that waits for its next disk counts.
-    let places = hosts.iter().copied().chain(status.kept_by_host.keys()).collect::<BTreeSet<_>>().len();
+    // A node also counts if it has an OSD ID reserved for a replacement disk.
+    let host_count = hosts.iter().copied().chain(status.kept_by_host.keys()).collect::<BTreeSet<_>>().len();
     let new = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
-    let short = short::pools(wanted, places, status.osds.values().map(Vec::len).chain(new).sum());
-    plan.out_of_reach.extend((!short.is_empty()).then_some("ceph-copies"));
+    let undersized_pools = undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new).sum());
+    plan.out_of_reach.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
     plan.out_of_reach
-        .extend(short.values().any(|size| short::is_inactive(*size, places)).then_some("ceph-data"));
+        .extend(undersized_pools.values().any(|size| undersized::is_inactive(*size, host_count)).then_some("ceph-data"));
     let subject = Subject {
-        short: &short,
-        wanted,
+        undersized_pools: &undersized_pools,
+        desired,
         plan: &plan,
         osds: &osds,
         refused: &refused,
-        cannot_leave: farewell.faults,
-        no_release: release.err(),
+        removal_problems: removals.problems,
+        release_error: release.err(),
         hosts: hosts.len(),
     };
-    plan.checks = Selection::ignoring(&wanted.ignore).run(CHECKS, &subject);
-    plan.steps = steps(wanted, &plan, &osds);
+    plan.checks = Selection::ignoring(&desired.ignore).run(CHECKS, &subject);
+    plan.steps = steps(desired, &plan, &osds);
     plan.disks = known().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
     plan
 }
 
-/// What is checked.
+/// Describes the checks of the plan for the documentation.
 pub fn checks() -> Vec<Check> {
     check::describe(CHECKS)
 }
 
-/// Networks from which Ceph is not let in yet by a firewall that is on.
-fn let_in(wanted: &Wanted, plan: &Plan) -> Vec<String> {
-    let mut filtering = wanted.hosts.iter().filter_map(|host| host.facts.as_ref()?.let_in.as_ref());
+/// Returns the Ceph networks that an enabled firewall still blocks.
+fn networks_to_allow(desired: &DesiredState, plan: &Plan) -> Vec<String> {
+    let mut filtering = desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.let_in.as_ref());
     let networks = Network::parse_list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
-    let lacking = filtering.next().map(|let_in| firewall::lacking(&networks, let_in));
-    lacking.unwrap_or_default().iter().map(Network::to_string).collect()
+    let blocked = filtering.next().map(|allowed| firewall::blocked_networks(&networks, allowed));
+    blocked.unwrap_or_default().iter().map(Network::to_string).collect()
 }
 
-/// An odd number, five at most: an even one bears no more failures. Those that are there stay.
-fn services(wanted: &Wanted, status: &Status) -> BTreeMap<String, Vec<Service>> {
-    let stays = |name: &&String| !wanted.drain.contains(name);
-    let names: Vec<&String> = wanted.hosts.iter().map(|host| &host.name).filter(stays).collect();
-    let count = names.len().min(MOST_MONITORS);
+/// Assigns monitors, managers and metadata servers to nodes, keeping the existing ones. The default number of monitors
+/// is odd and at most five, because an even number tolerates no additional failure.
+fn services(desired: &DesiredState, status: &Status) -> BTreeMap<String, Vec<Service>> {
+    let stays = |name: &&String| !desired.drain.contains(name);
+    let names: Vec<&String> = desired.hosts.iter().map(|host| &host.name).filter(stays).collect();
+    let count = names.len().min(MAX_MONITORS);
     let count = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
-    let filled = |there: &[String], count: usize, first: &[String]| -> Vec<String> {
-        let mut chosen: Vec<String> = there.iter().filter(stays).cloned().collect();
-        for name in first.iter().chain(names.iter().copied()) {
+    let fill_up = |existing: &[String], count: usize, preferred: &[String]| -> Vec<String> {
+        let mut chosen: Vec<String> = existing.iter().filter(stays).cloned().collect();
+        for name in preferred.iter().chain(names.iter().copied()) {
             if chosen.len() < count && !chosen.contains(name) {
                 chosen.push(name.clone());
             }
         }
         chosen
     };
-    let monitors = wanted.monitors.clone().unwrap_or_else(|| filled(&status.monitors, count, &[]));
-    let managers = wanted
+    let monitors = desired.monitors.clone().unwrap_or_else(|| fill_up(&status.monitors, count, &[]));
+    let managers = desired
         .managers
         .clone()
-        .unwrap_or_else(|| filled(&status.managers, count.min(monitors.len()), &monitors));
-    let metadata = wanted.metadata_servers.clone().unwrap_or_else(|| match wanted.filesystem {
-        Some(_) => filled(&status.metadata_servers, METADATA_SERVERS.min(names.len()), &monitors),
+        .unwrap_or_else(|| fill_up(&status.managers, count.min(monitors.len()), &monitors));
+    let metadata = desired.metadata_servers.clone().unwrap_or_else(|| match desired.filesystem {
+        Some(_) => fill_up(&status.metadata_servers, METADATA_SERVERS.min(names.len()), &monitors),
         None => Vec::new(),
     });
     let mut services: BTreeMap<String, Vec<Service>> = BTreeMap::new();
@@ -244,42 +246,42 @@ fn services(wanted: &Wanted, status: &Status) -> BTreeMap<String, Vec<Service>> 
     services
 }
 
-fn steps(wanted: &Wanted, plan: &Plan, osds: &Chosen) -> Vec<String> {
+fn steps(desired: &DesiredState, plan: &Plan, osds: &Chosen) -> Vec<String> {
     let mut steps = Vec::new();
     if !plan.let_in.is_empty() {
-        steps.push(format!("Proxmox VE's firewall lets Ceph in from {}", plan.let_in.join(", ")));
+        steps.push(format!("allow Ceph traffic from {} in the Proxmox VE firewall", plan.let_in.join(", ")));
     }
     steps.extend(plan.lost.iter().map(|name| format!("remove the lost node {name} from Ceph")));
-    for host in &wanted.hosts {
+    for host in &desired.hosts {
         let Some(facts) = &host.facts else { continue };
         let mut parts = Vec::new();
         if !facts.missing.is_empty() {
             parts.push("Ceph's packages".to_owned());
         }
         for service in plan.services.get(&host.name).into_iter().flatten() {
-            if ceph::daemon_id(&facts.daemons, service.word(), &host.name).is_none() {
-                parts.push(format!("a {}", service.title()));
+            if ceph::daemon_id(&facts.daemons, service.short_name(), &host.name).is_none() {
+                parts.push(format!("a {}", service.display_name()));
             }
         }
         for (osd, disk) in osds.get(&host.name).into_iter().flatten() {
             let count = osd.osds.unwrap_or(1);
             let what = if count == 1 { "an OSD".to_owned() } else { format!("{count} OSDs") };
-            parts.push(format!("{what} on {} ({})", osd.device, disks::size(disk.size)));
+            parts.push(format!("{what} on {} ({})", osd.device, disks::format_size(disk.size)));
         }
         if !parts.is_empty() {
             steps.push(format!("{} gets {}", host.name, parts.join(", ")));
         }
         if let Some(leaving) = plan.leaving.get(&host.name) {
             let osds = leaving.osds.iter().map(|id| format!("osd.{id}"));
-            let services = leaving.services.iter().map(|service| format!("its {}", service.title()));
+            let services = leaving.services.iter().map(|service| format!("its {}", service.display_name()));
             let what: Vec<String> = osds.chain(services).collect();
-            let then = match leaving.successor {
+            let suffix = match leaving.successor {
                 Successor::None => "",
-                Successor::Later => ", whose place is kept for the next disk",
-                Successor::Now => ", whose place the new disk takes",
-                Successor::There => " when the new disk has its data",
+                Successor::Later => " (reserving the OSD ID for a replacement disk)",
+                Successor::Now => " (reusing the OSD ID for the new disk)",
+                Successor::There => " once the data has moved to the new disk",
             };
-            steps.push(format!("{} loses {}{then}", host.name, what.join(", ")));
+            steps.push(format!("{} loses {}{suffix}", host.name, what.join(", ")));
         }
     }
     steps

@@ -104,7 +104,7 @@ fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'sta
     if daemons.is_empty() {
         return Ok(None);
     }
-    let release = ceph::look::status(node)?.release.and_then(ceph::release::name);
+    let release = ceph::facts::status(node)?.release.and_then(ceph::release::name);
     Ok(Some((daemons, release.context("this collection does not know the name of Ceph's release")?)))
 }
 

@@ -1,4 +1,4 @@
-//! `pve_ceph`: has a node get what of Ceph it should have, or the cluster its pools.
+//! `pve_ceph`: creates the missing Ceph components on a node, and the pools of the cluster.
 
 pub mod spec;
 
@@ -9,17 +9,17 @@ use operation::Operation;
 use serde_json::json;
 
 use crate::modules::pve_ceph_plan_info::disks;
-use crate::{Change, Request, Step, former};
+use crate::{Change, Request, Step, reinstall};
 use spec::Args;
 
-/// The module.
+/// The specification and entry point of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    if let Some(fault) = args.pools.iter().find_map(formats::ceph::DesiredPool::problem) {
-        return Err(Failure::new(fault));
+    if let Some(problem) = args.pools.iter().find_map(formats::ceph::DesiredPool::problem) {
+        return Err(Failure::new(problem));
     }
     let osds = disks(&args.osds, "this node")?;
     let mut session = Session::begin(node, args.timeout, is_check, Change::KIND, crate::target)?;
@@ -43,29 +43,30 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         pools: args.pools,
         filesystem: args.filesystem,
     };
-    let due = session.inspect("check what is missing", |node| crate::due(node, &request))?;
-    let lines: Vec<String> = due.iter().map(Step::line).collect();
-    let without_disk = || -> anyhow::Result<Vec<String>> {
-        let osds = if args.reinstalled { former::look(node, &own)?.without_disk } else { Vec::new() };
+    let pending = session.inspect("check what is missing", |node| crate::pending_steps(node, &request))?;
+    let lines: Vec<String> = pending.iter().map(Step::name).collect();
+    let missing_disk_warnings = || -> anyhow::Result<Vec<String>> {
+        let osds = if args.reinstalled { reinstall::missing_daemons(node, &own)?.without_disk } else { Vec::new() };
         let warning = |id| {
             format!(
-                "osd.{id} is on no disk of {own}: put its disk back, or run sddc.pve.ceph -e pve_ceph_replace={id}"
+                "osd.{id} was not found on any disk of {own}: put its disk back, or run sddc.pve.ceph -e \
+                 pve_ceph_replace={id}"
             )
         };
         Ok(osds.into_iter().map(warning).collect())
     };
-    if due.is_empty() {
-        session.warnings.extend(without_disk()?);
+    if pending.is_empty() {
+        session.warnings.extend(missing_disk_warnings()?);
         return Ok(session
-            .outcome(session.attached.is_some(), format!("Ceph on {own} is as configured"))
+            .outcome(session.attached.is_some(), format!("Ceph on {own} is already configured as requested"))
             .with("did", json!([])));
     }
     if is_check {
         return Ok(session.outcome(true, format!("{own} would {}", lines.join(", "))).with("did", lines));
     }
     let result = session.perform(Change::Make(request))?;
-    session.warnings.extend(without_disk()?);
-    Ok(session.outcome(true, format!("{own} did: {}", lines.join(", "))).with("did", &result["did"]))
+    session.warnings.extend(missing_disk_warnings()?);
+    Ok(session.outcome(true, format!("completed on {own}: {}", lines.join(", "))).with("did", &result["did"]))
 }
 
 #[cfg(test)]

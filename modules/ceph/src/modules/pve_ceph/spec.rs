@@ -1,6 +1,6 @@
-//! The table of `pve_ceph`.
+//! The options and documentation of `pve_ceph`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::ceph::DesiredPool;
@@ -14,58 +14,60 @@ use serde_json::Value;
 use crate::Service;
 use crate::modules::pve_ceph_plan_info::{OSDS, POOL};
 
-/// Checked arguments.
+/// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Installs missing packages of Ceph from this repository of Proxmox. V(auto) is V(enterprise) on a node with a
-    /// subscription, else V(no-subscription); V(manual) takes the sources that apt has.
+    /// Proxmox repository from which missing Ceph packages are installed. V(auto) selects V(enterprise) on a node with
+    /// a subscription and V(no-subscription) otherwise. V(manual) uses the sources that are already configured in apt.
     #[option(choices = ["auto", "enterprise", "no-subscription", "test", "manual"])]
     pub repository: Option<String>,
-    /// Release of Ceph, as in V(squid). What Proxmox VE chooses when not given.
+    /// Ceph release to install, such as V(squid). By default, Proxmox VE chooses the release.
     pub version: Option<String>,
-    /// Network of monitors and clients. Creates C(ceph.conf) if the cluster has none; an existing one stays as it is.
+    /// Public network, used by monitors and clients. Setting it creates C(ceph.conf) if the cluster has none. An
+    /// existing file is not changed.
     pub network: Option<String>,
-    /// Network of the OSDs among themselves. O(network) when not given.
+    /// Network for traffic between OSDs. Defaults to O(network).
     pub cluster_network: Option<String>,
-    /// Brings back the daemons that Ceph knows of this node, which was reinstalled. An OSD whose disk is not there is a warning.
+    /// Whether to restore the daemons that Ceph has on record for this node after a reinstallation. An OSD whose disk
+    /// is missing causes a warning.
     #[option(default = false)]
     pub reinstalled: bool,
-    /// Daemons that the node should have: a monitor, a manager, a metadata server.
+    /// Daemons that the node should run: a monitor, a manager or a metadata server.
     #[option(choices = ["mon", "mgr", "mds"], default = [])]
     pub services: Vec<Service>,
     #[option(like = OSDS)]
     pub osds: Vec<Value>,
-    /// Numbers of OSDs that are removed once the new ones have their data. Ceph remembers this, so that
-    /// M(sddc.pve.pve_ceph_plan_info) continues after an interruption.
+    /// IDs of the OSDs to remove once the new OSDs have their data. They are recorded in Ceph, so that
+    /// M(sddc.pve.pve_ceph_plan_info) can resume the replacement after an interruption.
     #[option(default = [])]
     pub replaces: Vec<u32>,
-    /// Pools that the cluster should have. Any node can create them. Settings of an existing pool that are not given stay
-    /// as they are.
+    /// Pools that should exist in the cluster. Any node can create them. For an existing pool, settings that are not
+    /// specified remain unchanged.
     #[option(options = POOL, default = [])]
     pub pools: Vec<DesiredPool>,
-    /// Name of a CephFS that the cluster should have, with a storage.
+    /// Name of a CephFS that should exist in the cluster, together with its storage.
     pub filesystem: Option<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation.
+    /// Timeout for the whole operation, in seconds.
     #[option(default = 1800, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says what is missing."],
+    check_mode_details: &["Reports what is missing."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["What was missing and is there now, one line each."])
+        Ret::new("did", Kind::List, &["The completed steps, one per line."])
             .elements(Kind::Str)
             .sample(r#"["make a monitor", "make an OSD of /dev/disk/by-id/ata-Maker_Disk_S1"]"#),
         ATTACHED,
@@ -74,16 +76,16 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Only what is missing is created, and nothing is removed. What counts is what Ceph shows afterwards, not the exit \
-         status of C(pveceph).",
-        "Monitors are created one after the other: give the task C(throttle: 1).",
+        "The module only creates what is missing and never removes anything. It verifies each step against the state \
+         of Ceph instead of relying on the exit status of C(pveceph).",
+        "Monitors must be created one at a time, so set C(throttle: 1) on the task.",
     ],
     seealso: &[
         SeeAlso::Module(
             "sddc.pve.pve_ceph_plan_info",
-            "Finds what prevents it, on all nodes, before anything is changed.",
+            "Checks all nodes for problems before anything is changed.",
         ),
-        SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the disks that could be used."),
+        SeeAlso::Module("sddc.pve.pve_ceph_info", "Lists the usable disks."),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
@@ -91,12 +93,13 @@ const TABLE: Spec = Spec {
         "pve_ceph",
         "Set up Ceph on a Proxmox VE node",
         &[
-            "Installs Ceph's packages, creates monitors, managers, metadata servers, OSDs, pools and a CephFS, each where it is missing.",
+            "Installs the Ceph packages and creates any missing monitors, managers, metadata servers, OSDs, pools \
+             and CephFS.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Create a monitor and a manager on each node, one after the other
+const EXAMPLES: &str = r#"- name: Create a monitor and a manager on each node, one node at a time
   sddc.pve.pve_ceph:
     cluster_name: sddc-cluster
     repository: auto

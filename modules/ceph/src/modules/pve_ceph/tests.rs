@@ -1,4 +1,5 @@
-//! A node gets all of Ceph, over a fake `pveceph` that lies as the real one does: `pool create` ends with 0 when it failed.
+//! Tests setting up Ceph on a node with a fake `pveceph`. Like the real one, its `pool create` exits with 0 even when
+//! it fails.
 
 use std::fs::File;
 use std::os::unix::fs::symlink;
@@ -15,7 +16,7 @@ use super::*;
 const DISK: &str = "/dev/disk/by-id/ata-Disk_1";
 const STATUS: &str = "/var/lib/dpkg/status";
 
-/// What the cluster has.
+/// The state of the fake Ceph cluster.
 #[derive(Default)]
 struct Ceph {
     mon: Vec<&'static str>,
@@ -23,7 +24,7 @@ struct Ceph {
     osds: Vec<u32>,
     pools: Vec<Value>,
     refuses_pools: bool,
-    /// Class of osd.0, as somebody has set it.
+    /// The manually set device class of osd.0.
     class: Option<&'static str>,
 }
 
@@ -102,7 +103,7 @@ fn node() -> (Fake, Arc<Mutex<Ceph>>) {
     (fake, ceph)
 }
 
-fn all() -> Value {
+fn full_setup() -> Value {
     json!({"cluster_name": "oracle", "repository": "auto", "network": "10.88.0.0/24", "services": ["mon", "mgr"], "osds": [DISK],
            "pools": [{"name": "vm", "size": 1, "min_size": 1}]})
 }
@@ -112,11 +113,11 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 }
 
 #[test]
-fn all_of_it_is_made_once() {
+fn full_setup_is_idempotent() {
     let (fake, _) = node();
     let before = state(&fake);
-    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, all()), true)));
-    assert_eq!(foretold["changed"], true, "{foretold:?}");
+    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_setup()), true)));
+    assert_eq!(predicted["changed"], true, "{predicted:?}");
     assert_unchanged(&fake, &before);
     let did = json!([
         "install Ceph's packages",
@@ -126,45 +127,45 @@ fn all_of_it_is_made_once() {
         format!("make an OSD of {DISK}"),
         "make pool vm"
     ]);
-    let result = call(&fake, all());
+    let result = call(&fake, full_setup());
     assert_eq!(result["did"], did, "{result:?}");
     let calls = fake.calls();
     assert!(
         calls.iter().any(|call| call.contains("pveceph install --repository no-subscription")),
         "{calls:?}"
     );
-    let again = call(&fake, all());
-    assert_eq!((&again["changed"], &again["msg"]), (&json!(false), &json!("Ceph on pve1 is as configured")));
+    let again = call(&fake, full_setup());
+    assert_eq!((&again["changed"], &again["msg"]), (&json!(false), &json!("Ceph on pve1 is already configured as requested")));
 }
 
 #[test]
-fn a_pool_that_was_not_made_is_reported_whatever_pveceph_says() {
+fn failed_pool_creation_is_reported_despite_exit_status_zero() {
     let (fake, ceph) = node();
-    let mut args = all();
+    let mut args = full_setup();
     args["pools"] = json!([]);
     call(&fake, args);
     ceph.lock().unwrap().refuses_pools = true;
-    let failed = call(&fake, all());
+    let failed = call(&fake, full_setup());
     let msg = failed["msg"].as_str().unwrap();
-    assert!(msg.contains("Ceph has no pool vm: error with 'osd pool create': too many PGs"), "{msg}");
+    assert!(msg.contains("the pool vm was not created: error with 'osd pool create': too many PGs"), "{msg}");
     ceph.lock().unwrap().refuses_pools = false;
-    assert_eq!(call(&fake, all())["did"], json!(["make pool vm"]));
-    let mut larger = all();
+    assert_eq!(call(&fake, full_setup())["did"], json!(["make pool vm"]));
+    let mut larger = full_setup();
     larger["pools"][0]["size"] = json!(2);
     larger["pools"][0]["min_size"] = json!(2);
     let result = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, larger), true)));
     assert_eq!(result["did"], json!(["set size 2, min_size 2 of pool vm"]));
-    // It has one copy, and nobody asks for another number.
-    let mut silent = all();
-    silent["pools"] = json!([{"name": "vm"}]);
+    // The pool keeps its single copy if no size is specified.
+    let mut without_size = full_setup();
+    without_size["pools"] = json!([{"name": "vm"}]);
     assert_eq!(
-        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, silent), true)))["changed"],
+        fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, without_size), true)))["changed"],
         false
     );
 }
 
 #[test]
-fn a_disk_with_data_is_refused_and_keeps_it() {
+fn disk_with_data_is_refused_and_left_unchanged() {
     let (fake, _) = node();
     std::fs::write(fake.path("/dev/sdb"), [vec![0; 5000], b"precious".to_vec(), vec![0; 1 << 20]].concat())
         .unwrap();
@@ -180,7 +181,7 @@ fn a_disk_with_data_is_refused_and_keeps_it() {
 }
 
 #[test]
-fn a_failed_attempt_names_its_cause_and_the_next_run_takes_the_disk() {
+fn failed_osd_creation_reports_its_cause_and_the_next_run_reuses_the_disk() {
     let (fake, _) = node();
     let mut is_first = true;
     fake.on(move |machine, cmd| {
@@ -196,12 +197,12 @@ fn a_failed_attempt_names_its_cause_and_the_next_run_takes_the_disk() {
             Ok(Output { code: Some(255), stdout: stdout.to_owned(), stderr: stderr.to_owned() })
         })
     });
-    let msg = call(&fake, all())["msg"].to_string();
+    let msg = call(&fake, full_setup())["msg"].to_string();
     assert!(
-        msg.contains("fails: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
+        msg.contains("did not succeed: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
         "{msg}"
     );
-    let again = call(&fake, all());
+    let again = call(&fake, full_setup());
     assert_eq!(
         again.get("did"),
         Some(&json!([format!("make an OSD of {DISK}"), "make pool vm"])),
@@ -210,9 +211,9 @@ fn a_failed_attempt_names_its_cause_and_the_next_run_takes_the_disk() {
 }
 
 #[test]
-fn who_takes_over_the_data_of_an_osd_has_its_class() {
+fn replacement_osd_inherits_the_device_class() {
     let (fake, ceph) = node();
-    let mut args = all();
+    let mut args = full_setup();
     (args["osds"], args["pools"]) = (json!([]), json!([]));
     call(&fake, args);
     ceph.lock().unwrap().class = Some("fast");
@@ -227,38 +228,38 @@ fn who_takes_over_the_data_of_an_osd_has_its_class() {
 }
 
 #[test]
-fn a_disk_that_got_an_osd_takes_no_database() {
+fn osd_disk_cannot_be_its_own_database_device() {
     let (fake, ceph) = node();
-    let mut args = all();
+    let mut args = full_setup();
     args["osds"] = json!([{"device": DISK, "db_device": DISK}]);
     let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
-    assert!(msg.contains("for its own database"), "{msg}");
+    assert!(msg.contains("and its own database device"), "{msg}");
     assert!(ceph.lock().unwrap().osds.is_empty());
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+fn rerun_completes_the_setup_after_a_kill_at_any_command() {
     for number in 1.. {
         let (fake, ceph) = node();
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, all()))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, full_setup()))).is_some() {
             assert!(number > 10);
             break;
         }
-        let result = call(&fake, all());
+        let result = call(&fake, full_setup());
         assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
-        assert_eq!(call(&fake, all())["changed"], false, "killed at {number}");
+        assert_eq!(call(&fake, full_setup())["changed"], false, "killed at {number}");
         let ceph = ceph.lock().unwrap();
         assert_eq!((ceph.osds.len(), ceph.pools.len()), (1, 1), "killed at {number}");
     }
 }
 
 #[test]
-fn a_reinstalled_node_activates_its_own_osds_and_names_those_without_a_disk() {
+fn reinstalled_node_activates_its_osds_and_warns_about_missing_disks() {
     let (fake, ceph) = node();
-    call(&fake, all());
+    call(&fake, full_setup());
     ceph.lock().unwrap().osds = vec![0, 1];
     let volume = |uuid| json!([{"tags": {"ceph.osd_fsid": uuid}}]);
-    // The volume of osd.1 is another Ceph's.
+    // The volume of osd.1 belongs to another Ceph cluster.
     fake.answer(
         "ceph-volume lvm list --format json",
         0,
@@ -283,20 +284,20 @@ fn a_reinstalled_node_activates_its_own_osds_and_names_those_without_a_disk() {
     });
     let args = json!({"cluster_name": "oracle", "reinstalled": true});
     let result = call(&fake, args.clone());
-    assert_eq!(result["msg"], "pve1 did: bring osd.0 back");
-    assert!(result["warnings"].to_string().contains("osd.1 is on no disk of pve1"), "{result:?}");
+    assert_eq!(result["msg"], "completed on pve1: bring osd.0 back");
+    assert!(result["warnings"].to_string().contains("osd.1 was not found on any disk of pve1"), "{result:?}");
     assert_eq!(call(&fake, args)["changed"], false);
 }
 
 #[test]
-fn a_release_that_is_named_is_installed_though_pveceph_calls_it_experimental() {
+fn requested_release_is_installed_even_if_pveceph_marks_it_experimental() {
     let (fake, _) = node();
     call(&fake, json!({"cluster_name": "oracle", "repository": "manual", "version": "tentacle"}));
     assert!(fake.calls().iter().any(|line| line.ends_with("--version tentacle --allow-experimental 1")));
 }
 
 #[test]
-fn the_first_monitor_waits_until_proxmox_has_forgotten_those_of_a_former_ceph() {
+fn first_monitor_waits_until_monitors_of_a_purged_ceph_are_discarded() {
     let (fake, _) = node();
     let mut refusals = 0..2;
     fake.on(move |_, cmd| {
@@ -304,22 +305,22 @@ fn the_first_monitor_waits_until_proxmox_has_forgotten_those_of_a_former_ceph() 
         let is_early = cmd.line() == "pveceph mon create" && refusals.next().is_some();
         is_early.then_some(Ok(Output { code: Some(255), stdout: String::new(), stderr }))
     });
-    let result = call(&fake, all());
+    let result = call(&fake, full_setup());
     assert!(result.get("did").is_some_and(|did| did[2] == "make a monitor"), "{result:?}");
 }
 
 #[test]
-fn a_storage_that_proxmox_cannot_use_is_a_warning() {
+fn inactive_new_storage_causes_a_warning() {
     for (state, warns) in [("active", false), ("inactive", true)] {
         let (fake, _) = node();
         fake.answer("pvesm status", 0, &format!("vm rbd {state} 9 0 9 0.00%\n"));
-        let result = Value::from(call(&fake, all())).to_string();
+        let result = Value::from(call(&fake, full_setup())).to_string();
         assert_eq!(result.contains("the new storage vm may not work"), warns, "{result}");
     }
 }
 
 #[test]
-fn a_new_pool_whose_size_ceph_refuses_is_no_success() {
+fn pool_creation_fails_if_ceph_rejects_the_size() {
     let (fake, ceph) = node();
     fake.on(move |_, cmd| {
         cmd.line().starts_with("pveceph pool ").then(|| {
@@ -328,6 +329,6 @@ fn a_new_pool_whose_size_ceph_refuses_is_no_success() {
             Ok(Output { code: Some(0), stdout: String::new(), stderr })
         })
     });
-    let msg = call(&fake, all())["msg"].to_string();
+    let msg = call(&fake, full_setup())["msg"].to_string();
     assert!(msg.contains("disabled by default") && msg.contains("mon_allow_pool_size_one"), "{msg}");
 }

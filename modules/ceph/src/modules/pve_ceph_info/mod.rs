@@ -1,4 +1,4 @@
-//! `pve_ceph_info`: what of Ceph a node has, and which of its disks could serve.
+//! `pve_ceph_info`: reports the Ceph components of a node and which of its disks are usable for OSDs.
 
 pub mod spec;
 
@@ -9,25 +9,25 @@ use formats::ceph::CephFacts;
 use host::Node;
 use module_support::steps::Steps;
 
-use crate::look;
+use crate::facts;
 use spec::Args;
 
-/// The module.
+/// The specification and entry point of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let limit = Duration::from_secs(args.timeout);
-    let facts: CephFacts = steps.attempt(node, "look at Ceph and the disks", || look::look(node, limit))?;
+    let timeout = Duration::from_secs(args.timeout);
+    let facts: CephFacts = steps.attempt(node, "look at Ceph and the disks", || facts::gather(node, timeout))?;
     let empty = facts.disks.iter().filter(|disk| disk.fault.is_none()).count();
-    let what = match (&facts.version, facts.daemons.as_slice()) {
+    let summary = match (&facts.version, facts.daemons.as_slice()) {
         (None, _) => "Ceph is not installed".to_owned(),
-        (Some(version), []) => format!("Ceph {version}, no daemon"),
+        (Some(version), []) => format!("Ceph {version} with no daemons"),
         (Some(version), daemons) => format!("Ceph {version} with {}", daemons.join(", ")),
     };
-    let msg = format!("{}: {what}; {empty} of {} disks are empty", facts.node, facts.disks.len());
+    let msg = format!("{}: {summary}; {empty} of {} disks are empty", facts.node, facts.disks.len());
     steps.finish(node, Ok::<_, Failure>(Outcome::unchanged(msg).with("ceph", facts)))
 }
 
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_without_ceph_reports_its_disks() {
+    fn node_without_ceph_reports_its_disks() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let disks = r#"[{"devpath":"/dev/sda","size":100,"type":"ssd","used":"partitions","osdid":-1}]"#;
         fake.answer("pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json", 0, disks);

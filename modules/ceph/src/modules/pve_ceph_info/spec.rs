@@ -1,24 +1,24 @@
-//! The table of `pve_ceph_info`.
+//! The options and documentation of `pve_ceph_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Seconds for each program. Disks are read where nothing else says that they are in use.
+    /// Timeout for each command, in seconds. The module reads from a disk if nothing else shows that it is in use.
     #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Reads only."],
+    check_mode_details: &["The module never changes anything."],
     supports_diff: false,
     examples: "- name: List the node's Ceph daemons and disks\n  sddc.pve.pve_ceph_info:\n  register: node\n",
     returns: &[
@@ -27,28 +27,29 @@ const TABLE: Spec = Spec {
             "ceph",
             Kind::Dict,
             &[
-                "What M(sddc.pve.pve_ceph_plan_info) takes: C(version), C(missing) packages, C(conf), C(daemons), C(addresses), \
-                 C(clock_offset), C(memory), C(disks), C(status) and C(pools).",
-                "A disk has C(path), its persistent name, C(device), C(size), C(kind), C(model), its C(osds), and C(fault): \
-                 why nothing may be put on it. C(null) means that it is empty.",
+                "The facts that M(sddc.pve.pve_ceph_plan_info) takes as input: C(version), C(missing) packages, \
+                 C(conf), C(daemons), C(addresses), C(clock_offset), C(memory), C(disks), C(status) and C(pools).",
+                "Each disk has C(path) (its persistent name), C(device), C(size), C(kind), C(model), C(osds) and \
+                 C(fault). C(fault) is the reason why the disk cannot be used, or C(null) if the disk is empty.",
             ],
         ),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A disk is empty where Proxmox VE calls it unused, no configuration of a guest names it, there is no signature on it, and its \
-         first 200 MiB and its last one are zeros. Proxmox VE itself takes a disk without a signature for an empty one.",
+        "A disk counts as empty if Proxmox VE reports it as unused, no guest configuration refers to it, it has no \
+         signature, and its first 200 MiB and last MiB contain only zeros. Proxmox VE itself treats any disk without \
+         a signature as empty.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_ceph_plan_info", "Plans with what this module finds.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_ceph_plan_info", "Computes a plan from the facts that this module returns.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ceph_info",
-        "List Ceph's daemons and the disks of a Proxmox VE node",
+        "List the Ceph daemons and disks of a Proxmox VE node",
         &[
-            "Returns packages, configuration and daemons of Ceph on a node, and for each of its disks whether it \
-             could carry an OSD.",
+            "Returns the Ceph packages, configuration and daemons of a node, and reports whether each of its disks \
+             can hold an OSD.",
         ],
     )
 };

@@ -1,4 +1,4 @@
-//! `pve_ceph_keys`: one step in replacing the keys that Ceph calls insecure.
+//! `pve_ceph_keys`: runs one step of replacing the keys that Ceph reports as insecure.
 
 pub mod spec;
 
@@ -12,11 +12,11 @@ use crate::Change;
 use crate::keys::{self, Request};
 use spec::Args;
 
-/// The module.
+/// The specification and entry point of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, step, audit, timeout } = args;
     let mut session = Session::begin(node, timeout, is_check, Change::KIND, keys::target)?;
@@ -30,18 +30,18 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         settings::ensure_member(node, &cluster_name)?;
         keys::plan(node, step)
     })?;
-    if !plan.faults.is_empty() {
-        return Err(session.refusal("nothing was changed: Ceph's keys can't be replaced", &plan.faults));
+    if !plan.problems.is_empty() {
+        return Err(session.refusal("nothing was changed: the Ceph keys cannot be replaced", &plan.problems));
     }
-    let lines = plan.lines.join(", ");
-    if lines.is_empty() {
-        let outcome = session.outcome(session.attached.is_some(), "this step has nothing left to do");
+    let actions = plan.actions.join(", ");
+    if actions.is_empty() {
+        let outcome = session.outcome(session.attached.is_some(), "this step is already complete");
         return Ok(outcome.with("next", plan.next));
     }
     if is_check {
-        return Ok(session.outcome(true, format!("{own} would {lines}")).with("next", [""; 0]));
+        return Ok(session.outcome(true, format!("{own} would {actions}")).with("next", [""; 0]));
     }
     session.perform(Change::Keys(Request { cluster_name, own: own.clone(), step }))?;
     let next = session.inspect("look at the keys", |node| keys::plan(node, step))?.next;
-    Ok(session.outcome(true, format!("{own} did: {lines}")).with("next", next))
+    Ok(session.outcome(true, format!("completed on {own}: {actions}")).with("next", next))
 }

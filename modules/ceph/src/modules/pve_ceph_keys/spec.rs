@@ -1,6 +1,6 @@
-//! The table of `pve_ceph_keys`.
+//! The options and documentation of `pve_ceph_keys`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -11,43 +11,47 @@ use serde::Deserialize;
 
 use crate::keys::Step;
 
-/// Checked arguments.
+/// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The step, in this order. The last one B(locks out each client that still has its old key).
+    /// Step to run. Run the steps in the order listed. The last one B(locks out every client that still uses its old
+    /// key).
     ///
-    /// V(daemons) replaces the keys that only the cluster itself uses. Monitors restart in turn, and no client notices.
+    /// V(daemons) replaces the keys that only the Ceph cluster itself uses. The monitors restart one at a time, and
+    /// clients are not affected.
     ///
-    /// V(clients) gives C(client.admin) and the users of Proxmox VE's storages a new key beside the old one.
+    /// V(clients) gives C(client.admin) and the users of the Proxmox VE storages a new key, while the old one remains
+    /// valid.
     ///
-    /// V(clients-refreshed) is your word that every client uses its new key. One that does not may fail only when it
-    /// next connects.
+    /// V(clients-refreshed) confirms that every client uses its new key. A client that does not may keep working until
+    /// it next connects.
     #[option(choices = ["daemons", "clients", "clients-refreshed"])]
     pub step: Step,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation.
+    /// Timeout for the whole operation, in seconds.
     #[option(default = 7200, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Says what is due. Proxmox's program does not run, so its own refusals are not foreseen.",
+        "Reports the remaining actions. The Proxmox migration tool is not run, so its own refusals are not \
+         predicted.",
     ],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("next", Kind::List, &["What you have to do next."]).elements(Kind::Str),
-        Ret::new("faults", Kind::List, &["What prevents the step."])
+        Ret::new("next", Kind::List, &["Instructions for what to do next."]).elements(Kind::Str),
+        Ret::new("faults", Kind::List, &["The reasons why the step cannot run."])
             .elements(Kind::Str)
             .returned("on refusal"),
         ATTACHED,
@@ -55,22 +59,22 @@ const TABLE: Spec = Spec {
         STEPS,
         ELAPSED,
     ],
-    notes: &["Run it on one node that has Ceph. Each step is refused until the one before it is done."],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Its check C(ceph-keys) finds old keys.")],
+    notes: &["Run the module on one node that has Ceph. Each step is refused until the previous one is complete."],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Detects old keys with its C(ceph-keys) check.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_ceph_keys",
-        "Replace the keys that Ceph calls insecure",
+        "Replace the keys that Ceph reports as insecure",
         &[
-            "Has Proxmox's own program replace Ceph's keys of the type C(aes) (CVE-2025-30156), and looks at Ceph afterwards. It \
-             needs pve-manager 9.2.19, and Ceph 19.2.6 or 20.2.4.",
+            "Runs the Proxmox migration tool to replace Ceph keys of the type C(aes) (CVE-2025-30156), and verifies \
+             the result in Ceph. Requires pve-manager 9.2.19, and Ceph 19.2.6 or 20.2.4.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Replace the keys of Ceph's daemons
+const EXAMPLES: &str = r#"- name: Replace the keys of the Ceph daemons
   sddc.pve.pve_ceph_keys:
     cluster_name: sddc-cluster
     step: daemons

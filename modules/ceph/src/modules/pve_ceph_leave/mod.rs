@@ -1,4 +1,4 @@
-//! `pve_ceph_leave`: takes OSDs and daemons of a node out of Ceph, or all of Ceph with its data.
+//! `pve_ceph_leave`: removes OSDs and daemons of a node from Ceph, or destroys Ceph together with its data.
 
 pub mod spec;
 
@@ -12,24 +12,24 @@ use operation::Operation;
 use serde_json::{Value, json};
 
 use crate::leave::{self, Request};
-use crate::lost::{self, Remains};
+use crate::lost::{self, Leftovers};
 use crate::osds::Map;
 use crate::{Change, destroy};
 use spec::Args;
 
-/// The module.
+/// The specification and entry point of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What a step of the operation itself may take, apart from waiting for data.
-const WORK: u64 = 1800;
+/// Timeout in seconds for each run of the operation, excluding the wait for data to move.
+const OPERATION_TIMEOUT_SECS: u64 = 1800;
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     match (args.fsid.clone(), args.lost.clone()) {
-        (Some(fsid), _) => take_all(node, is_check, args, fsid),
-        (None, Some(lost)) => forget(node, is_check, args, lost),
-        (None, None) => leave(node, is_check, args),
+        (Some(fsid), _) => destroy_ceph(node, is_check, args, fsid),
+        (None, Some(lost)) => remove_lost_node(node, is_check, args, lost),
+        (None, None) => remove_daemons(node, is_check, args),
     }
 }
 
@@ -39,19 +39,19 @@ fn begin<'n>(
     args: &Args,
     target: fn(&str) -> String,
 ) -> Result<Session<'n>, Failure> {
-    let mut session = Session::begin(node, WORK, is_check, Change::KIND, target)?;
+    let mut session = Session::begin(node, OPERATION_TIMEOUT_SECS, is_check, Change::KIND, target)?;
     session.audit = args.audit;
     let own = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own]);
     Ok(session)
 }
 
-fn refuse(session: &mut Session<'_>, own: &str, faults: &[String]) -> Failure {
-    let what = format!("nothing was changed: Ceph can't be removed from {own}");
-    session.refusal(&what, faults).with("refusals", faults)
+fn refuse(session: &mut Session<'_>, own: &str, problems: &[String]) -> Failure {
+    let what = format!("nothing was changed: Ceph cannot be removed from {own}");
+    session.refusal(&what, problems).with("refusals", problems)
 }
 
-fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
+fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let mut session = begin(node, is_check, &args, crate::leave_target)?;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
@@ -65,31 +65,31 @@ fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         successor: args.successor,
         ..Request::default()
     };
-    if !session.inspect("look for Ceph", destroy::is_there)? {
+    if !session.inspect("look for Ceph", destroy::is_set_up)? {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let map = session.inspect("look at the OSDs", Map::look)?;
+    let map = session.inspect("look at the OSDs", Map::query)?;
     let services = session.inspect("look at the daemons", |node| leave::present_services(node, &request))?;
     let leaving: Vec<String> = request.present(&map).iter().map(|osd| format!("osd.{}", osd.id)).collect();
     let names: Vec<String> = leaving
         .iter()
         .cloned()
-        .chain(services.iter().map(|service| format!("its {}", service.title())))
+        .chain(services.iter().map(|service| format!("its {}", service.display_name())))
         .collect();
     let mut did: Vec<Value> = Vec::new();
     if names.is_empty() {
         let outcome =
-            session.outcome(session.attached.is_some(), format!("{own} has none of these any more"));
+            session.outcome(session.attached.is_some(), format!("{own} has none of the specified OSDs or daemons"));
         return Ok(outcome.with("is_done", true).with("did", did));
     }
-    // One whose data has moved needs no place any more.
-    let mut moving =
-        session.inspect("ask whether the data is elsewhere", |node| leave::left(node, &map, &request))?;
-    if let Some(moving) = &moving {
-        let faults = leave::faults(&map, &request, moving, is_check);
-        if !faults.is_empty() {
-            return Err(refuse(&mut session, &own, &faults));
+    // Once the data of an OSD has moved, the checks for space elsewhere no longer apply.
+    let mut progress =
+        session.inspect("ask whether the data is elsewhere", |node| leave::pending_recovery(node, &map, &request))?;
+    if let Some(progress) = &progress {
+        let problems = leave::problems(&map, &request, progress, is_check);
+        if !problems.is_empty() {
+            return Err(refuse(&mut session, &own, &problems));
         }
     }
     if is_check {
@@ -103,30 +103,30 @@ fn leave(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         did.extend(result["did"].as_array().cloned().unwrap_or_default());
         Ok(())
     };
-    if moving.is_some() && request.present(&map).iter().any(|osd| osd.is_in) {
+    if progress.is_some() && request.present(&map).iter().any(|osd| osd.is_in) {
         perform(&mut session, &request)?;
     }
-    if moving.is_some() {
+    if progress.is_some() {
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-        moving = session.inspect("wait for the data to move", |node| leave::wait(node, &request, deadline))?;
+        progress = session.inspect("wait for the data to move", |node| leave::wait_for_recovery(node, &request, deadline))?;
     }
-    if let Some(moving) = moving {
-        let line = moving.line();
+    if let Some(progress) = progress {
+        let line = progress.summary();
         return Ok(session
             .outcome(!did.is_empty(), format!("{}: {line}", leaving.join(", ")))
             .with("is_done", false)
             .with("did", did));
     }
     request.is_emptied = true;
-    request.disks = session.inspect("look at the disks", |node| leave::freed(node, &request))?;
+    request.disks = session.inspect("look at the disks", |node| leave::freed_disks(node, &request))?;
     perform(&mut session, &request)?;
     Ok(session
-        .outcome(true, format!("{own} lost {}", names.join(", ")))
+        .outcome(true, format!("removed from {own}: {}", names.join(", ")))
         .with("is_done", true)
         .with("did", did))
 }
 
-fn forget(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outcome, Failure> {
+fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outcome, Failure> {
     if !is_node_name(&lost) {
         return Err(Failure::new(format!("{lost:?} is not a valid node name")));
     }
@@ -134,19 +134,19 @@ fn forget(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outco
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
     }
-    let is_there = session.inspect("look for Ceph", destroy::is_there)?;
-    let look = |node: &Node| if is_there { Remains::look(node, &lost) } else { Ok(Remains::default()) };
-    let remains = session.inspect("check what Ceph knows of it", look)?;
-    if remains.is_empty() {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph does not know {lost}"));
+    let is_set_up = session.inspect("look for Ceph", destroy::is_set_up)?;
+    let query = |node: &Node| if is_set_up { Leftovers::query(node, &lost) } else { Ok(Leftovers::default()) };
+    let leftovers = session.inspect("check what Ceph knows of it", query)?;
+    if leftovers.is_empty() {
+        let outcome = session.outcome(session.attached.is_some(), format!("Ceph has no entries for {lost}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let faults = session.inspect("check whether it is gone", |node| lost::faults(node, &lost))?;
-    if !faults.is_empty() {
-        let what = format!("nothing was changed: {lost} can't be removed from Ceph yet");
-        return Err(session.refusal(&what, &faults).with("refusals", &faults));
+    let problems = session.inspect("check whether it is gone", |node| lost::problems(node, &lost))?;
+    if !problems.is_empty() {
+        let what = format!("nothing was changed: {lost} cannot be removed from Ceph yet");
+        return Err(session.refusal(&what, &problems).with("refusals", &problems));
     }
-    let names = remains.names().join(", ");
+    let names = leftovers.names().join(", ");
     if is_check {
         let outcome = session.outcome(true, format!("would remove {names} of {lost} from Ceph"));
         return Ok(outcome.with("is_done", false).with("did", json!([])));
@@ -158,13 +158,13 @@ fn forget(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outco
     Ok(outcome.with("is_done", true).with("did", &result["did"]))
 }
 
-fn take_all(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Outcome, Failure> {
+fn destroy_ceph(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Outcome, Failure> {
     let mut session = begin(node, is_check, &args, crate::end_target)?;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text).with("is_done", false));
     }
     let own = session.facts.node.clone();
-    if !session.inspect("look for Ceph", destroy::is_there)? {
+    if !session.inspect("look for Ceph", destroy::is_set_up)? {
         let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
@@ -175,20 +175,20 @@ fn take_all(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Out
         only_lets_go: args.unmount,
         ..destroy::Request::default()
     };
-    let faults = session.inspect("check who uses it", |node| destroy::faults(node, &request))?;
-    if !faults.is_empty() {
-        return Err(refuse(&mut session, &own, &faults));
+    let problems = session.inspect("check who uses it", |node| destroy::problems(node, &request))?;
+    if !problems.is_empty() {
+        return Err(refuse(&mut session, &own, &problems));
     }
     if is_check {
-        let text = format!("would remove Ceph from {own}, with its data");
+        let text = format!("would remove Ceph and its data from {own}");
         return Ok(session.outcome(true, text).with("is_done", false).with("did", json!([])));
     }
     if !args.unmount {
-        request.disks = session.inspect("look at the disks", |node| destroy::disks_of(node, &own))?;
+        request.disks = session.inspect("look at the disks", |node| destroy::osd_disks(node, &own))?;
     }
     let result = session.perform(Change::End(request))?;
     if args.unmount {
-        let outcome = session.outcome(true, format!("{own} uses nothing that is on Ceph"));
+        let outcome = session.outcome(true, format!("{own} no longer uses any storage on Ceph"));
         return Ok(outcome.with("is_done", false).with("did", &result["did"]));
     }
     Ok(session

@@ -1,4 +1,5 @@
-//! OSDs leave a Ceph of four nodes, as one of them sees it: a fake that moves data only while it is asked, and takes the lowest number.
+//! Tests the removal of OSDs on one node of a four-node cluster. The fake Ceph moves data only when it is queried, and
+//! assigns the lowest free ID.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
@@ -21,24 +22,24 @@ struct Osd {
     is_in: bool,
 }
 
-/// The cluster: one OSD a node.
+/// The state of the fake Ceph cluster, with one OSD per node.
 struct Ceph {
     osds: BTreeMap<u32, Osd>,
     size: u32,
-    /// Objects that are still to move; so many go whenever somebody looks.
+    /// The number of objects left to move. Each query reduces it by `speed`.
     objects: u64,
     speed: u64,
     monitors: Vec<&'static str>,
-    /// Places in the CRUSH map.
+    /// The host buckets in the CRUSH map.
     hosts: Vec<&'static str>,
-    /// A monitor that is off.
-    is_quorate_without: Option<&'static str>,
+    /// A monitor that is offline.
+    offline_monitor: Option<&'static str>,
     /// Whether osd.2 has its database on another disk.
     has_database: bool,
-    /// Flags that somebody has set.
+    /// The OSD flags that are set.
     flags: &'static str,
-    /// Units that have crashed so often that systemd starts them no more.
-    given_up: Vec<&'static str>,
+    /// The units that have crashed so often that systemd refuses to start them.
+    start_limited_units: Vec<&'static str>,
 }
 
 impl Ceph {
@@ -52,10 +53,10 @@ impl Ceph {
             speed: 20,
             monitors: vec!["pve1", "pve2", "pve3"],
             hosts: names.to_vec(),
-            is_quorate_without: None,
+            offline_monitor: None,
             has_database: false,
             flags: "",
-            given_up: Vec::new(),
+            start_limited_units: Vec::new(),
         }
     }
 
@@ -74,7 +75,7 @@ impl Ceph {
         json!({ "nodes": nodes })
     }
 
-    /// What is still to be moved off an OSD that is out.
+    /// Moves some data off an OSD that is out, and returns whether it is safe to destroy.
     fn is_safe(&mut self, id: u32) -> bool {
         let Some(osd) = self.osds.get(&id).cloned() else { return true };
         let places = self.osds.values().filter(|osd| osd.is_in && osd.status == "up").count();
@@ -93,7 +94,7 @@ impl Ceph {
             Some(Output { code: Some(code), stdout: value.to_string(), stderr: String::new() })
         };
         let id = || words.iter().find_map(|word| word.parse::<u32>().ok()).unwrap();
-        let fine = |is_fine: bool| respond(if is_fine { 0 } else { 16 }, json!({}));
+        let exit_with = |is_success: bool| respond(if is_success { 0 } else { 16 }, json!({}));
         match words[..] {
             ["ceph", "osd", "tree", ..] => respond(0, self.tree()),
             ["ceph", "osd", "df", ..] => respond(
@@ -108,10 +109,10 @@ impl Ceph {
             }
             ["ceph", "osd", "ls", ..] => respond(0, json!(self.osds.keys().collect::<Vec<_>>())),
             ["ceph", "config-key", "ls", ..] => respond(0, json!([])),
-            ["ceph", "config-key", ..] => fine(true),
+            ["ceph", "config-key", ..] => exit_with(true),
             ["ceph", "quorum_status", ..] => {
-                let is_on = |name: &&&str| self.is_quorate_without != Some(**name);
-                respond(0, json!({"quorum_names": self.monitors.iter().filter(is_on).collect::<Vec<_>>()}))
+                let is_online = |name: &&&str| self.offline_monitor != Some(**name);
+                respond(0, json!({"quorum_names": self.monitors.iter().filter(is_online).collect::<Vec<_>>()}))
             }
             ["ceph", "node", "ls", ..] => {
                 let hosts: Map<String, Value> =
@@ -128,31 +129,31 @@ impl Ceph {
                 json!([{"id": 2, "bluefs_dedicated_db": "1", "bluefs_db_devices": "sdc", "bluefs_db_dev_node": "/dev/dm-3"},
                        {"id": 3, "bluefs_dedicated_db": "0"}]),
             ),
-            ["ceph", "osd", "safe-to-destroy", ..] => fine(self.is_safe(id())),
-            ["ceph", "osd", "ok-to-stop", ..] | ["ceph", "mon", "ok-to-rm", ..] => fine(true),
+            ["ceph", "osd", "safe-to-destroy", ..] => exit_with(self.is_safe(id())),
+            ["ceph", "osd", "ok-to-stop", ..] | ["ceph", "mon", "ok-to-rm", ..] => exit_with(true),
             ["ceph", "osd", "out", ..] => {
                 self.osds.get_mut(&id()).unwrap().is_in = false;
-                fine(true)
+                exit_with(true)
             }
             ["ceph", "osd", "new", ..] => {
                 let osd = Osd { host: "pve3", status: "new", is_in: false };
                 assert!(self.osds.insert(words[4].parse().unwrap(), osd).is_none());
-                fine(true)
+                exit_with(true)
             }
             ["ceph", "osd", "destroy", ..] => {
                 self.osds.get_mut(&id()).unwrap().status = "destroyed";
-                fine(true)
+                exit_with(true)
             }
             ["ceph", "osd", "purge", id, ..] => {
                 let osd = self.osds.remove(&id.parse().unwrap()).unwrap();
                 assert_ne!(osd.status, "up");
-                fine(true)
+                exit_with(true)
             }
             ["ceph", "osd", "crush", "rm", host] => {
                 self.hosts.retain(|name| *name != host);
-                fine(true)
+                exit_with(true)
             }
-            ["ceph", "osd", "crush", ..] | ["ceph", "auth", "rm", "mgr.pve4"] => fine(true),
+            ["ceph", "osd", "crush", ..] | ["ceph", "auth", "rm", "mgr.pve4"] => exit_with(true),
             ["ceph", "mon", "dump", ..] => {
                 let all: Vec<Value> = self.monitors.iter().map(|name| json!({ "name": name })).collect();
                 respond(0, json!({ "mons": all }))
@@ -162,36 +163,36 @@ impl Ceph {
                 if let Some(osd) = self.osds.get_mut(&id) {
                     osd.status = "down";
                 }
-                fine(true)
+                exit_with(true)
             }
-            // It fails for a unit that is not loaded, as one that was stopped without a crash.
+            // The command fails for a unit that is not loaded, such as one that was stopped cleanly.
             ["systemctl", "reset-failed", unit] => {
-                let is_loaded = self.given_up.contains(&unit);
-                self.given_up.retain(|other| *other != unit);
-                fine(is_loaded)
+                let is_loaded = self.start_limited_units.contains(&unit);
+                self.start_limited_units.retain(|other| *other != unit);
+                exit_with(is_loaded)
             }
             ["pveceph", "osd", "destroy", ..] => {
                 let osd = self.osds.remove(&id()).unwrap();
-                assert!(osd.status == "down" && !osd.is_in, "it is in use");
+                assert!(osd.status == "down" && !osd.is_in, "the OSD must be down and out before it is destroyed");
                 machine.write("/var/lib/ceph/osd/ceph-2/whoami", "");
                 std::fs::remove_file(machine.path("/var/lib/ceph/osd/ceph-2/whoami")).unwrap();
-                fine(true)
+                exit_with(true)
             }
             ["pveceph", "mon", "destroy", own] => {
                 self.monitors.retain(|name| *name != own);
-                // It wants to see the folder, also for one of another node.
+                // `pveceph` requires the directory to exist, even for the monitor of another node.
                 std::fs::remove_dir_all(machine.path(&format!("/var/lib/ceph/mon/ceph-{own}"))).unwrap();
-                fine(true)
+                exit_with(true)
             }
             ["pvesh", "get", "/nodes/pve3/disks/list", ..] => {
-                let is_there = self.osds.get(&2).is_some_and(|osd| osd.status != "destroyed");
-                let osds = if is_there { json!([2]) } else { json!([]) };
-                let used = if is_there { json!("LVM") } else { Value::Null };
+                let exists = self.osds.get(&2).is_some_and(|osd| osd.status != "destroyed");
+                let osds = if exists { json!([2]) } else { json!([]) };
+                let used = if exists { json!("LVM") } else { Value::Null };
                 let mut disks =
                     vec![json!({"devpath": "/dev/sdb", "size": 3 << 20, "osdid-list": osds, "used": used})];
                 if self.has_database {
                     disks.push(
-                        json!({"devpath": "/dev/sdc", "size": 3 << 20, "db": u8::from(is_there), "used": used}),
+                        json!({"devpath": "/dev/sdc", "size": 3 << 20, "db": u8::from(exists), "used": used}),
                     );
                 }
                 respond(0, Value::from(disks))
@@ -202,7 +203,7 @@ impl Ceph {
     }
 }
 
-/// pve3 of four nodes, with osd.2 on its disk and a monitor.
+/// Returns node pve3, which has a monitor and osd.2 on its disk.
 fn node(ceph: Ceph) -> (Fake, Arc<Mutex<Ceph>>) {
     let fake =
         Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -232,41 +233,41 @@ fn call(fake: &Fake, more: Value) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &invocation(&MODULE, args(more))))
 }
 
-fn is_empty(fake: &Fake) -> bool {
+fn is_disk_wiped(fake: &Fake) -> bool {
     std::fs::read(fake.path("/dev/sdb")).unwrap().iter().all(|byte| *byte == 0)
 }
 
 #[test]
-fn an_osd_goes_when_its_data_is_elsewhere_and_leaves_an_empty_disk() {
+fn osd_is_destroyed_and_its_disk_wiped_once_its_data_has_moved() {
     let (fake, ceph) = node(Ceph::new(4, 3));
     let before = state(&fake);
-    let foretold = fields(run_module(
+    let predicted = fields(run_module(
         run,
         &fake.node(),
         &with_check_mode(invocation(&MODULE, args(json!({"services": ["mon"]}))), true),
     ));
-    assert_eq!(foretold["msg"], "would remove from pve3: osd.2, its monitor", "{foretold:?}");
+    assert_eq!(predicted["msg"], "would remove from pve3: osd.2, its monitor", "{predicted:?}");
     assert_unchanged(&fake, &before);
     let result = call(&fake, json!({"services": ["mon"]}));
     let did =
         json!(["mark osd.2 out", "destroy osd.2", format!("empty {DISK}"), "remove the monitor of pve3"]);
     assert_eq!((&result["did"], &result["is_done"]), (&did, &json!(true)), "{result:?}");
-    assert!(is_empty(&fake) && ceph.lock().unwrap().osds.len() == 3);
+    assert!(is_disk_wiped(&fake) && ceph.lock().unwrap().osds.len() == 3);
     let again = call(&fake, json!({"services": ["mon"]}));
     assert_eq!((&again["changed"], &again["is_done"]), (&json!(false), &json!(true)), "{again:?}");
 }
 
 #[test]
-fn data_that_takes_long_is_reported_and_the_next_call_goes_on() {
+fn slow_data_movement_is_reported_and_the_next_call_continues() {
     let (fake, ceph) = node(Ceph::new(4, 3));
     (ceph.lock().unwrap().objects, ceph.lock().unwrap().speed) = (1800, 10);
     let first = call(&fake, json!({"timeout": 60}));
     assert_eq!(first["is_done"], false, "{first:?}");
     assert!(first["msg"].as_str().unwrap().starts_with("osd.2: 1"), "{first:?}");
-    assert!(ceph.lock().unwrap().osds.contains_key(&2) && !is_empty(&fake));
+    assert!(ceph.lock().unwrap().osds.contains_key(&2) && !is_disk_wiped(&fake));
     ceph.lock().unwrap().speed = 1000;
     assert_eq!(call(&fake, json!({"timeout": 60}))["is_done"], true);
-    // Where nothing moves, somebody has to look.
+    // If no data moves at all, the module fails so that the administrator investigates.
     let (fake, ceph) = node(Ceph::new(4, 3));
     ceph.lock().unwrap().speed = 0;
     let stuck = call(&fake, json!({"timeout": 60}));
@@ -274,7 +275,7 @@ fn data_that_takes_long_is_reported_and_the_next_call_goes_on() {
 }
 
 #[test]
-fn a_flag_that_keeps_data_where_it_is_is_reported_first() {
+fn flag_that_blocks_data_movement_is_reported_before_any_change() {
     let (fake, _) = node(Ceph { flags: "noout,norebalance", ..Ceph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, json!({}));
@@ -287,22 +288,22 @@ fn a_flag_that_keeps_data_where_it_is_is_reported_first() {
 }
 
 #[test]
-fn an_osd_stays_where_its_successor_is_no_place_for_its_data() {
+fn osd_is_kept_if_its_successor_cannot_hold_its_data() {
     let (fake, ceph) = node(Ceph::new(3, 3));
     let existing = json!({"successor": "existing"});
     let refused = call(&fake, existing.clone());
     assert!(
-        refused["refusals"][0].as_str().unwrap().contains("can't take over the data of osd.2"),
+        refused["refusals"][0].as_str().unwrap().contains("cannot take over the data of osd.2"),
         "{refused:?}"
     );
     assert!(ceph.lock().unwrap().osds[&2].is_in);
-    // Before it is made, that says nothing.
-    let look = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args(existing)), true)));
-    assert!(!look.contains_key("refusals"), "{look:?}");
+    // Check mode does not refuse, because the successor may not have been created yet.
+    let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args(existing)), true)));
+    assert!(!predicted.contains_key("refusals"), "{predicted:?}");
 }
 
 #[test]
-fn the_successor_existing_is_stored_under_its_former_name() {
+fn successor_existing_is_stored_under_its_former_name() {
     for value in ["existing", "there"] {
         let given = invocation(&MODULE, args(json!({ "successor": value })));
         assert_eq!(json!(given.args::<spec::Args>().unwrap().successor), "there", "{value}");
@@ -310,7 +311,7 @@ fn the_successor_existing_is_stored_under_its_former_name() {
 }
 
 #[test]
-fn copies_without_another_place_keep_an_osd_that_works() {
+fn running_osd_is_kept_if_its_copies_cannot_be_moved_elsewhere() {
     let (fake, ceph) = node(Ceph::new(3, 3));
     let before = state(&fake);
     for (successor, word) in
@@ -322,38 +323,38 @@ fn copies_without_another_place_keep_an_osd_that_works() {
         assert!(text.starts_with("[ceph-hosts]") && text.contains(word), "{text}");
     }
     assert_unchanged(&fake, &before);
-    // One that is down gives nothing to anybody.
+    // An OSD that is down serves no data, so it can be removed.
     ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
     let result = call(&fake, json!({"successor": "later"}));
     assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
     assert_eq!(ceph.lock().unwrap().osds[&2].status, "destroyed");
-    assert!(!is_empty(&fake), "the old disk is left as it is");
+    assert!(!is_disk_wiped(&fake), "the old disk must not be wiped");
 }
 
 #[test]
-fn the_crashes_of_an_osd_do_not_keep_its_successor_from_starting() {
+fn earlier_crashes_of_an_osd_do_not_prevent_its_successor_from_starting() {
     let (fake, ceph) =
-        node(Ceph { given_up: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..Ceph::new(3, 3) });
+        node(Ceph { start_limited_units: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..Ceph::new(3, 3) });
     ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
     let result = call(&fake, json!({"successor": "now"}));
     assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
-    assert_eq!(ceph.lock().unwrap().given_up, ["ceph-osd@7.service"]);
+    assert_eq!(ceph.lock().unwrap().start_limited_units, ["ceph-osd@7.service"]);
 }
 
 #[test]
-fn the_disk_of_its_database_can_serve_the_next_osd() {
+fn database_disk_is_wiped_for_reuse_by_the_next_osd() {
     for successor in ["none", "now"] {
         let (fake, ceph) = node(Ceph { has_database: true, ..Ceph::new(4, 3) });
         std::fs::write(fake.path("/dev/sdc"), vec![7; 3 << 20]).unwrap();
         assert_eq!(call(&fake, json!({ "successor": successor }))["is_done"], true);
         assert!(std::fs::read(fake.path("/dev/sdc")).unwrap().iter().all(|byte| *byte == 0), "{successor}");
-        assert_eq!(is_empty(&fake), successor == "none", "the old disk is left as it is");
+        assert_eq!(is_disk_wiped(&fake), successor == "none", "the old disk must be wiped only if there is no successor");
         drop(ceph);
     }
 }
 
 #[test]
-fn a_place_that_was_kept_is_given_up() {
+fn reserved_id_is_released_on_permanent_removal() {
     let (fake, ceph) = node(Ceph::new(4, 3));
     ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "destroyed";
     assert_eq!(call(&fake, json!({"successor": "later"}))["changed"], false);
@@ -363,28 +364,28 @@ fn a_place_that_was_kept_is_given_up() {
 }
 
 #[test]
-fn what_a_node_had_that_is_gone_is_forgotten() {
-    let gone = json!({"osds": [], "lost": "pve4"});
+fn osds_and_daemons_of_a_lost_node_are_removed() {
+    let lost_args = json!({"osds": [], "lost": "pve4"});
     let (fake, ceph) = node(Ceph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..Ceph::new(4, 3) });
     let before = state(&fake);
-    let refused = call(&fake, gone.clone());
+    let refused = call(&fake, lost_args.clone());
     let refusal = refused["refusals"][0].as_str().unwrap();
-    assert!(refusal.starts_with("[ceph-node] pve4 is not gone: osd.3, mon.pve4 run there"), "{refusal}");
+    assert!(refusal.starts_with("[ceph-node] pve4 is not lost: it still runs osd.3, mon.pve4"), "{refusal}");
     assert_unchanged(&fake, &before);
 
     ceph.lock().unwrap().osds.get_mut(&3).unwrap().status = "down";
-    ceph.lock().unwrap().is_quorate_without = Some("pve4");
-    let result = call(&fake, gone.clone());
-    assert_eq!(result["msg"], "removed osd.3, its monitor of pve4 from Ceph", "{result:?}");
+    ceph.lock().unwrap().offline_monitor = Some("pve4");
+    let result = call(&fake, lost_args.clone());
+    assert_eq!(result["msg"], "removed osd.3, the monitor of pve4 from Ceph", "{result:?}");
     let left = ceph.lock().unwrap();
     assert_eq!((left.osds.len(), left.monitors.len(), left.hosts.len()), (3, 3, 3));
     drop(left);
-    let again = call(&fake, gone);
+    let again = call(&fake, lost_args);
     assert_eq!((&again["changed"], &again["is_done"]), (&json!(false), &json!(true)), "{again:?}");
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+fn rerun_completes_the_removal_after_a_kill_at_any_command() {
     for number in 1.. {
         let (fake, ceph) = node(Ceph::new(4, 3));
         let work = |node: &Node| run_module(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
@@ -399,7 +400,7 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
 }
 
 #[test]
-fn all_of_ceph_goes_only_by_its_id_and_from_under_nobody() {
+fn destroy_is_refused_for_a_wrong_fsid_external_hosts_or_guest_disks() {
     let (fake, _) = node(Ceph { monitors: vec!["pve1", "storage7"], ..Ceph::new(3, 3) });
     fake.write("/etc/pve/storage.cfg", "rbd: ceph-vm\n\tpool ceph-vm\n\tcontent images\n");
     fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: ceph-vm:vm-100-disk-0,size=4G\n");
@@ -411,17 +412,17 @@ fn all_of_ceph_goes_only_by_its_id_and_from_under_nobody() {
     let before = state(&fake);
     let refused = call(&fake, json!({"fsid": "2"}));
     let refusals = refused["refusals"].as_array().unwrap();
-    assert!(refusals[0].as_str().unwrap().contains("the Ceph of this cluster is 1, not 2"), "{refusals:?}");
+    assert!(refusals[0].as_str().unwrap().contains("the fsid of this Ceph cluster is 1, not 2"), "{refusals:?}");
     assert!(
-        refusals[1].as_str().unwrap().contains("this Ceph is also on storage7, which are not in"),
+        refusals[1].as_str().unwrap().contains("Ceph also runs on hosts outside this cluster (storage7)"),
         "{refusals:?}"
     );
-    assert!(refusals[2].as_str().unwrap().contains("included: 100, 101, 102."), "{refusals:?}");
+    assert!(refusals[2].as_str().unwrap().contains("and snapshots: 100, 101, 102."), "{refusals:?}");
     assert_unchanged(&fake, &before);
 }
 
 #[test]
-fn what_pveceph_leaves_behind_goes_with_the_last_monitor() {
+fn files_left_by_pveceph_purge_are_removed_with_the_last_monitor() {
     let (fake, answers) = fake::ceph::member(20);
     for kind in ["osd", "mgr", "mds"] {
         std::fs::remove_dir_all(fake.path(&format!("/var/lib/ceph/{kind}"))).unwrap();

@@ -1,6 +1,7 @@
-//! The table of `pve_ceph_plan_info`, and the words for disks and pools that `pve_ceph` shares.
+//! The options and documentation of `pve_ceph_plan_info`, including the disk and pool options that it shares with
+//! `pve_ceph`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use std::collections::BTreeMap;
 
@@ -11,61 +12,62 @@ use module_support::shared_spec::{AUTHOR, ELAPSED, MSG};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Checked arguments.
+/// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// All nodes of the cluster, in the order of the inventory.
+    /// All nodes of the cluster, in inventory order.
     #[option(most = limits::NODES)]
     pub nodes: Vec<PlannedNode>,
     /// With V(absent), only RV(removal) is planned.
     #[option(default = "present")]
     pub state: State,
-    /// More disks, as the inventory has them for each O(nodes[].host): a list as O(nodes[].osds), or a mapping of names
-    /// of nodes or hosts to such lists.
+    /// Additional disks from the inventory, for each O(nodes[].host). Each value is either a list in the format of
+    /// O(nodes[].osds), or a mapping from node or host names to such lists.
     pub disks: Option<BTreeMap<String, Value>>,
-    /// The node name of each other name in the lists of nodes, as M(sddc.pve.pve_inventory_info) found it.
+    /// Mapping from alternative names used in the node lists to node names, as determined by
+    /// M(sddc.pve.pve_inventory_info).
     pub aliases: Option<BTreeMap<String, String>>,
-    /// A pool beside O(pools), unless Ceph has only other pools.
+    /// Pool to create in addition to O(pools). It is skipped if Ceph already has other pools but not this one.
     pub default_pool: Option<String>,
-    /// Network of monitors and clients, as in V(10.10.3.0/24); any address in it names it. The one in which the nodes
-    /// reach each other when not given. It can't be changed later.
+    /// Public network, used by monitors and clients, such as V(10.10.3.0/24). Any address in the network can be used to
+    /// specify it. Defaults to the network in which the nodes reach each other. It cannot be changed later.
     pub network: Option<String>,
-    /// Network of the OSDs among themselves. O(network) when not given.
+    /// Network for traffic between OSDs. Defaults to O(network).
     pub cluster_network: Option<String>,
-    /// Nodes with a monitor. An odd number of nodes, five at most, when not given.
+    /// Nodes that run a monitor. Defaults to an odd number of nodes, at most five.
     pub monitors: Option<Vec<String>>,
-    /// Nodes with a manager. Those with a monitor when not given.
+    /// Nodes that run a manager. Defaults to the nodes that run a monitor.
     pub managers: Option<Vec<String>>,
-    /// Nodes with a metadata server. Two where there is O(filesystem), when not given.
+    /// Nodes that run a metadata server. Defaults to two nodes if O(filesystem) is set.
     pub metadata_servers: Option<Vec<String>>,
-    /// Pools. For an existing pool, only the given settings are applied.
+    /// Pools that should exist. For an existing pool, only the specified settings are applied.
     #[option(options = POOL, default = [])]
     pub pools: Vec<DesiredPool>,
-    /// Name of a CephFS.
+    /// Name of a CephFS that should exist.
     pub filesystem: Option<String>,
-    /// Release of Ceph for nodes that lack its packages, as in V(squid). That of the other nodes when not given, and
-    /// never another one.
+    /// Ceph release to install on nodes with missing packages, such as V(squid). Defaults to the release of the other
+    /// nodes, and must not differ from it.
     pub version: Option<String>,
-    /// Nodes that leave Ceph: what they have is planned for the others. Also OSDs that leave for good, as in V(osd.3),
-    /// and nodes that are gone themselves.
+    /// Nodes to remove from Ceph. Their daemons are planned on the other nodes. The list can also contain permanently
+    /// lost nodes, and OSDs to remove permanently, such as V(osd.3).
     #[option(default = [])]
     pub drain: Vec<String>,
-    /// OSDs whose disks are replaced, each by its number or the name of its disk.
+    /// OSDs whose disks are replaced, each specified by its ID or the name of its disk.
     #[option(default = [])]
     pub replace: Vec<String>,
-    /// Checks that may fail, by id.
+    /// IDs of the checks whose failure is ignored.
     #[option(choices = [
         "ceph-nodes", "ceph-reinstalled", "ceph-networks", "ceph-clocks", "ceph-memory", "ceph-hosts", "ceph-short-pools",
         "ceph-staged-keys", "ceph-encryption",
     ])]
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Fail where a check fails. With V(false) it is only reported in RV(refusals).
+    /// Whether the module fails if a check fails. With V(false), failed checks are only reported in RV(refusals).
     #[option(default = true)]
     pub fail_on_refuse: bool,
 }
 
-/// What is planned.
+/// Whether to plan the setup or the removal of Ceph.
 #[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -77,124 +79,127 @@ pub enum State {
 pub struct PlannedNode {
     /// Node name.
     pub name: String,
-    /// Address at which the other nodes reach it.
+    /// Address at which the other nodes reach this node.
     pub address: String,
-    /// Its name in the inventory.
+    /// Name of the node in the inventory.
     pub host: Option<String>,
     #[option(like = OSDS)]
     #[serde(default)]
     pub osds: Vec<Value>,
-    /// What M(sddc.pve.pve_ceph_info) returned as RV(sddc.pve.pve_ceph_info#module:ceph) for it. Not given for a node
-    /// that could not be checked.
+    /// The RV(sddc.pve.pve_ceph_info#module:ceph) value that M(sddc.pve.pve_ceph_info) returned for this node. Omit it
+    /// for a node that could not be checked.
     #[option(kind = Dict)]
     #[serde(default)]
     pub ceph: Option<Value>,
 }
 
-/// The disks that a person wrote for a node.
-pub(crate) fn disks(written: &[Value], node: &str) -> Result<Vec<DesiredOsd>, Failure> {
-    let disks: anyhow::Result<Vec<DesiredOsd>> = written.iter().map(DesiredOsd::parse).collect();
-    disks.map_err(|error| Failure::new(format!("disks of {node}: {error:#}")))
+/// Parses the disks that the user specified for a node.
+pub(crate) fn disks(specified: &[Value], node: &str) -> Result<Vec<DesiredOsd>, Failure> {
+    let disks: anyhow::Result<Vec<DesiredOsd>> = specified.iter().map(DesiredOsd::parse).collect();
+    disks.map_err(|error| Failure::new(format!("invalid disks for {node}: {error:#}")))
 }
 
-/// Disks of a node.
+/// The option that lists the OSD disks of a node.
 pub(crate) const OSDS: Opt = Opt::new(
     "osds",
     Kind::List,
     &[
-        "Disks to use for OSDs: each the name of a disk below C(/dev/disk/by-id) or C(by-path), or a mapping of C(device) and \
-         any of C(class) (device class), C(db_device) and C(db_size) (disk for the database, and its size in GiB), \
-         C(encrypted), and C(osds) (OSDs on the disk, 1).",
-        "A disk that has OSDs stays as it is. Any other must be empty: nothing here wipes one.",
+        "Disks to use for OSDs. Each entry is the name of a disk under C(/dev/disk/by-id) or C(by-path), or a \
+         mapping with C(device) and any of C(class) (device class), C(db_device) and C(db_size) (database disk, and \
+         database size in GiB), C(encrypted), and C(osds) (number of OSDs on the disk, 1 by default).",
+        "A disk that already holds OSDs is left unchanged. Any other disk must be empty, because the module never \
+         wipes a disk to use it.",
     ],
 )
 .elements(Kind::Raw)
 .default("[]");
 
-/// Options of a pool.
+/// The suboptions of a pool.
 pub(crate) const POOL: &[Opt] = &[
-    Opt::new("name", Kind::Str, &["Name of the pool, and of its storage."]).required(),
-    Opt::new("size", Kind::Int, &["Copies of each object, on as many nodes. A new pool gets 3 when not given."]),
-    Opt::new("min_size", Kind::Int, &["Minimum number of copies for I/O. A new pool gets 2 when not given."]),
+    Opt::new("name", Kind::Str, &["Name of the pool and its storage."]).required(),
+    Opt::new("size", Kind::Int, &["Number of copies of each object, each on a different node. Defaults to 3 for a new pool."]),
+    Opt::new("min_size", Kind::Int, &["Minimum number of copies required for I/O. Defaults to 2 for a new pool."]),
     Opt::new("autoscale", Kind::Str, &[
-        "Whether Ceph chooses the number of placement groups. It does for a new pool, V(on), when not given.",
+        "Whether Ceph chooses the number of placement groups. Defaults to V(on) for a new pool.",
     ])
     .choices(&["on", "warn", "off"]),
-    Opt::new("pg_num", Kind::Int, &["Placement groups to begin with. A new pool gets 32 when not given."]),
-    Opt::new("rule", Kind::Str, &["CRUSH rule, which must exist. Ceph's default when not given."]),
+    Opt::new("pg_num", Kind::Int, &["Initial number of placement groups. Defaults to 32 for a new pool."]),
+    Opt::new("rule", Kind::Str, &["Name of an existing CRUSH rule. If omitted, Ceph uses its default rule."]),
     Opt::new(
         "target_ratio",
         Kind::Float,
-        &["Share of the whole that the pool is expected to take, beside the other pools."],
+        &["Expected share of the total capacity, relative to the other pools."],
     ),
-    Opt::new("storage", Kind::Bool, &["Whether Proxmox VE gets a storage of the pool, for disks of guests."])
+    Opt::new("storage", Kind::Bool, &["Whether to add a Proxmox VE storage for guest disks on the pool."])
         .default("true"),
 ];
 
-/// The table.
+/// The specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Changes nothing in either mode. In check mode C(changed) says whether anything is to be done."],
+    check_mode_details: &["The module never changes anything. In check mode, C(changed) shows whether any changes are planned."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("steps", Kind::List, &["What each node gets, one line each."]).elements(Kind::Str),
-        Ret::new("disks", Kind::List, &["Each node's disks that could be used, ready to be copied into the \
-                                         inventory, and why the others can't."])
+        Ret::new("steps", Kind::List, &["The planned changes, one per line."]).elements(Kind::Str),
+        Ret::new("disks", Kind::List, &["The usable disks of each node, ready to copy into the inventory, and the reason why each other disk \
+             cannot be used."])
             .elements(Kind::Str),
-        Ret::new("services", Kind::Dict, &["Daemons that each node should have, apart from OSDs."])
+        Ret::new("services", Kind::Dict, &["Daemons other than OSDs that each node should run."])
             .sample(r#"{"node1": ["mon", "mgr"]}"#),
-        Ret::new("first", Kind::Str, &["The node that gets the first monitor; C(null) where there is one."]).sample("\"node1\""),
-        Ret::new("install", Kind::List, &["Nodes that lack packages."]).elements(Kind::Str).sample("[]"),
-        Ret::new("release", Kind::Str, &["Release that they get; C(null) where Proxmox VE chooses, since no node has Ceph yet."])
+        Ret::new("first", Kind::Str, &["The node that gets the first monitor, or C(null) if a monitor already exists."]).sample("\"node1\""),
+        Ret::new("install", Kind::List, &["Nodes on which packages are missing."]).elements(Kind::Str).sample("[]"),
+        Ret::new("release", Kind::Str, &["Release to install on those nodes, or C(null) if no node has Ceph yet and Proxmox VE chooses."])
             .sample("\"squid\""),
-        Ret::new("osds_in_turn", Kind::Bool, &["Whether the nodes have to create their OSDs one after the other, since some replace others."]),
-        Ret::new("osd_hosts", Kind::List, &["Nodes that get OSDs."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("osds", Kind::Dict, &["Disks that get OSDs, by node, as M(sddc.pve.pve_ceph) takes them."])
+        Ret::new("osds_in_turn", Kind::Bool, &["Whether the nodes must create their OSDs one at a time, because some OSDs replace others."]),
+        Ret::new("osd_hosts", Kind::List, &["Nodes that get new OSDs."]).elements(Kind::Str).sample(r#"["node1"]"#),
+        Ret::new("osds", Kind::Dict, &["Disks that get new OSDs, by node, in the format that M(sddc.pve.pve_ceph) accepts."])
             .sample(r#"{"node1": [{"device": "/dev/disk/by-id/ata-Maker_Disk_S1"}]}"#),
-        Ret::new("leaving", Kind::Dict, &["What leaves each node, as M(sddc.pve.pve_ceph_leave) takes it: C(osds), C(services), C(successor)."])
+        Ret::new("leaving", Kind::Dict, &["What to remove from each node, in the format that M(sddc.pve.pve_ceph_leave) accepts: C(osds), \
+             C(services) and C(successor)."])
             .sample(r#"{"node4": {"osds": [3], "services": ["mon"], "successor": "none"}}"#),
-        Ret::new("replaced", Kind::List, &["Nodes whose part of RV(leaving) goes before anything is set up."]).elements(Kind::Str).sample("[]"),
-        Ret::new("drained", Kind::List, &["Nodes whose part of RV(leaving) goes when all else is there."]).elements(Kind::Str).sample("[]"),
-        Ret::new("waiting", Kind::List, &["OSDs whose next disk is still to come."]).elements(Kind::Str).sample(r#"["osd.3"]"#),
-        Ret::new("with_monitor", Kind::List, &["Nodes that have a monitor now."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("pools", Kind::List, &["Pools, as M(sddc.pve.pve_ceph) takes them."]).elements(Kind::Dict),
+        Ret::new("replaced", Kind::List, &["Nodes whose entries in RV(leaving) are removed before anything is set up."]).elements(Kind::Str).sample("[]"),
+        Ret::new("drained", Kind::List, &["Nodes whose entries in RV(leaving) are removed after everything else is set up."]).elements(Kind::Str).sample("[]"),
+        Ret::new("waiting", Kind::List, &["OSDs whose replacement disk has not been added yet."]).elements(Kind::Str).sample(r#"["osd.3"]"#),
+        Ret::new("with_monitor", Kind::List, &["Nodes that currently have a monitor."]).elements(Kind::Str).sample(r#"["node1"]"#),
+        Ret::new("pools", Kind::List, &["Pools, in the format that M(sddc.pve.pve_ceph) accepts."]).elements(Kind::Dict),
         Ret::new("removal", Kind::List, &["All nodes in the order in which Ceph is removed from them."])
             .elements(Kind::Str)
             .returned("with O(state=absent)"),
         Ret::new("lost", Kind::List, &["Lost nodes that still have entries in Ceph."]).elements(Kind::Str).sample("[]"),
         Ret::new("unknown", Kind::List, &["Names in O(drain) that an earlier run has already removed."]).elements(Kind::Str).sample("[]"),
-        Ret::new("let_in", Kind::List, &["Networks from which Proxmox VE's firewall blocks Ceph."]).elements(Kind::Str).sample("[]"),
-        Ret::new("out_of_reach", Kind::List, &["Checks of M(sddc.pve.pve_cluster_validate) that can't pass with so few nodes."])
+        Ret::new("let_in", Kind::List, &["Networks from which the Proxmox VE firewall blocks Ceph traffic."]).elements(Kind::Str).sample("[]"),
+        Ret::new("out_of_reach", Kind::List, &["Checks of M(sddc.pve.pve_cluster_validate) that cannot pass with so few nodes."])
             .elements(Kind::Str)
             .sample("[]"),
-        Ret::new("is_without_disks", Kind::Bool, &["There is no OSD, and no disk was named."]),
-        Ret::new("network", Kind::Str, &["Network of monitors and clients."]).sample("\"10.10.3.0/24\""),
-        Ret::new("cluster_network", Kind::Str, &["Network of the OSDs among themselves."]).sample("\"10.10.4.0/24\""),
-        Ret::new("checks", Kind::List, &["Every check and what it found."]).elements(Kind::Dict),
-        Ret::new("refusals", Kind::List, &["What prevents it, with the remedy."]).elements(Kind::Str).sample("[]"),
+        Ret::new("is_without_disks", Kind::Bool, &["Whether no OSD exists and no disk was specified."]),
+        Ret::new("network", Kind::Str, &["Public network, used by monitors and clients."]).sample("\"10.10.3.0/24\""),
+        Ret::new("cluster_network", Kind::Str, &["Network for traffic between OSDs."]).sample("\"10.10.4.0/24\""),
+        Ret::new("checks", Kind::List, &["The result of every check."]).elements(Kind::Dict),
+        Ret::new("refusals", Kind::List, &["The problems that prevent the changes, each with its remedy."]).elements(Kind::Str).sample("[]"),
         ELAPSED,
     ],
-    notes: &["Looks at nothing but its arguments, so it may run on any host of the play, once."],
+    notes: &["The module only uses its arguments, so it can run once on any host of the play."],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_ceph_info", "Gathers what O(nodes[].ceph) takes."),
-        SeeAlso::Module("sddc.pve.pve_ceph", "Does what is planned."),
+        SeeAlso::Module("sddc.pve.pve_ceph_info", "Gathers the facts for O(nodes[].ceph)."),
+        SeeAlso::Module("sddc.pve.pve_ceph", "Applies the plan."),
     ],
     author: AUTHOR,
     former_name: Some("pve_ceph_plan"),
     ..Spec::new(
         "pve_ceph_plan_info",
         "Plan Ceph on the nodes of a Proxmox VE cluster",
-        &["Says what each node gets, and what prevents it, before anything is changed on any of them."],
+        &["Reports the planned changes for each node and any problems that prevent them, before anything is \
+             changed."],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Look at the node
+const EXAMPLES: &str = r#"- name: Gather the Ceph facts of the node
   sddc.pve.pve_ceph_info:
   register: found
 

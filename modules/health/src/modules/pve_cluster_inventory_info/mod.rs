@@ -91,7 +91,7 @@ fn describe_ceph(
     text: &mut Text,
     limit: Duration,
 ) -> anyhow::Result<()> {
-    let facts = ceph::look::look(node, limit)?;
+    let facts = ceph::facts::gather(node, limit)?;
     let (conf, status) = facts
         .conf
         .zip(facts.status)

@@ -1,4 +1,4 @@
-//! The Ceph that is wanted, from the arguments as people write them.
+//! Builds the desired Ceph configuration from the module arguments, in the various forms that users can write them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +9,9 @@ use module_support::comma_list;
 use serde_json::Value;
 
 use super::spec::{self, PlannedNode};
-use crate::plan::{Host, Wanted};
+use crate::plan::{Host, DesiredState};
 
-impl TryFrom<spec::Args> for Wanted {
+impl TryFrom<spec::Args> for DesiredState {
     type Error = Failure;
 
     fn try_from(args: spec::Args) -> Result<Self, Failure> {
@@ -20,21 +20,21 @@ impl TryFrom<spec::Args> for Wanted {
             parsed.map_err(|error: anyhow::Error| Failure::new(format!("option {name:?}: {error:#}")))
         };
         let mut hosts = Vec::new();
-        let written = args.disks.unwrap_or_default();
-        ensure_named(&written, &args.nodes)?;
+        let inventory_disks = args.disks.unwrap_or_default();
+        ensure_known_nodes(&inventory_disks, &args.nodes)?;
         for node in args.nodes {
-            let osds = spec::disks(&disks_of(&node, &written), &node.name)?;
+            let osds = spec::disks(&disks_of(&node, &inventory_disks), &node.name)?;
             let facts = node.ceph.map(serde_json::from_value).transpose();
             let facts =
-                facts.map_err(|error| Failure::new(format!("the facts of {}: {error}", node.name)))?;
+                facts.map_err(|error| Failure::new(format!("invalid Ceph facts for {}: {error}", node.name)))?;
             hosts.push(Host { name: node.name, address: node.address, facts, osds });
         }
         let aliases = args.aliases.unwrap_or_default();
-        let own = |names: Vec<String>| {
+        let resolve = |names: Vec<String>| {
             comma_list::split_with(&names, |name| aliases.get(name).map_or(name, String::as_str))
         };
-        let (monitors, managers) = (args.monitors.map(own), args.managers.map(own));
-        let metadata_servers = args.metadata_servers.map(own);
+        let (monitors, managers) = (args.monitors.map(resolve), args.managers.map(resolve));
+        let metadata_servers = args.metadata_servers.map(resolve);
         for (option, names) in
             [("monitors", &monitors), ("managers", &managers), ("metadata_servers", &metadata_servers)]
         {
@@ -42,14 +42,14 @@ impl TryFrom<spec::Args> for Wanted {
                 names.iter().flatten().find(|name| !hosts.iter().any(|host| host.name == **name))
             {
                 return Err(Failure::new(format!(
-                    "option {option:?} names {unknown:?}, which is not in the inventory"
+                    "option {option:?} lists {unknown:?}, which is not in the inventory"
                 )));
             }
         }
         let mut pools = args.pools;
         pools.extend(args.default_pool.and_then(|name| default_pool(name, &hosts)));
-        if let Some(fault) = pools.iter().find_map(DesiredPool::problem) {
-            return Err(Failure::new(fault));
+        if let Some(problem) = pools.iter().find_map(DesiredPool::problem) {
+            return Err(Failure::new(problem));
         }
         Ok(Self {
             hosts,
@@ -61,18 +61,18 @@ impl TryFrom<spec::Args> for Wanted {
             pools,
             filesystem: args.filesystem,
             release: args.version,
-            drain: own(args.drain),
+            drain: resolve(args.drain),
             replace: comma_list::split(&args.replace),
             ignore: args.ignore,
         })
     }
 }
 
-/// The disks of a node: its own, and those that the inventory has for its host.
-fn disks_of(node: &PlannedNode, written: &BTreeMap<String, Value>) -> Vec<Value> {
+/// Returns the disks specified for a node directly, followed by those in the inventory for its host.
+fn disks_of(node: &PlannedNode, inventory_disks: &BTreeMap<String, Value>) -> Vec<Value> {
     let host = node.host.as_ref().unwrap_or(&node.name);
-    let more = match written.get(host) {
-        Some(Value::Object(of)) => of.get(&node.name).or_else(|| of.get(host)),
+    let more = match inventory_disks.get(host) {
+        Some(Value::Object(by_name)) => by_name.get(&node.name).or_else(|| by_name.get(host)),
         list => list,
     };
     let more = match more {
@@ -86,28 +86,30 @@ fn disks_of(node: &PlannedNode, written: &BTreeMap<String, Value>) -> Vec<Value>
     [node.osds.clone(), more].concat()
 }
 
-/// Disks under a misspelt name would be left out without a word.
-fn ensure_named(written: &BTreeMap<String, Value>, nodes: &[PlannedNode]) -> Result<(), Failure> {
+/// Fails if disks are listed under an unknown node name. Otherwise, disks under a misspelt name would be silently
+/// ignored.
+fn ensure_known_nodes(inventory_disks: &BTreeMap<String, Value>, nodes: &[PlannedNode]) -> Result<(), Failure> {
     let is_known =
         |name: &str| nodes.iter().any(|node| node.name == name || node.host.as_deref() == Some(name));
-    let named = written.values().filter_map(Value::as_object).flat_map(|of| of.keys()).map(String::as_str);
-    let strangers: BTreeSet<&str> = named.filter(|name| !is_known(name)).collect();
-    if strangers.is_empty() {
+    let named = inventory_disks.values().filter_map(Value::as_object).flat_map(|by_name| by_name.keys()).map(String::as_str);
+    let unknown: BTreeSet<&str> = named.filter(|name| !is_known(name)).collect();
+    if unknown.is_empty() {
         return Ok(());
     }
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     Err(Failure::new(format!(
-        "pve_ceph_osds names {}, but there is no such node: the nodes are {}",
-        Vec::from_iter(strangers).join(", "),
+        "pve_ceph_osds lists {}, but there is no such node: the nodes are {}",
+        Vec::from_iter(unknown).join(", "),
         names.join(", ")
     )))
 }
 
-/// A Ceph that somebody else has set up has the pools that it should have.
+/// Returns the default pool, unless Ceph has only other pools. Such a cluster was set up by other means and is assumed
+/// to have the pools that it needs.
 fn default_pool(name: String, hosts: &[Host]) -> Option<DesiredPool> {
-    let there: Vec<&String> =
+    let existing: Vec<&String> =
         hosts.iter().flat_map(|host| &host.facts).flat_map(|facts| &facts.pools).collect();
-    (there.is_empty() || there.contains(&&name)).then(|| DesiredPool {
+    (existing.is_empty() || existing.contains(&&name)).then(|| DesiredPool {
         name,
         storage: true,
         ..DesiredPool::default()

@@ -1,4 +1,4 @@
-//! What of Ceph is on this node, and what Ceph says of itself.
+//! Gathers facts about Ceph on this node and about the state of the Ceph cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,28 +9,29 @@ use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks, names, network, packages, time_sync};
 
-use super::{CONF, ceph_json, firewall, keys, osds, succession};
+use super::{CONF, ceph_json, firewall, keys, osds, config_keys};
 
-/// Packages of a node with Ceph (PVE/CLI/pveceph.pm, `install`); `ceph-common` is on every Proxmox VE node.
+/// The packages that a Ceph node needs (PVE/CLI/pveceph.pm, `install`). `ceph-common` is omitted because every Proxmox
+/// VE node has it.
 const PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
 
-/// Looks at everything. `limit` is for each program; the list of disks reads the disks themselves.
-pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
+/// Gathers all Ceph facts. `timeout` applies to each command. Listing the disks involves reading from them.
+pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
     let own = names::own_name(node)?;
     let (version, missing) = installed(node)?;
     let conf = conf(node)?;
     let status = conf.as_ref().filter(|conf| !conf.monitors.is_empty()).and_then(|_| status(node).ok());
-    let disks = disks::list(node, &own, limit)?;
+    let disks = disks::list(node, &own, timeout)?;
     let unlisted = match &status {
-        Some(status) => osds::unlisted(node, &silent(status, &own, &disks))?,
+        Some(status) => osds::unlisted(node, &stopped_without_disk(status, &own, &disks))?,
         None => Vec::new(),
     };
     let pools = if status.is_some() { osds::pools(node)? } else { Vec::new() };
-    // `.mgr`, `.rgw.root`
-    let (own_pools, pools): (Vec<_>, Vec<_>) = pools.into_iter().partition(|pool| pool.name.starts_with('.'));
-    let on_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
+    // The names of Ceph's internal pools start with a dot, as in `.mgr` and `.rgw.root`.
+    let (internal_pools, pools): (Vec<_>, Vec<_>) = pools.into_iter().partition(|pool| pool.name.starts_with('.'));
+    let copies_across_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
-        own_copies: own_pools.into_iter().map(on_nodes).collect(),
+        own_copies: internal_pools.into_iter().map(copies_across_nodes).collect(),
         default_copies: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
@@ -42,27 +43,27 @@ pub fn look(node: &Node, limit: Duration) -> anyhow::Result<CephFacts> {
         version,
         missing,
         daemons: ceph::local_daemons(node)?,
-        addresses: network::possible_addresses(node, limit)?,
-        clock_offset: time_sync::query(node, limit)?
+        addresses: network::possible_addresses(node, timeout)?,
+        clock_offset: time_sync::query(node, timeout)?
             .filter(|sync| sync.is_synchronised)
             .map(|sync| sync.offset.unwrap_or(0.0)),
         memory: memory(node)?,
         disks,
         unlisted,
-        let_in: firewall::look(node)?,
+        let_in: firewall::allowed_sources(node)?,
         conf,
         status,
         node: own,
     })
 }
 
-/// OSDs of the node that do not run, and are on none of its disks.
-fn silent(status: &Status, own: &str, disks: &[Disk]) -> Vec<u32> {
-    let of_node = status.osds.get(own).into_iter().flatten().copied();
-    of_node.filter(|id| !status.is_up(*id) && !disks.iter().any(|disk| disk.osds.contains(id))).collect()
+/// Returns the OSDs of the node that are neither running nor on any of its listed disks.
+fn stopped_without_disk(status: &Status, own: &str, disks: &[Disk]) -> Vec<u32> {
+    let node_osds = status.osds.get(own).into_iter().flatten().copied();
+    node_osds.filter(|id| !status.is_up(*id) && !disks.iter().any(|disk| disk.osds.contains(id))).collect()
 }
 
-/// Version of the daemons, and packages that are missing.
+/// Returns the installed version of the daemons and the names of the missing packages.
 pub(super) fn installed(node: &Node) -> anyhow::Result<(Option<String>, Vec<String>)> {
     let versions = packages::versions(node, &PACKAGES)?;
     let missing = PACKAGES.iter().filter(|name| !versions.contains_key(**name));
@@ -72,7 +73,7 @@ pub(super) fn installed(node: &Node) -> anyhow::Result<(Option<String>, Vec<Stri
     Ok((version, missing.map(|name| (*name).to_owned()).collect()))
 }
 
-/// `[global]` of the cluster's ceph.conf.
+/// Reads the `[global]` section of the cluster's ceph.conf.
 pub(super) fn conf(node: &Node) -> anyhow::Result<Option<GlobalConf>> {
     Ok(node.pmxcfs().read(CONF)?.as_deref().and_then(parse_conf))
 }
@@ -84,17 +85,17 @@ fn memory(node: &Node) -> anyhow::Result<u64> {
     Ok(kib.unwrap_or(0) >> 10)
 }
 
-/// Who does what for Ceph, by host.
+/// Queries which daemons each host runs and what state they are in.
 pub fn status(node: &Node) -> anyhow::Result<Status> {
     let quorum = ceph_json(node, &["quorum_status"])?;
-    let placed = ceph_json(node, &["node", "ls"])?;
+    let by_host = ceph_json(node, &["node", "ls"])?;
     let hosts = |kind: &str| -> Vec<String> {
-        placed[kind].as_object().into_iter().flatten().map(|(host, _)| node_name(host).to_owned()).collect()
+        by_host[kind].as_object().into_iter().flatten().map(|(host, _)| node_name(host).to_owned()).collect()
     };
-    let words = |value: &Value| -> Vec<String> {
+    let strings = |value: &Value| -> Vec<String> {
         value.as_array().into_iter().flatten().filter_map(|word| word.as_str().map(str::to_owned)).collect()
     };
-    let of_hosts: BTreeMap<String, Vec<u32>> = placed["osd"]
+    let of_hosts: BTreeMap<String, Vec<u32>> = by_host["osd"]
         .as_object()
         .into_iter()
         .flatten()
@@ -103,15 +104,15 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
             (node_name(host).to_owned(), ids.filter_map(|id| u32::try_from(id.as_u64()?).ok()).collect())
         })
         .collect();
-    // Monitors are called as they were made, which need not be the node's name.
+    // A monitor keeps the name that it was created with, which may differ from the node name.
     let host_of = |name: String| {
-        let mut of_hosts = placed["mon"].as_object().into_iter().flatten();
+        let mut of_hosts = by_host["mon"].as_object().into_iter().flatten();
         let host = of_hosts.find(|(_, ids)| ids.as_array().is_some_and(|ids| ids.contains(&json!(name))));
         host.map_or(name, |(host, _)| node_name(host).to_owned())
     };
-    let remembered = succession::list(node)?;
+    let records = config_keys::list(node)?;
     let all = osds::list(node)?;
-    let ids = |is_so: fn(&osds::Osd) -> bool| all.iter().filter(|osd| is_so(osd)).map(|osd| osd.id).collect();
+    let ids = |condition: fn(&osds::Osd) -> bool| all.iter().filter(|osd| condition(osd)).map(|osd| osd.id).collect();
     let mut kept_by_host = BTreeMap::<String, Vec<u32>>::new();
     for osd in all.iter().filter(|osd| osd.is_destroyed) {
         kept_by_host.entry(node_name(&osd.host).to_owned()).or_default().push(osd.id);
@@ -121,12 +122,12 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
         working: ids(|osd| osd.is_up && osd.is_in),
         kept: ids(|osd| osd.is_destroyed),
         idle: ids(|osd| osd.is_up && !osd.is_in),
-        succeeded: remembered.succeeded,
-        gone: remembered.gone,
-        encrypted: remembered.encrypted,
-        // MonMap.cc, `dump`: it rises when every monitor has the next release.
+        succeeded: records.replaced,
+        gone: records.removed,
+        encrypted: records.encrypted,
+        // This value increases once every monitor runs the next release (MonMap.cc, `dump`).
         release: quorum["monmap"]["min_mon_release"].as_u64().and_then(|release| release.try_into().ok()),
-        quorum: words(&quorum["quorum_names"]).into_iter().map(host_of).collect(),
+        quorum: strings(&quorum["quorum_names"]).into_iter().map(host_of).collect(),
         monitors: hosts("mon"),
         managers: hosts("mgr"),
         metadata_servers: hosts("mds"),
@@ -139,17 +140,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_releases_are_understood() {
+    fn output_of_both_ceph_releases_is_parsed() {
         for release in fake::ceph::RELEASES {
             let (fake, _) = fake::ceph::member(release);
-            let (status, map) = (status(&fake.node()).unwrap(), osds::Map::look(&fake.node()).unwrap());
+            let (status, map) = (status(&fake.node()).unwrap(), osds::Map::query(&fake.node()).unwrap());
             let all = ["pve1", "pve2", "pve3"].map(String::from).to_vec();
             assert_eq!((status.release, &status.quorum, &status.managers), (Some(release), &all, &all));
             assert_eq!((status.working.len(), status.metadata_servers.len()), (3, 2));
             assert!(map.osds.iter().all(|osd| status.osds[&osd.host] == [osd.id] && osd.weight > 0.0));
             let pools = map.pools.iter().filter(|pool| pool.size == 3 && pool.domain == "host");
-            assert_eq!((pools.count(), map.homeless(&[0]).len(), map.shortage(&[0])), (4, 4, None));
-            // Proxmox's API for Ceph has other types since 9.1.18, and nothing here depends on it.
+            assert_eq!((pools.count(), map.placement_problems(&[0]).len(), map.capacity_shortage(&[0])), (4, 4, None));
+            // The Proxmox VE API for Ceph returns different types since 9.1.18, so this code must not depend on it.
             assert!(fake.calls().iter().all(|line| line.starts_with("ceph ")));
         }
     }

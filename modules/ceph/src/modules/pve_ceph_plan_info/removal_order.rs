@@ -1,40 +1,41 @@
-//! In which order nodes lose what they have of Ceph.
+//! Determines the order in which Ceph components are removed from the nodes.
 
 use serde::Serialize;
 
 use crate::plan::{Host, Plan, Successor};
 
-/// Fields of the result.
+/// The result fields that tell the role when to run each node's removals.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Turns<'a> {
-    /// Before anything is set up: the new disk needs the place of the old one.
+pub(super) struct RemovalOrder<'a> {
+    /// The nodes whose OSDs are removed before anything is set up, because the new disk reuses the ID of the old OSD.
     replaced: Vec<&'a str>,
-    /// When all else is there, and can take the data.
+    /// The nodes whose OSDs are removed after everything else is set up and can take over the data.
     drained: Vec<&'a str>,
-    /// OSDs whose next disk is still to come.
+    /// The OSDs whose replacement disk has not been added yet.
     waiting: Vec<String>,
     with_monitor: Vec<&'a str>,
 }
 
-impl<'a> Turns<'a> {
+impl<'a> RemovalOrder<'a> {
     pub(super) fn of(hosts: &'a [Host], plan: &'a Plan) -> Self {
         let with_monitor = hosts.iter().filter(|host| has_monitor(host)).map(|host| host.name.as_str());
-        let mut turns = Self { with_monitor: with_monitor.collect(), ..Self::default() };
+        let mut order = Self { with_monitor: with_monitor.collect(), ..Self::default() };
         for (name, leaving) in &plan.leaving {
             match leaving.successor {
-                Successor::None | Successor::There => turns.drained.push(name),
-                Successor::Now | Successor::Later => turns.replaced.push(name),
+                Successor::None | Successor::There => order.drained.push(name),
+                Successor::Now | Successor::Later => order.replaced.push(name),
             }
             if leaving.successor == Successor::Later {
-                turns.waiting.extend(leaving.osds.iter().map(|id| format!("osd.{id}")));
+                order.waiting.extend(leaving.osds.iter().map(|id| format!("osd.{id}")));
             }
         }
-        turns
+        order
     }
 }
 
-/// Monitors are needed until the last OSD is gone.
-pub(super) fn removal(hosts: &[Host]) -> Vec<&str> {
+/// Returns the order in which to destroy Ceph on the nodes. Nodes with a monitor come last, because monitors are needed
+/// until the last OSD is removed.
+pub(super) fn destroy_order(hosts: &[Host]) -> Vec<&str> {
     let mut hosts: Vec<&Host> = hosts.iter().collect();
     hosts.sort_by_key(|host| has_monitor(host));
     hosts.into_iter().map(|host| host.name.as_str()).collect()
@@ -63,20 +64,20 @@ mod tests {
     }
 
     #[test]
-    fn an_osd_goes_first_only_where_its_place_is_needed() {
+    fn osd_is_removed_first_only_if_its_id_is_reused() {
         let successors = [Successor::None, Successor::Later, Successor::Now, Successor::There];
         let leaving = hosts().into_iter().zip(successors).zip(0..).map(|((host, successor), id)| {
             (host.name, Leaving { osds: vec![id], services: Vec::new(), successor })
         });
         let plan = Plan { leaving: leaving.collect(), ..Plan::default() };
         assert_eq!(
-            json!(Turns::of(&hosts(), &plan)),
+            json!(RemovalOrder::of(&hosts(), &plan)),
             json!({"replaced": ["b", "c"], "drained": ["a", "d"], "waiting": ["osd.1"], "with_monitor": ["a", "c"]})
         );
     }
 
     #[test]
     fn monitors_are_removed_last() {
-        assert_eq!(removal(&hosts()), ["b", "d", "a", "c"]);
+        assert_eq!(destroy_order(&hosts()), ["b", "d", "a", "c"]);
     }
 }
