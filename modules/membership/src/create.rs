@@ -1,5 +1,7 @@
-//! Makes a cluster of this one node. `pvecm create` exits 0 on several failures, so what counts is what
-//! corosync, pmxcfs and the API show afterwards; if they don't, the node is separated again as documented.
+//! The operation that creates a single-node cluster on this node.
+//!
+//! `pvecm create` exits with 0 on several failures, so success is determined from the state of corosync, pmxcfs and the
+//! API afterwards. On failure, the node is separated from the cluster by the procedure that Proxmox VE documents.
 
 use std::time::Duration;
 
@@ -17,12 +19,12 @@ use tools::{lrm, names, services, sshd};
 
 use crate::credential::authorized_keys;
 use crate::leave::separation::separate;
-use crate::{effects, head_start};
+use crate::{side_effects, head_start};
 
-/// The longest cluster name PVE takes.
-pub const NAME_LENGTH: usize = 15;
-/// What `pvecm create` changes outside /etc/pve (`PVE/Cluster/Setup.pm`).
-const TOUCHED: [&str; 8] = [
+/// Maximum length of a cluster name in Proxmox VE.
+pub const MAX_NAME_LENGTH: usize = 15;
+/// The paths outside /etc/pve that `pvecm create` changes (`PVE/Cluster/Setup.pm`).
+const MODIFIED_PATHS: [&str; 8] = [
     "/etc/corosync",
     "/etc/ssh/sshd_config",
     sshd::DROP_IN,
@@ -32,25 +34,25 @@ const TOUCHED: [&str; 8] = [
     "/var/lib/corosync",
     "/root/.ssh",
 ];
-/// How long a corosync that runs may take to be quorate with itself.
-const SETTLING: Duration = Duration::from_secs(10);
-/// How long a node may be without quorum that resets itself for it, with time left to undo.
-const UNARMED: Duration = Duration::from_secs(30);
+/// How long a running corosync may take to reach quorum in a single-node cluster.
+const RESUME_QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for quorum while HA is armed. It leaves time to roll back before the node fences itself.
+const HA_QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The cluster that is wanted.
+/// A request to create a cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// The name of the new cluster.
     pub cluster_name: String,
-    /// This node's name.
+    /// The name of this node.
     pub node: String,
-    /// Its links.
+    /// The corosync links of this node.
     pub links: Vec<LinkAddress>,
-    /// Its node id.
+    /// The corosync node ID of this node.
     pub nodeid: u32,
-    /// Its votes.
+    /// The number of votes that this node has.
     pub votes: u32,
-    /// Milliseconds by which each node beyond the second lengthens the token's time-out.
+    /// Milliseconds added to the token timeout for each node beyond the second.
     pub token_coefficient: Option<u32>,
 }
 
@@ -71,7 +73,7 @@ impl Request {
     }
 }
 
-/// A link as PVE's tools take it.
+/// Formats a link as the value of a link option of the Proxmox VE tools.
 pub fn link_value(link: &LinkAddress) -> String {
     match link.priority {
         Some(priority) => format!("{},priority={priority}", link.address),
@@ -79,21 +81,22 @@ pub fn link_value(link: &LinkAddress) -> String {
     }
 }
 
-/// Why a name is not valid for a cluster: PVE wants 1 to 15 characters of node-name syntax.
-pub fn name_fault(name: &str) -> Option<String> {
+/// Returns why `name` is not a valid cluster name, if it is not. Proxmox VE requires 1 to 15 characters in node name
+/// syntax.
+pub fn name_problem(name: &str) -> Option<String> {
     let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let (first, last) = (name.bytes().next(), name.bytes().next_back());
     let is_edge = |byte: Option<u8>| byte.is_some_and(|byte| byte.is_ascii_alphanumeric());
-    let fault = match name.len() {
+    let problem = match name.len() {
         0 => "it is empty".to_owned(),
-        length if length > NAME_LENGTH => format!("it has {length} characters"),
-        _ if !name.bytes().all(is_inner) => "it has other characters".to_owned(),
-        _ if !is_edge(first) || !is_edge(last) => "it begins or ends with a hyphen".to_owned(),
+        length if length > MAX_NAME_LENGTH => format!("it has {length} characters"),
+        _ if !name.bytes().all(is_inner) => "it contains invalid characters".to_owned(),
+        _ if !is_edge(first) || !is_edge(last) => "it starts or ends with a hyphen".to_owned(),
         _ => return None,
     };
     Some(format!(
-        "cluster name {name:?} can't be used: {fault}; PVE takes 1 to {NAME_LENGTH} letters, digits and hyphens, \
-         and never changes it later"
+        "cluster name {name:?} is invalid: {problem}; use 1 to {MAX_NAME_LENGTH} letters, digits and hyphens, and note \
+         that a cluster cannot be renamed later"
     ))
 }
 
@@ -117,35 +120,37 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         run.step("take a snapshot", |run| {
             let id = run.id().to_owned();
-            // Known before it is there, so that it goes whenever this is cut off.
+            // The snapshot is recorded before it is created, so that it is cleaned up wherever the operation is
+            // interrupted.
             run.mark("snapshot", &id)?;
-            Snapshot::begin(run.node, &id)?.take(&TOUCHED)?;
+            Snapshot::begin(run.node, &id)?.take(&MODIFIED_PATHS)?;
             run.mark("had_known_hosts", if run.node.exists(KNOWN_HOSTS) { "yes" } else { "no" })?;
-            Ok(((), format!("{} paths", TOUCHED.len())))
+            Ok(((), format!("{} paths", MODIFIED_PATHS.len())))
         })?;
         run.step("keep root's keys on this node", |run| Ok(((), sshd::keep_own_keys(run.node)?)))?;
-        // Without quorum a node with active high availability resets itself after a minute: it is undone before.
+        // With HA active, a node without quorum fences itself after a minute, so the rollback must happen before that.
         let is_armed = lrm::is_armed(run.node, &self.node, &lrm::ManagerStatus::read(run.node)?)?;
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
             let cmd = Cmd::new("pvecm", self.command(), run.deadline.remaining(run.node));
-            let (output, helped) = head_start::during(run.node, || run.node.run(&cmd));
+            let (output, head_start_result) = head_start::during(run.node, || run.node.run(&cmd));
             let output = output?;
-            // Exit 0 proves nothing; another one, or no configuration, is at least a reason.
+            // The exit code is unreliable, so check for the configuration and report the command's output if it is
+            // missing.
             ensure!(
                 run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF),
-                "pvecm create made no configuration: {}",
+                "pvecm create did not write a configuration: {}",
                 output.tail()
             );
-            let late = helped.err().map(|error| format!(" | corosync had no head start: {error:#}"));
-            Ok(((), output.tail().replace('\n', " | ") + &late.unwrap_or_default()))
+            let head_start_note = head_start_result.err().map(|error| format!(" | corosync could not be started before pmxcfs: {error:#}"));
+            Ok(((), output.tail().replace('\n', " | ") + &head_start_note.unwrap_or_default()))
         })?;
-        let deadline = if is_armed { run.deadline.within(run.node, UNARMED) } else { run.deadline };
+        let deadline = if is_armed { run.deadline.within(run.node, HA_QUORUM_TIMEOUT) } else { run.deadline };
         run.step("wait for corosync", |run| {
             observe::wait_for_corosync_quorum(run.node, deadline)?;
-            // Where corosync had no head start, a pmxcfs that is started again finds it at once.
+            // If corosync did not start before pmxcfs, a restart makes pmxcfs connect to it immediately.
             if observe::is_pmxcfs_quorate(run.node)? {
-                return Ok(((), "quorate, and so is pmxcfs".to_owned()));
+                return Ok(((), "corosync and pmxcfs are quorate".to_owned()));
             }
             services::systemctl(run.node, &["restart", "pve-cluster"], deadline.remaining(run.node))?;
             Ok(((), "quorate; pve-cluster was restarted".to_owned()))
@@ -156,56 +161,56 @@ impl Operation for Request {
             check_configuration(run.node, &self)?;
             Ok((view, "quorate, /etc/pve is writable".to_owned()))
         })?;
-        conclude(run, &view, &self.node)
+        complete(run, &view, &self.node)
     }
 
-    /// Finishes a creation whose process was killed, when the cluster is there and quorate.
+    /// Completes an interrupted creation if the cluster exists and is quorate.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         let Some(cluster_name) = run.mark_value("began").map(str::to_owned) else { return Ok(None) };
-        let soon = run.deadline.within(run.node, SETTLING);
+        let quorum_deadline = run.deadline.within(run.node, RESUME_QUORUM_TIMEOUT);
         if !run.node.exists(LOCAL_CONF) {
             return Ok(None);
         }
-        let Ok(view) = observe::wait_until_quorate(run.node, &cluster_name, &[], soon) else {
+        let Ok(view) = observe::wait_until_quorate(run.node, &cluster_name, &[], quorum_deadline) else {
             return Ok(None);
         };
         observe::wait_until_writable(run.node, run.deadline)?;
         let name = names::own_name(run.node)?;
-        conclude(run, &view, &name).map(Some)
+        complete(run, &view, &name).map(Some)
     }
 
-    /// Separates the node again from the cluster that this operation made.
+    /// Separates the node from the cluster that this operation created.
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         let id = run.mark_value("snapshot").unwrap_or_default().to_owned();
         let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(true) };
-        // Killed long ago, it may have become a cluster that others have joined since.
-        let is_shared = [SHARED_CONF, LOCAL_CONF].iter().any(|path| {
-            // One that was cut off while it was written names nobody.
+        // If the operation was interrupted long ago, other nodes may have joined the cluster since.
+        let has_other_nodes = [SHARED_CONF, LOCAL_CONF].iter().any(|path| {
+            // A partially written file cannot be parsed, and is treated as having no other nodes.
             let conf = run.node.read(path).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
             conf.is_some_and(|conf| conf.nodes().len() > 1)
         });
-        if is_shared {
-            run.warn("the cluster has other nodes by now, so it was left as it is".to_owned());
+        if has_other_nodes {
+            run.warn("the cluster was not rolled back, because other nodes have joined it since".to_owned());
             return Ok(false);
         }
-        let is_begun = run.mark_value("began").is_some();
-        let is_made = run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
-        if is_begun && is_made {
-            let forget_hosts = run.mark_value("had_known_hosts") == Some("no");
+        let has_started = run.mark_value("began").is_some();
+        let is_created = run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
+        if has_started && is_created {
+            let remove_known_hosts = run.mark_value("had_known_hosts") == Some("no");
             run.step("separate this node again", |run| {
-                separate(run, |node| match forget_hosts {
+                separate(run, |node| match remove_known_hosts {
                     true => node.remove(KNOWN_HOSTS).map(drop),
                     false => Ok(()),
                 })?;
-                Ok(((), "as pvecm's manual says".to_owned()))
+                Ok(((), "as described in pvecm(1)".to_owned()))
             })?;
         }
         run.step("restore files", |run| {
             let had_drop_in = run.node.exists(sshd::DROP_IN);
             let config = run.node.read("/etc/ssh/sshd_config")?;
-            snapshot.restore(&TOUCHED)?;
-            let is_other = run.node.read("/etc/ssh/sshd_config")? != config;
-            if is_other || had_drop_in != run.node.exists(sshd::DROP_IN) {
+            snapshot.restore(&MODIFIED_PATHS)?;
+            let is_changed = run.node.read("/etc/ssh/sshd_config")? != config;
+            if is_changed || had_drop_in != run.node.exists(sshd::DROP_IN) {
                 sshd::reload(run.node)?;
             }
             Ok(((), "content, mode and owner".to_owned()))
@@ -215,14 +220,14 @@ impl Operation for Request {
     }
 }
 
-fn conclude(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result<Value> {
+fn complete(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result<Value> {
     let fingerprint = run.step("wait for the API", |run| {
         let address = names::own_address(run.node)?;
         let api = observe::wait_for_api(run.node, address, run.deadline)?;
         Ok((api.fingerprint, api.to_string()))
     })?;
-    hand_on_no_refusal(run)?;
-    effects::keep_root_login(run)?;
+    unshare_cloud_init_blocks(run)?;
+    side_effects::restore_root_login_setting(run)?;
     snapshot::discard(run.node, run.id())?;
     Ok(json!({
         "cluster": view.cluster,
@@ -233,16 +238,17 @@ fn conclude(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result
     }))
 }
 
-/// Keeps cloud-init's refusals of root to this node, whose own file has them too: nodes that join would refuse the same keys.
-fn hand_on_no_refusal(run: &mut Run<'_>) -> anyhow::Result<()> {
+/// Removes cloud-init's root login blocks from the shared keys if this node's own file also has them. Otherwise joining
+/// nodes would block the same keys.
+fn unshare_cloud_init_blocks(run: &mut Run<'_>) -> anyhow::Result<()> {
     let own = run.node.read(sshd::OWN_KEYS)?.unwrap_or_default();
     let shared = run.node.read(root_keys::SHARED)?.unwrap_or_default();
-    let mut refusals = root_keys::effective_lines(&shared);
-    refusals.retain(|line| line.is_cloud_init_refusal() && own.lines().any(|kept| kept.trim() == line.text));
-    if refusals.is_empty() {
+    let mut blocks = root_keys::effective_lines(&shared);
+    blocks.retain(|line| line.is_cloud_init_refusal() && own.lines().any(|kept| kept.trim() == line.text));
+    if blocks.is_empty() {
         return Ok(());
     }
-    let keys: Vec<String> = refusals.iter().map(|line| line.key.to_owned()).collect();
+    let keys: Vec<String> = blocks.iter().map(|line| line.key.to_owned()).collect();
     run.step("keep cloud-init's refusals of root to this node", |run| {
         authorized_keys::drop_refusals_in(run, &keys)?;
         Ok(((), format!("moved from {} to {}", root_keys::SHARED, sshd::OWN_KEYS)))
@@ -252,14 +258,15 @@ fn hand_on_no_refusal(run: &mut Run<'_>) -> anyhow::Result<()> {
 const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
 
 fn check_configuration(node: &Node, request: &Request) -> anyhow::Result<()> {
-    let conf = observe::shared_conf(node)?.context("/etc/pve/corosync.conf is gone")?;
+    let conf = observe::shared_conf(node)?.context("/etc/pve/corosync.conf is missing")?;
     let own = conf
         .node(&request.node)
         .with_context(|| format!("the new corosync.conf does not list this node {:?}", request.node))?;
-    let wanted = corosync_conf::by_number(&request.links);
+    let requested = corosync_conf::by_number(&request.links);
     ensure!(
-        own.links == wanted && own.nodeid == request.nodeid && own.votes == request.votes,
-        "the new corosync.conf has links {:?}, node id {} and {} votes, not {wanted:?}, {} and {}",
+        own.links == requested && own.nodeid == request.nodeid && own.votes == request.votes,
+        "the new corosync.conf has links {:?}, node ID {} and {} votes, but links {requested:?}, node ID {} and {} \
+         votes were requested",
         own.links,
         own.nodeid,
         own.votes,
@@ -274,17 +281,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cluster_names_are_those_pve_takes() {
+    fn cluster_names_follow_the_rules_of_proxmox_ve() {
         for name in ["a", "sddc-cluster", "123456789012345", "A1"] {
-            assert_eq!(name_fault(name), None, "{name}");
+            assert_eq!(name_problem(name), None, "{name}");
         }
         for name in ["", "1234567890123456", "-a", "a-", "a_b", "a.b", "ä"] {
-            assert!(name_fault(name).is_some(), "{name}");
+            assert!(name_problem(name).is_some(), "{name}");
         }
     }
 
     #[test]
-    fn the_command_line_names_every_link_with_its_priority() {
+    fn command_line_includes_every_link_with_its_priority() {
         let link =
             |number, address: &str, priority| LinkAddress { number, address: address.into(), priority };
         let request = Request {

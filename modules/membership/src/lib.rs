@@ -1,13 +1,13 @@
-//! Who is in the cluster: planning it, making it, and every way in and out.
+//! Cluster membership: planning and creating a cluster, adding and removing nodes, and repairing the cluster.
 
 pub mod admission;
 pub mod answer;
-pub mod belongings;
-pub mod claim;
+pub mod local_config;
+pub mod node_lock;
 pub mod create;
 pub mod credential;
 pub mod dependents;
-pub mod effects;
+pub mod side_effects;
 pub mod guests;
 mod head_start;
 pub mod join;

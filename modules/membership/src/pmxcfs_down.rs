@@ -1,22 +1,25 @@
-//! Why pmxcfs does not start on a node, and the remedy. Pure. Nothing that changes a node's membership works without pmxcfs: the local
-//! mode of a reset needs the same host name, mount point and database (pve-cluster `src/pmxcfs/pmxcfs.c`, `main`).
+//! Determines from a node's facts why pmxcfs does not start, and what to do about it. Performs no I/O.
+//!
+//! Every membership change needs pmxcfs. Even a reset, which runs it in local mode, needs the same host name, mount
+//! point and database (pve-cluster `src/pmxcfs/pmxcfs.c`, `main`).
 
 use std::net::IpAddr;
 
 use formats::facts::NodeFacts;
 
-/// The remedy that is left when the facts show no obstacle. Without a database, pmxcfs creates one from the local corosync.conf.
-pub(crate) const DATABASE: &str = "if \"journalctl -u pve-cluster\" shows a damaged database, run \"mv /var/lib/pve-cluster \
-                                   /var/lib/pve-cluster.damaged\" and start it again. A quorate cluster then restores /etc/pve; \
-                                   otherwise the guests' configuration must come from a backup";
+/// The fallback remedy when the facts show no cause. If there is no database, pmxcfs creates one from the local
+/// corosync.conf.
+pub(crate) const DATABASE_REMEDY: &str = "if \"journalctl -u pve-cluster\" shows a corrupt database, run \"mv /var/lib/pve-cluster \
+     /var/lib/pve-cluster.damaged\" and start the service again. A quorate cluster then restores /etc/pve; otherwise \
+     restore the guest configurations from a backup";
 
-/// What keeps pmxcfs from starting according to the facts, and its remedy.
-pub(crate) fn obstacle(facts: &NodeFacts) -> Option<(String, &'static str)> {
+/// Returns the problem that prevents pmxcfs from starting and its remedy, if the facts show one.
+pub(crate) fn start_problem(facts: &NodeFacts) -> Option<(String, &'static str)> {
     if !facts.pmxcfs.in_the_way.is_empty() {
         let files = facts.pmxcfs.in_the_way.join(", ");
         return Some((
-            format!("it does not start while /etc/pve has {files}"),
-            "move that to another folder",
+            format!("it cannot start while /etc/pve contains {files}"),
+            "move those files out of /etc/pve",
         ));
     }
     let is_usable = |address: &String| address.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback());
@@ -24,16 +27,16 @@ pub(crate) fn obstacle(facts: &NodeFacts) -> Option<(String, &'static str)> {
         !facts.unknown.contains_key("name_addresses") && !facts.name_addresses.iter().any(is_usable);
     is_unresolved.then(|| {
         let finding =
-            format!("it does not start while {} resolves to no address other than loopback", facts.node);
-        (finding, "give the node's name its address in /etc/hosts")
+            format!("it cannot start while {} does not resolve to a non-loopback address", facts.node);
+        (finding, "map the node's name to its address in /etc/hosts")
     })
 }
 
-/// The whole remedy for a node whose pmxcfs is down.
+/// Returns the complete remedy for a node on which pmxcfs is not running.
 pub(crate) fn remedy(facts: &NodeFacts) -> String {
     let start = "run \"systemctl start pve-cluster\" on the node";
-    match obstacle(facts) {
-        Some((finding, remedy)) => format!("{start}, but {finding}: first {remedy}"),
-        None => format!("{start}; {DATABASE}"),
+    match start_problem(facts) {
+        Some((finding, remedy)) => format!("{start}; however, {finding}, so first {remedy}"),
+        None => format!("{start}; {DATABASE_REMEDY}"),
     }
 }

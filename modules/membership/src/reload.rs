@@ -1,8 +1,9 @@
-//! A new corosync.conf on its way: it is written, and the corosync of every member must run with it.
+//! Writes a new corosync.conf and ensures that corosync loads it on every member.
 //!
-//! pmxcfs has them read it once, a second after the write, and only on the node that wrote it (pve-cluster
-//! `src/pmxcfs/dcdb.c`). Where the file was not there yet, or the ring was about to change, nobody asks again: that
-//! corosync keeps the older list, does not know a node that was admitted, and the two never form a ring.
+//! pmxcfs requests the reload only once, a second after the write, and only from the node that wrote the file
+//! (pve-cluster `src/pmxcfs/dcdb.c`). If the file had not reached a member yet, or the ring was about to change, the
+//! request is not repeated. That member then keeps the old node list and does not recognise a newly admitted node, so
+//! the two never form a ring.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -15,38 +16,42 @@ use observe::membership_state::MembershipState;
 use tools::{cmapctl, quorumtool};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-const LOOK: Duration = Duration::from_millis(100);
-/// What pmxcfs itself asks for comes a second after the write.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval between reload requests. It leaves time for the request that pmxcfs sends a second after the write.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Writes pmxcfs' corosync.conf with the next config version, unless it has a defect other than the `known` ones. The caller
-/// holds PVE's lock on it.
-pub(crate) fn write_next(node: &Node, mut conf: CorosyncConf, known: &[String]) -> anyhow::Result<()> {
+/// Writes /etc/pve/corosync.conf with the next config version. Fails if the file would have a problem that is not in
+/// `known`. The caller must hold the Proxmox VE lock on the file.
+pub(crate) fn write_next_version(node: &Node, mut conf: CorosyncConf, known: &[String]) -> anyhow::Result<()> {
     conf.increase_version();
     let new: Vec<String> = conf.problems().into_iter().filter(|found| !known.contains(found)).collect();
-    ensure!(new.is_empty(), "corosync.conf would be wrong, and was not changed: {}", new.join("; "));
+    ensure!(new.is_empty(), "corosync.conf was not changed, because the result would be invalid: {}", new.join("; "));
     node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)
 }
 
-/// Has every corosync read the file again, and waits until all run with the config version of pmxcfs' file.
+/// Requests a reload on every member and waits until all of them run the config version in /etc/pve.
 pub fn reload(node: &Node, deadline: Deadline) -> anyhow::Result<u64> {
     request_reload(node)?;
     wait_until_loaded(node, deadline)
 }
 
-/// Waits until every corosync runs with the config version of pmxcfs' file, and asks for it where one does not; returns it.
-/// Without quorum that is not known of the others, but in a cluster of one whose first new nodes are listed and not up.
+/// Waits until every member runs the config version in /etc/pve, and returns that version. Requests a reload while a
+/// member is behind.
+///
+/// Quorum is required, because the versions of the other members are unknown without it. The exception is a single-node
+/// cluster whose first joining nodes are in the node list but not online yet.
 pub fn wait_until_loaded(node: &Node, deadline: Deadline) -> anyhow::Result<u64> {
     wait_until_loaded_for(node, &[], deadline)
 }
 
-/// The same, also without quorum where these listed nodes bring it by joining.
+/// Like [`wait_until_loaded`], but also succeeds without quorum if `joiners`, which are in the node list, will restore
+/// quorum by joining.
 pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline) -> anyhow::Result<u64> {
-    let asked = Cell::new(node.monotonic());
+    let last_request = Cell::new(node.monotonic());
     deadline.wait(
         node,
-        "corosync of every member to run with the new corosync.conf (see sddc.pve.recover)",
-        LOOK,
+        "corosync to load the new corosync.conf on every member (see sddc.pve.recover)",
+        POLL_INTERVAL,
         || {
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
             let version = conf.config_version().context("corosync.conf has no config_version")?;
@@ -54,35 +59,35 @@ pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline
             let is_member = |listed: &ConfNode| {
                 quorum.members.contains(&listed.nodeid) || node.exists(&certificate_path(&listed.name))
             };
-            let is_first_wave = quorum.members.len() == 1
+            let is_first_batch = quorum.members.len() == 1
                 && (conf.nodes().len() == 2
                     || conf.nodes().iter().filter(|listed| is_member(listed)).count() == 1);
-            let is_awaited = || {
+            let joiners_restore_quorum = || {
                 anyhow::Ok(!joiners.is_empty() && MembershipState::query(node, &conf)?.after_joining(joiners).is_quorate)
             };
-            if !quorum.quorate && !is_first_wave && (quorum.members.is_empty() || !is_awaited()?) {
+            if !quorum.quorate && !is_first_batch && (quorum.members.is_empty() || !joiners_restore_quorum()?) {
                 return Ok(Progress::Pending("there is no quorum".to_owned()));
             }
             let versions = cmapctl::config_versions(node, TOOL_TIMEOUT)?;
             let name = |id: &u32| {
                 let listed = conf.nodes().into_iter().find(|listed| listed.nodeid == *id);
-                listed.map_or_else(|| format!("node id {id}"), |listed| listed.name)
+                listed.map_or_else(|| format!("node ID {id}"), |listed| listed.name)
             };
             let behind: Vec<String> = quorum
                 .members
                 .iter()
                 .filter(|id| versions.get(*id) != Some(&version))
                 .map(|id| match versions.get(id) {
-                    Some(has) => format!("{} has config version {has}, not {version}", name(id)),
-                    None => format!("{} shows no config version", name(id)),
+                    Some(loaded) => format!("{} has config version {loaded}, not {version}", name(id)),
+                    None => format!("{} reports no config version", name(id)),
                 })
                 .collect();
             if behind.is_empty() {
                 return Ok(Progress::Done(version));
             }
-            if node.monotonic().saturating_sub(asked.get()) >= ASK_AGAIN {
-                asked.set(node.monotonic());
-                // In a ring that changes nobody answers.
+            if node.monotonic().saturating_sub(last_request.get()) >= RELOAD_INTERVAL {
+                last_request.set(node.monotonic());
+                // The request gets no response while the ring is changing.
                 if let Err(error) = request_reload(node) {
                     return Ok(Progress::Pending(format!("{}; {error:#}", behind.join(", "))));
                 }
@@ -92,7 +97,7 @@ pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline
     )
 }
 
-/// What comes of it is seen in the versions, not in its exit code.
+/// Asks corosync on all members to reload. The exit code is ignored, because only the config versions show the result.
 fn request_reload(node: &Node) -> anyhow::Result<()> {
     node.run(&Cmd::new("corosync-cfgtool", ["-R"], TOOL_TIMEOUT))?;
     Ok(())
@@ -113,41 +118,41 @@ mod tests {
         wait_until_loaded(&node, Deadline::after(&node, Duration::from_secs(9)))
     }
 
-    fn reloads(fake: &Fake) -> usize {
+    fn reload_count(fake: &Fake) -> usize {
         fake.calls().iter().filter(|line| *line == "corosync-cfgtool -R").count()
     }
 
     #[test]
-    fn who_has_it_is_not_asked_and_who_has_not_is_until_it_does() {
+    fn reload_is_requested_only_while_a_member_is_behind() {
         let fake = member();
-        assert_eq!((wait(&fake).unwrap(), reloads(&fake)), (3, 0));
+        assert_eq!((wait(&fake).unwrap(), reload_count(&fake)), (3, 0));
         fake.machine().stale_config_versions.insert(2, 2);
-        let asked = std::sync::atomic::AtomicU32::new(0);
+        let requests = std::sync::atomic::AtomicU32::new(0);
         fake.on(move |_, cmd| {
-            // The first is lost, as into a ring that changes.
+            // The first request is lost, as happens while the ring is changing.
             let is_first =
-                cmd.args == ["-R"] && asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 0;
+                cmd.args == ["-R"] && requests.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 0;
             is_first.then(|| Ok(host::Output::default()))
         });
-        assert_eq!((wait(&fake).unwrap(), reloads(&fake)), (3, 2));
+        assert_eq!((wait(&fake).unwrap(), reload_count(&fake)), (3, 2));
     }
 
     #[test]
-    fn a_ring_that_does_not_answer_is_asked_again() {
+    fn reload_request_is_repeated_after_a_timeout() {
         let fake = member();
         fake.machine().stale_config_versions.insert(2, 2);
-        let mut asked = 0;
+        let mut requests = 0;
         fake.on(move |_, cmd| {
-            asked += u32::from(cmd.args == ["-R"]);
+            requests += u32::from(cmd.args == ["-R"]);
             let error =
                 host::RunError::TimedOut { line: cmd.line(), timeout: TOOL_TIMEOUT, tail: String::new() };
-            (cmd.args == ["-R"] && asked == 1).then_some(Err(error))
+            (cmd.args == ["-R"] && requests == 1).then_some(Err(error))
         });
-        assert_eq!((wait(&fake).unwrap(), reloads(&fake)), (3, 2));
+        assert_eq!((wait(&fake).unwrap(), reload_count(&fake)), (3, 2));
     }
 
     #[test]
-    fn who_stays_behind_is_named() {
+    fn error_names_the_member_that_stays_behind() {
         let fake = member();
         fake.machine().stale_config_versions.insert(2, 2);
         fake.answer("corosync-cfgtool -R", 0, "Reloading corosync.conf...\nDone\n");
@@ -156,10 +161,10 @@ mod tests {
     }
 
     #[test]
-    fn without_quorum_it_is_not_reported_but_of_one_that_admits_its_first_others() {
+    fn quorum_is_required_unless_a_single_node_admits_its_first_joiners() {
         let fake = member();
         fake.machine().online = Some(["pve1".to_owned()].into());
-        // Nobody has been a member yet but this node.
+        // No other node has ever been a member.
         assert_eq!(wait(&fake).unwrap(), 3);
         fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "of a member");
         let error = wait(&fake).unwrap_err().to_string();

@@ -119,7 +119,7 @@ fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
         ("maintenance", |node| failure(maintenance::in_maintenance(node))),
         ("its record", |node| failure(maintenance::Record::load(node, "pve1"))),
         ("keys", |node| failure(membership::credential::authorized_keys::token_ids(node))),
-        ("settings", |node| failure(membership::belongings::settings(node))),
+        ("settings", |node| failure(membership::local_config::settings(node))),
         ("datacenter", |node| failure(datacenter::Config::read(node))),
         ("users", |node| failure(datacenter::access::Config::read(node))),
     ];

@@ -5,7 +5,7 @@ use formats::excerpts::PublicFacts;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::Finding;
 use host::Node;
-use membership::belongings::{self, References, Settings};
+use membership::local_config::{self, References, Settings};
 use membership::guests::{ClusterResources, GuestImport, Scope, staging};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -77,11 +77,11 @@ fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failu
         resources: (is_asked && facts.pmxcfs.mounted)
             .then(|| ClusterResources::read(node, scope))
             .transpose()?,
-        references: if is_standalone { belongings::references(node)? } else { References::new() },
+        references: if is_standalone { local_config::references(node)? } else { References::new() },
         has_guests_to_bring: facts.state == ClusterState::Member && staging::is_pending(node),
         settings: match facts.state {
-            _ if is_standalone => belongings::settings(node)?,
-            ClusterState::Member => belongings::common_settings(node)?,
+            _ if is_standalone => local_config::settings(node)?,
+            ClusterState::Member => local_config::common_settings(node)?,
             _ => Settings::new(),
         },
         facts,

@@ -6,7 +6,7 @@ use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::NodeFacts;
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
-use membership::recovery::gone;
+use membership::recovery::lost_members;
 use observe::membership_state::MembershipState;
 use tools::packages;
 
@@ -42,7 +42,7 @@ pub struct Plan {
 pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String>> {
     let former = archive.conf().map_err(|error| vec![format!("{error:#}")])?;
     let (mut conf, mut faults, mut notes) = (former.clone(), Vec::new(), Vec::new());
-    gone::leave_out(&mut conf, request.gone);
+    lost_members::remove_members(&mut conf, request.gone);
     let known = || request.nodes.iter().filter_map(DesiredNode::facts);
     for facts in known() {
         if let Some(cluster) = &facts.cluster {

@@ -48,7 +48,7 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let status = quorumtool::query(subject.node, subject.timeout)?.unwrap_or_default();
     let hint = "start the QNetd host, open its port 5403/tcp, and run sddc.pve.qdevice";
-    if let Some(fault) = qdevice::fault(&conf, &status) {
+    if let Some(fault) = qdevice::problem(&conf, &status) {
         return Finding::failed(fault, hint);
     }
     let unit = services::query(subject.node, &[qdevice::UNIT], subject.timeout)?;

@@ -122,7 +122,7 @@ fn add_to_nodelist(run: &mut Run<'_>, new_nodes: &[NewNode]) -> anyhow::Result<(
         });
         node.create_public_dir(&format!("/etc/pve/nodes/{}", new_node.name))?;
     }
-    reload::write_next(node, conf, &known)
+    reload::write_next_version(node, conf, &known)
 }
 
 /// Whether this member's most recent admission of the node `name` was requested by the owner of `public_key`.

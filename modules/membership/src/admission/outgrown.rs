@@ -18,7 +18,7 @@ pub(super) fn remove(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<Str
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     let lines = conf.remove_quorum_options(keys);
     run.mark(MARK, &lines.join("\n"))?;
-    reload::write_next(run.node, conf, &[])?;
+    reload::write_next_version(run.node, conf, &[])?;
     drop(lock);
     reload::wait_until_loaded(run.node, run.deadline.within(run.node, RELOAD_TIMEOUT))?;
     Ok(lines)
@@ -38,7 +38,7 @@ pub(crate) fn restore(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
     if options == before || !options.incompatible_options(&conf.nodes()).is_empty() {
         return Ok(None);
     }
-    reload::write_next(run.node, conf, &[])?;
+    reload::write_next_version(run.node, conf, &[])?;
     drop(lock);
     reload::wait_until_loaded(run.node, run.deadline.within(run.node, RELOAD_TIMEOUT))?;
     Ok(Some(lines.join(", ")))

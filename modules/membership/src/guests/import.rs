@@ -15,7 +15,7 @@ use super::leases::{self, Lease};
 use super::properties::{self, Properties};
 use super::secrets::{self, Scope};
 use super::{STORAGES, firewall, jobs, obstacles, read, storages};
-use crate::belongings::{self, Settings};
+use crate::local_config::{self, Settings};
 
 /// The guests, storages and backup jobs that a node imports into the cluster. Files are listed by path, without their
 /// content.
@@ -121,7 +121,7 @@ impl GuestImport {
         let mut imported = BTreeSet::from_iter(self.files().map(|path| format!("file {path}")));
         imported.extend(self.storages.keys().map(|id| format!("storage {id}")));
         imported.extend(self.jobs.keys().map(|id| format!("job {id}")));
-        imported.extend(self.cron_line_numbers.iter().copied().map(belongings::cron_job));
+        imported.extend(self.cron_line_numbers.iter().copied().map(local_config::cron_job));
         let mut left = settings.clone();
         left.retain(|name, _| !imported.contains(name));
         left

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tools::guests::Kind;
 
 use super::{CRON, ClusterResources, GuestImport, JOBS, Scope, restart};
-use crate::belongings::{self, BACKUP_DIR, References, Settings};
+use crate::local_config::{self, BACKUP_DIR, References, Settings};
 
 const PATH: &str = "/var/lib/sddc-pve/guests.json";
 /// A marker under /run. Its absence shows that the node has rebooted since the import was staged.
@@ -135,19 +135,19 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         // The running guests are listed first because that takes several seconds.
         let own = observe::all_guests(node)?.remove(name).unwrap_or_default();
         let running = restart::running(node, &Vec::from_iter(own.iter().map(|guest| Kind::from_vmlist(&guest.kind))));
-        let settings = belongings::settings_with_digests(node)?;
+        let settings = local_config::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
         ensure!(import.faults.is_empty(), "{}", import.faults.join("; "));
         // The snapshot also contains the node's own files, but it is discarded if the join fails after the import has
         // started.
-        let own_files = belongings::own_files(name);
+        let own_files = local_config::own_files(name);
         for path in import.files().chain(own_files.iter().filter(|path| node.exists(path))) {
             let content =
                 node.read_bytes(path)?.with_context(|| format!("{path:?} no longer exists: run this again"))?;
             files.insert(path.clone(), base64::encode(&content));
         }
         let (detail, left_behind) = (import.describe(), import.left_behind(&settings));
-        let references = belongings::references(node)?;
+        let references = local_config::references(node)?;
         node.create_private_dir(host::paths::RUNTIME_DIR)?;
         node.write(BOOT_MARKER, b"", FileMode::Private)?;
         Staged { version: 1, import, files, is_arriving: false, running, left_behind, references }
@@ -190,10 +190,10 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
             }
         }
         jobs.iter().try_for_each(|(path, text)| write(node, path, text.as_bytes()))?;
-        for path in belongings::own_files(&name).iter().filter(|path| staged.files.contains_key(*path)) {
+        for path in local_config::own_files(&name).iter().filter(|path| staged.files.contains_key(*path)) {
             staged.restore(node, path)?;
         }
-        for warning in belongings::report(node, &name, &staged.left_behind, &staged.references) {
+        for warning in local_config::report(node, &name, &staged.left_behind, &staged.references) {
             run.warn(warning);
         }
         record_reboot(run)?;

@@ -4,7 +4,7 @@ use fake::Fake;
 use serde_json::json;
 
 use super::*;
-use crate::belongings;
+use crate::local_config;
 
 const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,backup\n\n";
 
@@ -69,8 +69,8 @@ fn backup_jobs_keep_covering_the_same_guests() {
     let (import, once) = (GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap(), resources.clone());
     resources.add(&import);
     assert_eq!(resources, once);
-    let left = import.left_behind(&belongings::settings(&fake.node()).unwrap());
-    assert_eq!(belongings::lost(&left, None).unwrap(), "job ldap; pool web");
+    let left = import.left_behind(&local_config::settings(&fake.node()).unwrap());
+    assert_eq!(local_config::lost(&left, None).unwrap(), "job ldap; pool web");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use host::{Cmd, FileMode, Node};
 use operation::{safety_copy, journal};
 
 use super::DATABASE;
-use crate::belongings::BACKUP_DIR as DIR;
+use crate::local_config::BACKUP_DIR as DIR;
 
 const PREFIX: &str = "config-";
 /// File name suffixes of a dump and of the raw database files.

@@ -11,7 +11,7 @@ use operation::snapshot::Snapshot;
 use tools::{names, services};
 
 use super::{root_keys, watch};
-use crate::belongings;
+use crate::local_config;
 use crate::guests::staging;
 
 /// How often `pvecm updatecerts` is attempted. It can lose a race with other nodes on /etc/pve/priv/authorized_keys,
@@ -132,7 +132,7 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: ApiRestart) -> anyhow
 pub(super) fn restore_own_files(run: &mut Run<'_>, name: &str) -> anyhow::Result<bool> {
     let Some(snapshot) = Snapshot::open(run.node, run.id())? else { return Ok(false) };
     let mut files = Vec::new();
-    for path in belongings::own_files(name) {
+    for path in local_config::own_files(name) {
         files.extend(snapshot.content(&path)?.map(|content| (path, content)));
     }
     if files.is_empty() {

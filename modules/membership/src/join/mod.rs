@@ -37,7 +37,7 @@ use tools::sshd;
 use crate::credential::seal;
 use crate::guests::{restart, staging};
 use crate::leave::reset;
-use crate::{admission, belongings, effects};
+use crate::{admission, local_config, side_effects};
 use finish::ApiRestart;
 pub use finish::is_complete;
 pub use ssh::{SshJoin, check_user_key};
@@ -228,7 +228,7 @@ impl Operation for Request {
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;
                 snapshot.take(&[PVE_KEYS])?;
-                snapshot.take(&belongings::own_files(&self.node).each_ref().map(String::as_str))?;
+                snapshot.take(&local_config::own_files(&self.node).each_ref().map(String::as_str))?;
                 Ok(((), "files of corosync, sshd and root".to_owned()))
             })?;
             run.step("keep root's keys on this node", |run| {
@@ -268,7 +268,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     // PVE rewrites the shared keys for every joining node, and may have restored lines that were removed.
     root_keys::unblock(run)?;
     root_keys::report_forced_commands(run)?;
-    effects::keep_root_login(run)?;
+    side_effects::restore_root_login_setting(run)?;
     if let Err(error) = admission::join_lock::release(run.node, name, run.deadline) {
         run.warn(format!("cannot release the join lock, so other nodes may have to wait until it expires: {error:#}"));
     }

@@ -20,7 +20,7 @@ pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
         let mut conf = shared()?;
         let known = conf.problems();
         conf.remove_node(name);
-        crate::reload::write_next(node, conf, &known)?;
+        crate::reload::write_next_version(node, conf, &known)?;
         return Ok(
             "removed from corosync.conf directly, because another node has the same node ID".to_owned()
         );

@@ -1,9 +1,11 @@
-//! Changes corosync's links while the cluster runs: one change of corosync.conf at a time, each proven on every member before the
-//! next. The way back is the same walk, towards the former links.
+//! The operation that changes the corosync links of a running cluster.
+//!
+//! It makes one change to corosync.conf at a time and verifies it on every member before the next. A rollback uses the
+//! same procedure with the previous links as the target.
 
-mod look;
+mod inspect;
 mod order;
-mod wanted;
+mod desired;
 
 use std::time::Duration;
 
@@ -17,37 +19,39 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{admission, reload};
-pub use look::{Seen, look};
-pub use order::{Change, Running};
-pub use wanted::wanted;
+pub use inspect::{LinkStatus, inspect};
+pub use order::{Change, ActiveLinks};
+pub use desired::desired_links;
 
-/// knet calls a link connected after a few of its pings, which it sends four times in a token's time-out.
-const CONNECTING: Duration = Duration::from_secs(45);
-const LOOK: Duration = Duration::from_millis(500);
-/// Marks: the request, and the config version that this operation writes last.
-const REQUEST: &str = "links";
-const VERSION: &str = "config_version";
+/// Timeout for a link to connect. knet considers a link connected after a few pings, which it sends four times per
+/// token timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Names of the journal marks for the request and for the last config version that this operation wrote or was about to
+/// write.
+const REQUEST_MARK: &str = "links";
+const VERSION_MARK: &str = "config_version";
 
-/// The links that are wanted.
+/// A request to change the links of a cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Request {
-    /// Cluster name.
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// What runs now.
+    /// The links in use before the change.
     pub former: Links,
-    /// What is to run.
+    /// The desired links.
     pub wanted: Links,
-    /// The config version that both were worked out from.
+    /// The config version from which both sets of links were derived.
     pub config_version: u64,
 }
 
-/// What a change of a cluster's links is called.
+/// Returns the target under which the journal records a link change in this cluster.
 pub fn target(cluster_name: &str) -> String {
     format!("cluster {cluster_name:?}")
 }
 
-/// Members that would reset themselves without quorum.
-pub fn armed(node: &Node, conf: &CorosyncConf) -> anyhow::Result<Vec<String>> {
+/// Returns the members on which HA is active, which would fence themselves if they lost quorum.
+pub fn ha_armed_members(node: &Node, conf: &CorosyncConf) -> anyhow::Result<Vec<String>> {
     let mut armed = Vec::new();
     for listed in conf.nodes() {
         armed.extend(observe::gather::is_ha_active(node, &listed.name)?.then_some(listed.name));
@@ -70,141 +74,146 @@ impl Operation for Request {
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        run.mark(REQUEST, &json!(self).to_string())?;
-        self.walk(run, Way::Forward)
+        run.mark(REQUEST_MARK, &json!(self).to_string())?;
+        self.apply_changes(run, Direction::Forward)
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        Self::still_ours(run)?.map(|request| request.walk(run, Way::Forward)).transpose()
+        Self::resumable(run)?.map(|request| request.apply_changes(run, Direction::Forward)).transpose()
     }
 
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        if run.mark_value(VERSION).is_none() {
+        if run.mark_value(VERSION_MARK).is_none() {
             return Ok(true);
         }
-        let undone = Self::still_ours(run)
-            .and_then(|ours| ours.map(|request| request.walk(run, Way::Back)).transpose());
-        // What it has left is a cluster with a working link, from which the next run goes on.
-        let reason = match undone {
+        let rollback = Self::resumable(run)
+            .and_then(|resumable| resumable.map(|request| request.apply_changes(run, Direction::Rollback)).transpose());
+        // Even after a failed rollback the cluster has a working link, so the next run can continue from there.
+        let reason = match rollback {
             Ok(Some(_)) => return Ok(true),
-            Ok(None) => "corosync.conf has changed since, or high availability is armed".to_owned(),
+            Ok(None) => "corosync.conf has changed in the meantime, or HA is armed".to_owned(),
             Err(error) => format!("{error:#}"),
         };
         run.warn(format!(
-            "the former links were not restored: {reason}. sddc.pve.links goes on from what runs now"
+            "the previous links were not restored: {reason}; run sddc.pve.links to continue from the links that are \
+             currently in use"
         ));
         Ok(false)
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Direction {
     Forward,
-    Back,
+    Rollback,
 }
 
 impl Request {
-    /// The request of an operation, if it may go on: it may have been cut off long ago.
-    fn still_ours(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
-        let (Some(text), Some(conf)) = (run.mark_value(REQUEST), observe::shared_conf(run.node)?) else {
+    /// Returns the request from the journal if it is still safe to continue. The operation may have been interrupted
+    /// long ago.
+    fn resumable(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
+        let (Some(text), Some(conf)) = (run.mark_value(REQUEST_MARK), observe::shared_conf(run.node)?) else {
             return Ok(None);
         };
-        let request: Self = serde_json::from_str(text).context("the journal has no links")?;
-        Ok((request.is_unchanged(run, &conf) && armed(run.node, &conf)?.is_empty()).then_some(request))
+        let request: Self = serde_json::from_str(text).context("the link request in the journal cannot be parsed")?;
+        Ok((request.is_unchanged(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty()).then_some(request))
     }
 
-    /// Whether nobody else has changed corosync.conf. A version is noted before it is written.
+    /// Returns whether only this operation has changed corosync.conf. Each version is recorded before it is written, so
+    /// the file may be one version behind the journal.
     fn is_unchanged(&self, run: &Run<'_>, conf: &CorosyncConf) -> bool {
         let version = conf.config_version().unwrap_or_default();
-        match run.mark_value(VERSION).and_then(|noted| noted.parse::<u64>().ok()) {
-            Some(noted) => version == noted || version + 1 == noted,
+        match run.mark_value(VERSION_MARK).and_then(|recorded| recorded.parse::<u64>().ok()) {
+            Some(recorded) => version == recorded || version + 1 == recorded,
             None => version == self.config_version,
         }
     }
 
-    fn walk(&self, run: &mut Run<'_>, way: Way) -> anyhow::Result<Value> {
-        let goal = if way == Way::Forward { &self.wanted } else { &self.former };
-        if run.mark_value(VERSION).is_some() {
-            // The last write may be on its way. If it was rejected, or a member is offline, the look says so.
-            let _ = reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECTING));
+    fn apply_changes(&self, run: &mut Run<'_>, direction: Direction) -> anyhow::Result<Value> {
+        let goal = if direction == Direction::Forward { &self.wanted } else { &self.former };
+        if run.mark_value(VERSION_MARK).is_some() {
+            // The last write may still be propagating. If it was rejected or a member is offline, the inspection below
+            // detects that.
+            let _ = reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECT_TIMEOUT));
         }
-        let mut seen = self.awaited(run, "every member to report its links", |_| None)?;
+        let mut status = self.wait_for(run, "every member to report its links", |_| None)?;
         loop {
-            let (name, links, added) = match seen.running.next(goal)? {
+            let (name, links, added) = match status.running.next_change(goal)? {
                 Some(change @ Change::Add(number, _)) => {
-                    (change.to_string(), seen.running.after(&change).links, Some(number))
+                    (change.to_string(), status.running.after(&change).links, Some(number))
                 }
-                Some(change) => (change.to_string(), seen.running.after(&change).links, None),
-                None if seen.is_rejected => ("write the links that run".to_owned(), goal.clone(), None),
-                None => return Ok(json!({ "config_version": seen.conf.config_version() })),
+                Some(change) => (change.to_string(), status.running.after(&change).links, None),
+                None if status.is_rejected => ("write the links that run".to_owned(), goal.clone(), None),
+                None => return Ok(json!({ "config_version": status.conf.config_version() })),
             };
             let version = run.step(&name, |run| {
-                let version = self.write(run, &seen, &links)?;
+                let version = self.write(run, &status, &links)?;
                 Ok((version, format!("config version {version}")))
             })?;
-            seen = run.step("prove it on every member", |run| {
-                reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECTING))?;
-                // A former link may not have worked.
-                let proven = self.proven(run, &links, added.filter(|_| way == Way::Forward))?;
-                let detail = format!("config version {version}, working links {:?}", proven.running.working);
-                Ok((proven, detail))
+            status = run.step("prove it on every member", |run| {
+                reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECT_TIMEOUT))?;
+                // In a rollback, a restored link need not connect, because it may not have worked before.
+                let verified = self.verify(run, &links, added.filter(|_| direction == Direction::Forward))?;
+                let detail = format!("config version {version}, working links {:?}", verified.running.working);
+                Ok((verified, detail))
             })?;
-            if let Some(number) = added.filter(|number| !seen.running.working.contains(number)) {
-                seen = self.proven(run, &links, Some(number)).or_else(|_| self.proven(run, &links, None))?;
+            if let Some(number) = added.filter(|number| !status.running.working.contains(number)) {
+                status = self.verify(run, &links, Some(number)).or_else(|_| self.verify(run, &links, None))?;
             }
         }
     }
 
-    fn write(&self, run: &mut Run<'_>, seen: &Seen, links: &Links) -> anyhow::Result<u64> {
+    fn write(&self, run: &mut Run<'_>, status: &LinkStatus, links: &Links) -> anyhow::Result<u64> {
         let deadline = run.deadline;
         let _locks = [
             ClusterLock::acquire_for(run, admission::LOCK, deadline)?,
             ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)?,
         ];
-        // Once more, since locks may have been waited for: a member that misses a change stays out of the cluster.
-        let now = look(run.node, &self.cluster_name)?;
+        // Inspect the links again, because acquiring the locks may have taken a while. A member that misses a change
+        // cannot rejoin the cluster.
+        let current = inspect(run.node, &self.cluster_name)?;
         ensure!(
-            now.conf == seen.conf && self.is_unchanged(run, &now.conf),
-            "somebody else has changed corosync.conf meanwhile: run this again"
+            current.conf == status.conf && self.is_unchanged(run, &current.conf),
+            "corosync.conf was changed by another process in the meantime: run this again"
         );
         ensure!(
-            links.keys().any(|stays| now.running.working.contains(stays)),
-            "no link that stays connects all members any more: sddc.pve.check names the faults"
+            links.keys().any(|kept| current.running.working.contains(kept)),
+            "none of the links to be kept still connects all members: run sddc.pve.check to find the problem"
         );
-        let mut conf = now.conf;
+        let mut conf = current.conf;
         conf.set_links(links);
         let version = conf.config_version().unwrap_or_default() + 1;
-        run.mark(VERSION, &version.to_string())?;
-        // On the way, a node may have one address on two links.
+        run.mark(VERSION_MARK, &version.to_string())?;
+        // A node may temporarily have the same address on two links.
         let mut known = conf.problems();
         known.retain(|finding| finding.starts_with("address "));
-        reload::write_next(run.node, conf, &known)?;
+        reload::write_next_version(run.node, conf, &known)?;
         Ok(version)
     }
 
-    /// Waits until every member runs these links, and one of them connects all.
-    fn proven(&self, run: &Run<'_>, links: &Links, added: Option<u8>) -> anyhow::Result<Seen> {
+    /// Waits until every member uses `links` and the `added` link, or any link if none was added, connects all members.
+    fn verify(&self, run: &Run<'_>, links: &Links, added: Option<u8>) -> anyhow::Result<LinkStatus> {
         let what = added.map_or("a link".to_owned(), |number| format!("link {number}"));
-        self.awaited(run, &format!("{what} to connect all members"), |seen| {
-            let working = &seen.running.working;
-            if seen.running.links != *links {
-                return Some("a member runs with other links than corosync.conf has".to_owned());
+        self.wait_for(run, &format!("{what} to connect all members"), |status| {
+            let working = &status.running.working;
+            if status.running.links != *links {
+                return Some("a member is using links that differ from corosync.conf".to_owned());
             }
-            let gaps = seen.gaps.iter().filter(|(link, _)| added.is_none_or(|number| number == *link));
-            let is_proven = added.map_or(!working.is_empty(), |number| working.contains(&number));
-            (!is_proven).then(|| Vec::from_iter(gaps.map(|(_, gap)| gap.as_str())).join("; "))
+            let failures = status.failures.iter().filter(|(link, _)| added.is_none_or(|number| number == *link));
+            let is_connected = added.map_or(!working.is_empty(), |number| working.contains(&number));
+            (!is_connected).then(|| Vec::from_iter(failures.map(|(_, failure)| failure.as_str())).join("; "))
         })
     }
 
-    fn awaited(
+    fn wait_for(
         &self,
         run: &Run<'_>,
         what: &str,
-        lack: impl Fn(&Seen) -> Option<String>,
-    ) -> anyhow::Result<Seen> {
-        run.deadline.within(run.node, CONNECTING).wait(run.node, what, LOOK, || {
-            Ok(match look(run.node, &self.cluster_name) {
-                Ok(seen) => lack(&seen).map_or(Progress::Done(seen), Progress::Pending),
+        pending_reason: impl Fn(&LinkStatus) -> Option<String>,
+    ) -> anyhow::Result<LinkStatus> {
+        run.deadline.within(run.node, CONNECT_TIMEOUT).wait(run.node, what, POLL_INTERVAL, || {
+            Ok(match inspect(run.node, &self.cluster_name) {
+                Ok(status) => pending_reason(&status).map_or(Progress::Done(status), Progress::Pending),
                 Err(error) => Progress::Pending(format!("{error:#}")),
             })
         })

@@ -1,7 +1,9 @@
-//! The order of the changes from the links that run to those that are wanted, so that a working link remains at every moment. Pure.
+//! Orders the changes from the current links to the desired ones so that a working link remains at all times. Performs
+//! no I/O.
 //!
-//! corosync rejects a whole reload in which a link has another address (totemconfig.c, `check_things_have_not_changed`). So a link
-//! moves by being removed and added again, while another one carries the traffic.
+//! corosync rejects an entire reload if the address of a link has changed (totemconfig.c,
+//! `check_things_have_not_changed`). So a link is moved by removing it and adding it again while another link carries
+//! the traffic.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,23 +11,23 @@ use std::fmt;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{Links, MAX_LINK, ClusterLink};
 
-/// The links that corosync runs with.
+/// The links that corosync is currently using.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Running {
-    /// All of them.
+pub struct ActiveLinks {
+    /// All links, whether they work or not.
     pub links: Links,
-    /// Those on which every member reaches every other.
+    /// The numbers of the links on which every member can reach every other member.
     pub working: BTreeSet<u8>,
 }
 
-/// One change of corosync.conf.
+/// A single change to the links in corosync.conf.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A link gets this number.
+    /// Adds a link with this number.
     Add(u8, ClusterLink),
-    /// The link of this number goes.
+    /// Removes the link with this number.
     Remove(u8),
-    /// The link keeps its addresses, and gets this one's settings.
+    /// Changes the settings of a link, but not its addresses.
     Set(u8, ClusterLink),
 }
 
@@ -41,8 +43,8 @@ impl fmt::Display for Change {
     }
 }
 
-impl Running {
-    /// What runs after a change that goes well.
+impl ActiveLinks {
+    /// Returns the state after `change` has succeeded.
     pub fn after(&self, change: &Change) -> Self {
         let mut next = self.clone();
         match change {
@@ -59,52 +61,52 @@ impl Running {
         next
     }
 
-    /// All changes, if each goes well.
-    pub fn changes(&self, wanted: &Links) -> anyhow::Result<Vec<Change>> {
+    /// Returns all changes needed to reach the desired links, assuming that each one succeeds.
+    pub fn changes(&self, desired: &Links) -> anyhow::Result<Vec<Change>> {
         let (mut running, mut changes) = (self.clone(), Vec::new());
-        while let Some(change) = running.next(wanted)? {
+        while let Some(change) = running.next_change(desired)? {
             running = running.after(&change);
             changes.push(change);
         }
         Ok(changes)
     }
 
-    /// The next change. It follows from what runs alone, so one that was cut off anywhere goes on from there.
-    pub fn next(&self, wanted: &Links) -> anyhow::Result<Option<Change>> {
-        if let Some((number, link)) = wanted.iter().find(|(number, _)| !self.links.contains_key(number)) {
+    /// Returns the next change. It depends only on the current state, so an interrupted run can resume at any point.
+    pub fn next_change(&self, desired: &Links) -> anyhow::Result<Option<Change>> {
+        if let Some((number, link)) = desired.iter().find(|(number, _)| !self.links.contains_key(number)) {
             return Ok(Some(Change::Add(*number, link.clone())));
         }
-        let can_go = |number: u8| self.working.iter().any(|other| *other != number);
-        let moved = wanted.iter().filter(|(number, link)| self.links[*number].addresses != link.addresses);
-        // One that does not work goes first: it may work afterwards.
+        let is_removable = |number: u8| self.working.iter().any(|other| *other != number);
+        let moved = desired.iter().filter(|(number, link)| self.links[*number].addresses != link.addresses);
+        // Move a broken link first, because it may work on its new addresses.
         if let Some((number, link)) = moved.min_by_key(|(number, _)| self.working.contains(number)) {
-            return if can_go(*number) { Ok(Change::Remove(*number)) } else { self.spare(link) }.map(Some);
+            return if is_removable(*number) { Ok(Change::Remove(*number)) } else { self.add_temporary_link(link) }.map(Some);
         }
-        if let Some((number, link)) = wanted.iter().find(|(number, link)| self.links[*number] != **link) {
+        if let Some((number, link)) = desired.iter().find(|(number, link)| self.links[*number] != **link) {
             return Ok(Some(Change::Set(*number, link.clone())));
         }
-        let Some(number) = self.links.keys().copied().find(|number| !wanted.contains_key(number)) else {
+        let Some(number) = self.links.keys().copied().find(|number| !desired.contains_key(number)) else {
             return Ok(None);
         };
         ensure!(
-            wanted.keys().any(|stays| self.working.contains(stays)),
-            "link {number} can't be removed: no link that stays connects all members. Repair one first: sddc.pve.check names the \
-             faults"
+            desired.keys().any(|kept| self.working.contains(kept)),
+            "link {number} cannot be removed, because none of the remaining links connects all members: run \
+             sddc.pve.check to find the problem, and repair a link first"
         );
         Ok(Some(Change::Remove(number)))
     }
 
-    /// A link on the new addresses that carries the traffic meanwhile. Each number has a port of its own, so a node may have one
-    /// address on both.
-    fn spare(&self, like: &ClusterLink) -> anyhow::Result<Change> {
-        let is_tried = self.links.values().any(|link| link.addresses == like.addresses);
+    /// Returns the change that adds a temporary link on the new addresses, to carry the traffic during a move. Each
+    /// link number has its own port, so a node may use the same address on both links.
+    fn add_temporary_link(&self, moved: &ClusterLink) -> anyhow::Result<Change> {
+        let already_exists = self.links.values().any(|link| link.addresses == moved.addresses);
         ensure!(
-            !is_tried,
-            "a link on the new addresses does not connect all members: sddc.pve.check names the faults"
+            !already_exists,
+            "a link on the new addresses does not connect all members: run sddc.pve.check to find the problem"
         );
         let free = (0..=MAX_LINK).find(|number| !self.links.contains_key(number));
         let number =
-            free.context("only one link works, and no number is free for a spare one: remove a link first")?;
-        Ok(Change::Add(number, ClusterLink { addresses: like.addresses.clone(), ..ClusterLink::default() }))
+            free.context("only one link works, and no link number is free for a temporary link: remove a link first")?;
+        Ok(Change::Add(number, ClusterLink { addresses: moved.addresses.clone(), ..ClusterLink::default() }))
     }
 }

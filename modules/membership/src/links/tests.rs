@@ -1,52 +1,52 @@
-//! The order of changes, over every start and goal that three numbers and two networks give.
+//! Tests the order of link changes, including every combination of three link numbers and two networks.
 
 use formats::corosync_conf::ClusterLink;
 
 use super::*;
 
-fn on(network: u8) -> ClusterLink {
+fn link_in(network: u8) -> ClusterLink {
     let addresses = [1, 2].map(|node| (format!("pve{node}"), format!("10.{network}.0.{node}")));
     ClusterLink { addresses: addresses.into(), ..ClusterLink::default() }
 }
 
 fn links(networks: &[(u8, u8)]) -> Links {
-    networks.iter().map(|(number, network)| (*number, on(*network))).collect()
+    networks.iter().map(|(number, network)| (*number, link_in(*network))).collect()
 }
 
-fn order(running: &[(u8, u8)], working: &[u8], wanted: &[(u8, u8)]) -> String {
-    let running = Running { links: links(running), working: working.iter().copied().collect() };
-    match running.changes(&links(wanted)) {
+fn planned_changes(running: &[(u8, u8)], working: &[u8], desired: &[(u8, u8)]) -> String {
+    let running = ActiveLinks { links: links(running), working: working.iter().copied().collect() };
+    match running.changes(&links(desired)) {
         Ok(changes) => Vec::from_iter(changes.iter().map(Change::to_string)).join(", "),
         Err(error) => error.to_string(),
     }
 }
 
 #[test]
-fn a_link_moves_beside_another_or_beside_a_spare() {
-    assert_eq!(order(&[(0, 1), (1, 2)], &[0, 1], &[(0, 3), (1, 2)]), "remove link 0, add link 0");
-    assert_eq!(order(&[(0, 1)], &[0], &[(0, 3)]), "add link 1, remove link 0, add link 0, remove link 1");
+fn link_is_moved_while_another_or_a_temporary_link_carries_the_traffic() {
+    assert_eq!(planned_changes(&[(0, 1), (1, 2)], &[0, 1], &[(0, 3), (1, 2)]), "remove link 0, add link 0");
+    assert_eq!(planned_changes(&[(0, 1)], &[0], &[(0, 3)]), "add link 1, remove link 0, add link 0, remove link 1");
     assert_eq!(
-        order(&[(0, 1), (1, 2)], &[0], &[(0, 3), (1, 4)]),
+        planned_changes(&[(0, 1), (1, 2)], &[0], &[(0, 3), (1, 4)]),
         "remove link 1, add link 1, remove link 0, add link 0"
     );
 }
 
 #[test]
-fn the_last_working_link_stays() {
-    assert!(order(&[(0, 1), (1, 2)], &[1], &[(0, 1)]).starts_with("link 1 can't be removed"));
+fn last_working_link_is_never_removed() {
+    assert!(planned_changes(&[(0, 1), (1, 2)], &[1], &[(0, 1)]).starts_with("link 1 cannot be removed"));
     assert!(
-        order(&[(0, 1), (1, 3)], &[0], &[(0, 3)]).starts_with("a link on the new addresses does not connect")
+        planned_changes(&[(0, 1), (1, 3)], &[0], &[(0, 3)]).starts_with("a link on the new addresses does not connect")
     );
 }
 
 #[test]
-fn a_working_link_remains_and_no_link_changes_its_address_on_any_way() {
+fn every_transition_keeps_a_working_link_and_never_changes_an_address_in_place() {
     let all: Vec<Links> = (1..27_u8)
         .map(|code| (0..3).map(move |number| (number, code / 3_u8.pow(number.into()) % 3)))
         .map(|networks| links(&Vec::from_iter(networks.filter(|(_, network)| *network > 0))))
         .collect();
     for (start, goal) in all.iter().flat_map(|start| all.iter().map(move |goal| (start, goal))) {
-        let mut running = Running { links: start.clone(), working: start.keys().copied().collect() };
+        let mut running = ActiveLinks { links: start.clone(), working: start.keys().copied().collect() };
         for change in running.changes(goal).unwrap() {
             let next = running.after(&change);
             assert!(next.working.intersection(&running.working).count() > 0, "{start:?} {goal:?}");

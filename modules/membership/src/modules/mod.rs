@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this crate, each in its own directory.
 
 use ansible_module::Module;
 
@@ -19,7 +19,7 @@ pub mod pve_preflight;
 pub mod pve_qdevice;
 pub mod pve_reset_plan_info;
 
-/// Those of the program for nodes.
+/// The modules that the `pve` binary provides on nodes.
 pub static ON_NODES: &[&Module] = &[
     &pve_preflight::MODULE,
     &pve_cluster_create::MODULE,

@@ -235,7 +235,7 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
     let is_paused =
         primary.facts().and_then(|facts| facts.cluster.as_ref()?.qdevice_paused.as_ref()).is_some();
     if pauses_device || request.may_pause_device && is_paused && !plan.joins.is_empty() {
-        let (device, afterwards) = match qdevice::helps(&batch.standing.nodes) {
+        let (device, afterwards) = match qdevice::is_useful(&batch.standing.nodes) {
             true => (Device::Returns, "and set up again afterwards"),
             false => (Device::Goes, "and not set up again, because an odd number of nodes does not need one"),
         };

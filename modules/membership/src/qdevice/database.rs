@@ -1,5 +1,5 @@
-//! A member's database of certificates, by the tool that comes with corosync-qdevice. What it holds is asked of NSS'
-//! `certutil`, since a killed tool leaves halves behind.
+//! Manages a member's certificate database with the tool that ships with corosync-qdevice. The contents are queried
+//! with NSS's `certutil`, because an interrupted tool leaves an incomplete database.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use host::{Cmd, FileMode, Node, RunError};
 
 const DB: &str = "/etc/corosync/qdevice/net/nssdb";
 const TOOL: &str = "corosync-qdevice-net-certutil";
-/// RSA keys are made meanwhile.
+/// Timeout for a certificate tool, which may have to generate RSA keys.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The fingerprint of an authority.
+/// Returns the fingerprint of a CA certificate in PEM format.
 pub(super) fn fingerprint(pem: &str) -> anyhow::Result<String> {
-    certificate::fingerprint_of_pem(pem).context("ca is not the certificate that state=serving returned")
+    certificate::fingerprint_of_pem(pem).context("option \"ca\" is not a valid certificate: pass the value that state=serving returned")
 }
 
-/// What a database says of a certificate; nothing where it has none of that name.
-pub(super) fn show(node: &Node, db: &str, name: &str, more: &[&str]) -> anyhow::Result<String> {
+/// Returns the `certutil` listing of a certificate, or an empty string if the database has no certificate of that name.
+pub(super) fn show(node: &Node, db: &str, name: &str, extra_args: &[&str]) -> anyhow::Result<String> {
     if !node.exists(db) {
         return Ok(String::new());
     }
-    let args = [&["-L", "-d", db, "-n", name], more].concat();
+    let args = [&["-L", "-d", db, "-n", name], extra_args].concat();
     match node.run(&Cmd::new("certutil", args, TIMEOUT)) {
         Ok(output) => Ok(output.stdout),
         Err(RunError::NotFound { .. }) => Ok(String::new()),
@@ -31,42 +31,44 @@ pub(super) fn show(node: &Node, db: &str, name: &str, more: &[&str]) -> anyhow::
     }
 }
 
-pub(super) fn authority(node: &Node) -> anyhow::Result<Option<String>> {
+pub(super) fn ca_fingerprint(node: &Node) -> anyhow::Result<Option<String>> {
     Ok(certificate::fingerprint_of_pem(&show(node, DB, "QNet CA", &["-a"])?).ok())
 }
 
-/// "User" is a certificate whose key is here.
+/// Returns whether the database has a certificate for `cluster` and its key. `certutil` marks a certificate with a key
+/// as "User".
 pub(super) fn has_certificate(node: &Node, cluster: &str) -> anyhow::Result<bool> {
-    let shown = show(node, DB, "Cluster Cert", &[])?;
-    Ok(shown.contains(&format!("\"CN={cluster}\"")) && shown.contains("User"))
+    let listing = show(node, DB, "Cluster Cert", &[])?;
+    Ok(listing.contains(&format!("\"CN={cluster}\"")) && listing.contains("User"))
 }
 
-/// Makes it, with a key and a request of its own.
-pub(super) fn make(node: &Node, authority: &str, cluster: &str) -> anyhow::Result<String> {
-    with_file(node, authority.as_bytes(), |path| tool(node, TOOL, &["-i", "-c", path]))?;
-    tool(node, TOOL, &["-r", "-n", cluster])?;
+/// Creates the database and a new key, and returns the signing request as base64-encoded DER.
+pub(super) fn create(node: &Node, ca: &str, cluster: &str) -> anyhow::Result<String> {
+    with_temp_file(node, ca.as_bytes(), |path| run_tool(node, TOOL, &["-i", "-c", path]))?;
+    run_tool(node, TOOL, &["-r", "-n", cluster])?;
     let path = format!("{DB}/qdevice-net-node.crq");
-    let made = node.read_bytes(&path)?.with_context(|| format!("{TOOL} left no {path:?}"))?;
-    Ok(base64::encode(&made))
+    let request = node.read_bytes(&path)?.with_context(|| format!("{TOOL} did not create {path:?}"))?;
+    Ok(base64::encode(&request))
 }
 
-/// Takes the certificate. The copy with the key, which the tool makes for other members, is not needed.
+/// Imports the signed certificate. Deletes the key export that the tool creates for other members, because it is not
+/// needed.
 pub(super) fn import(node: &Node, certificate: &str) -> anyhow::Result<()> {
-    let der = base64::decode(certificate).context("certificate is not base64")?;
-    with_file(node, &der, |path| tool(node, TOOL, &["-M", "-c", path]))?;
-    for left in ["p12", "crq"] {
-        node.remove(&format!("{DB}/qdevice-net-node.{left}"))?;
+    let der = base64::decode(certificate).context("option \"certificate\" is not valid base64")?;
+    with_temp_file(node, &der, |path| run_tool(node, TOOL, &["-M", "-c", path]))?;
+    for extension in ["p12", "crq"] {
+        node.remove(&format!("{DB}/qdevice-net-node.{extension}"))?;
     }
     Ok(())
 }
 
-/// Runs one of the tools, which are reliable in their exit codes.
-pub(super) fn tool(node: &Node, program: &str, args: &[&str]) -> anyhow::Result<()> {
+/// Runs a certificate tool. The exit codes of these tools are reliable.
+pub(super) fn run_tool(node: &Node, program: &str, args: &[&str]) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new(program, args.iter().copied(), TIMEOUT)).map(drop)
 }
 
-/// The tools read files only.
-pub(super) fn with_file(
+/// Calls `work` with the path of a temporary file containing `content`, because the tools only read from files.
+pub(super) fn with_temp_file(
     node: &Node,
     content: &[u8],
     work: impl FnOnce(&str) -> anyhow::Result<()>,

@@ -1,9 +1,9 @@
-//! The quorum device of a cluster as a member has it: `quorum.device` of corosync.conf, the certificate with which the
-//! member shows itself to the QNetd host, and `corosync-qdevice`, which asks that host for a vote. The QNetd host is
-//! `qnetd`'s.
+//! Manages the member side of a quorum device: `quorum.device` in corosync.conf, the certificate with which the member
+//! authenticates to the QNetd host, and the `corosync-qdevice` daemon, which requests the vote from that host. See
+//! `qnetd` for the host side.
 //!
-//! No operation with a journal: each step is whole in itself, and none raises the votes that quorum needs, so what was cut
-//! off is taken up by the next run.
+//! No journalled operation is needed. Each step is self-contained and none raises the number of votes needed for
+//! quorum, so the next run completes an interrupted one.
 
 mod database;
 pub mod qnetd;
@@ -24,74 +24,74 @@ use tools::quorumtool::{self, QuorumStatus};
 use tools::{names, services};
 
 use crate::admission::LOCK;
-pub use refusals::{REFUSALS, against_removal, against_setup, offline};
+pub use refusals::{REFUSALS, removal_refusals, setup_refusals, offline_nodes};
 
-/// Port of QNetd (corosync-qnetd(8)).
+/// The TCP port of QNetd (corosync-qnetd(8)).
 pub const PORT: u16 = 5403;
-/// The daemon of a member.
+/// The systemd unit of the daemon that runs on each member.
 pub const UNIT: &str = "corosync-qdevice";
-/// What members have of a device, apart from corosync.conf; `pvecm qdevice remove` removes it too.
-const DIR: &str = "/etc/corosync/qdevice";
+/// The directory with a member's quorum device files. `pvecm qdevice remove` also deletes it.
+const CONFIG_DIR: &str = "/etc/corosync/qdevice";
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-const LOOK: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The device that is wanted.
+/// The desired quorum device.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// Cluster name.
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// Address of the QNetd host, as members reach it; empty where the device is to go.
+    /// The address at which members reach the QNetd host. Empty if the device is to be removed.
     pub host: String,
-    /// PEM certificate of the authority of the QNetd host, once it serves.
-    pub authority: Option<String>,
-    /// Certificate that the QNetd host gave this member, base64 of DER.
+    /// The CA certificate of the QNetd host in PEM format, once the host is set up.
+    pub ca: Option<String>,
+    /// The certificate that the QNetd host issued to this member, as base64-encoded DER.
     pub certificate: Option<String>,
 }
 
-/// What a member sees.
+/// The state of the quorum device on a member.
 pub struct Facts {
-    /// This node.
-    pub own: String,
-    /// corosync.conf as pmxcfs has it.
+    /// The name of this node.
+    pub node_name: String,
+    /// The contents of /etc/pve/corosync.conf.
     pub conf: CorosyncConf,
-    /// What corosync says.
+    /// The quorum status that corosync reports.
     pub status: QuorumStatus,
     /// Whether losing quorum would fence this node.
     pub is_ha_active: bool,
-    /// The daemon.
+    /// The state of the `corosync-qdevice` service.
     pub daemon: Service,
-    /// Fingerprint of the authority that this member trusts as the QNetd host's.
-    pub authority: Option<String>,
-    /// Whether it has a certificate for this cluster, with its key.
+    /// The fingerprint of the QNetd CA that this member trusts.
+    pub ca_fingerprint: Option<String>,
+    /// Whether this member has a certificate for this cluster and the matching key.
     pub has_certificate: bool,
 }
 
 impl Facts {
-    /// Whether there is nothing of a device here.
-    pub fn is_clean(&self, node: &Node) -> bool {
-        self.conf.qdevice_votes() == 0 && !self.is_running() && !self.daemon.is_enabled() && !node.exists(DIR)
+    /// Returns whether no part of a quorum device is present on this member.
+    pub fn is_absent(&self, node: &Node) -> bool {
+        self.conf.qdevice_votes() == 0 && !self.is_running() && !self.daemon.is_enabled() && !node.exists(CONFIG_DIR)
     }
 
     fn is_running(&self) -> bool {
         !matches!(self.daemon.active.as_str(), "inactive" | "")
     }
 
-    /// Whether this member could show itself to the QNetd host of that authority.
-    pub fn is_certified(&self, request: &Request) -> bool {
-        let wanted = request.authority.as_deref().and_then(|pem| database::fingerprint(pem).ok());
-        self.has_certificate && (wanted.is_none() || wanted == self.authority)
+    /// Returns whether this member can authenticate to the QNetd host whose CA is given in the request.
+    pub fn can_authenticate(&self, request: &Request) -> bool {
+        let requested_ca = request.ca.as_deref().and_then(|pem| database::fingerprint(pem).ok());
+        self.has_certificate && (requested_ca.is_none() || requested_ca == self.ca_fingerprint)
     }
 
-    /// Whether nothing is to be done on this member.
-    pub fn is_whole(&self, request: &Request) -> bool {
+    /// Returns whether the requested device is completely set up on this member.
+    pub fn is_set_up(&self, request: &Request) -> bool {
         self.conf.qdevice_host() == Some(&request.host)
-            && self.is_certified(request)
+            && self.can_authenticate(request)
             && self.daemon.is_active()
             && self.daemon.is_enabled()
     }
 
-    /// corosync.conf as it is to be.
-    pub fn wanted(&self, request: &Request) -> CorosyncConf {
+    /// Returns corosync.conf with the request applied.
+    pub fn desired_conf(&self, request: &Request) -> CorosyncConf {
         let mut conf = self.conf.clone();
         if edit(&mut conf, request, &[]).is_some() {
             conf.increase_version();
@@ -100,53 +100,56 @@ impl Facts {
     }
 }
 
-/// Whether a device is of use to these nodes (pvecm(1), "QDevice").
-pub fn helps(nodes: &[ConfNode]) -> bool {
+/// Returns whether a cluster of these nodes benefits from a quorum device (pvecm(1), "QDevice").
+pub fn is_useful(nodes: &[ConfNode]) -> bool {
     nodes.len().is_multiple_of(2) && votes(nodes).is_multiple_of(2)
 }
 
-/// Notes for all members that the device is to come back, before anything of it goes.
-pub fn note_pause(node: &Node, host: &str) -> anyhow::Result<()> {
+/// Records for all members that the device is only paused and must be set up again. Call this before removing any part
+/// of it.
+pub fn record_pause(node: &Node, host: &str) -> anyhow::Result<()> {
     node.create_private_dir("/etc/pve/priv/sddc-pve")?;
     node.write(QDEVICE_PAUSED, format!("{host}\n").as_bytes(), FileMode::Private).map(drop)
 }
 
-/// Looks at a member.
-pub fn look(node: &Node, request: &Request) -> anyhow::Result<Facts> {
-    let own = names::own_name(node)?;
+/// Gathers the state of the quorum device on this member.
+pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
+    let node_name = names::own_name(node)?;
     let conf = shared_conf(node, request)?;
     Ok(Facts {
         conf,
         status: quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default(),
-        is_ha_active: gather::is_ha_active(node, &own)?,
+        is_ha_active: gather::is_ha_active(node, &node_name)?,
         daemon: services::query(node, &[UNIT], TOOL_TIMEOUT)?.get(UNIT).cloned().unwrap_or_default(),
-        authority: database::authority(node)?,
+        ca_fingerprint: database::ca_fingerprint(node)?,
         has_certificate: database::has_certificate(node, &request.cluster_name)?,
-        own,
+        node_name,
     })
 }
 
-/// Makes the database of certificates again; what the QNetd host is to sign, base64 of DER. The key stays in the database:
-/// each member has its own, where `pvecm` copies one to all.
+/// Recreates the certificate database and returns a signing request for the QNetd host, as base64-encoded DER.
+///
+/// The private key never leaves the database. Each member has its own key, whereas `pvecm` copies one key to all
+/// members.
 pub fn request_certificate(
     node: &Node,
     request: &Request,
     facts: &Facts,
     deadline: Deadline,
 ) -> anyhow::Result<String> {
-    let authority = request.authority.as_deref().context("ca is needed: what state=serving returned")?;
-    // Sound, or nothing is removed.
-    database::fingerprint(authority)?;
-    // It would go on with the certificate that it has read.
+    let ca = request.ca.as_deref().context("option \"ca\" is required: pass the value that state=serving returned")?;
+    // Validate the CA certificate before anything is removed.
+    database::fingerprint(ca)?;
+    // A running daemon would keep using the certificate that it has already loaded.
     if facts.is_running() {
         services::systemctl(node, &["stop", UNIT], deadline.remaining(node))?;
     }
     remove_dir(node)?;
-    database::make(node, authority, &request.cluster_name)
+    database::create(node, ca, &request.cluster_name)
 }
 
-/// Takes the certificate, adds the device, starts the daemon, and waits until this member casts the device's vote. What
-/// this run has added is undone when it does not come to that. Returns what was done.
+/// Imports the certificate, adds the device, starts the daemon and waits until this member casts the device's vote. If
+/// that fails and this run added the device, it is removed again. Returns the actions taken.
 pub fn set_up(
     node: &Node,
     request: &Request,
@@ -154,146 +157,152 @@ pub fn set_up(
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
     let mut done = Vec::new();
-    if !facts.is_certified(request) {
+    if !facts.can_authenticate(request) {
         let certificate = request.certificate.as_deref();
         let certificate = certificate
-            .context("this node has no certificate for the QNetd host: ask for one with state=requested")?;
+            .context("this node has no certificate for the QNetd host: request one with state=requested")?;
         database::import(node, certificate)?;
         ensure!(
-            look(node, request)?.is_certified(request),
-            "the certificate is not for this node's request: start over with state=requested"
+            inspect(node, request)?.can_authenticate(request),
+            "the certificate does not match this node's signing request: start again with state=requested"
         );
-        done.push("certificate taken".to_owned());
+        done.push("certificate imported".to_owned());
     }
-    let added = change(node, request, &[], deadline)?;
-    if let Some(outgrown) = &added {
-        done.push(format!("device at {} in corosync.conf", request.host));
-        done.extend(outgrown.iter().map(|line| format!("\"{line}\" taken out of it")));
+    let added = update_conf(node, request, &[], deadline)?;
+    if let Some(removed_lines) = &added {
+        done.push(format!("device at {} added to corosync.conf", request.host));
+        done.extend(removed_lines.iter().map(|line| format!("\"{line}\" removed from corosync.conf")));
     }
-    let begun = begin(node, facts, deadline).and_then(|lines| {
+    let started = start_daemon(node, facts, deadline).and_then(|lines| {
         done.extend(lines);
-        wait(node, deadline, VOTING)
+        wait(node, deadline, DEVICE_VOTING)
     });
-    match (begun, added) {
+    match (started, added) {
         (Ok(()), _) => Ok(done),
-        (Err(error), Some(outgrown)) => {
-            let own_time = Deadline::after(node, Duration::from_secs(60));
-            let undone = match take_down_to(node, request, &outgrown, own_time) {
-                Ok(lines) => format!("it was undone: {}", lines.join(", ")),
-                Err(undo) => format!("and it could not be undone: {undo:#}: run with state=absent"),
+        (Err(error), Some(removed_lines)) => {
+            let rollback_deadline = Deadline::after(node, Duration::from_secs(60));
+            let rollback = match remove_and_restore(node, request, &removed_lines, rollback_deadline) {
+                Ok(lines) => format!("the change was rolled back: {}", lines.join(", ")),
+                Err(rollback_error) => format!("the rollback also failed: {rollback_error:#}: run this module with state=absent"),
             };
-            bail!("{error:#}; {undone}")
+            bail!("{error:#}; {rollback}")
         }
         (Err(error), None) => Err(error),
     }
 }
 
-/// corosync must know of the device before its daemon asks for it.
-fn begin(node: &Node, facts: &Facts, deadline: Deadline) -> anyhow::Result<Option<String>> {
-    wait(node, deadline, CURRENT)?;
+/// Enables and starts the daemon. It first waits for corosync to load the new configuration, which must include the
+/// device before the daemon uses it.
+fn start_daemon(node: &Node, facts: &Facts, deadline: Deadline) -> anyhow::Result<Option<String>> {
+    wait(node, deadline, CONF_LOADED)?;
     if facts.daemon.is_active() && facts.daemon.is_enabled() {
         return Ok(None);
     }
-    // One that failed often enough is started no more until this.
+    // After repeated failures, systemd refuses to start the unit until it is reset.
     let _ = services::systemctl(node, &["reset-failed", UNIT], TOOL_TIMEOUT);
     services::systemctl(node, &["enable", UNIT], deadline.remaining(node))?;
-    // It says that it runs once it has a vote, which may be never.
+    // The daemon only reports readiness once it has a vote, which may never happen.
     services::systemctl(node, &["--no-block", "start", UNIT], TOOL_TIMEOUT)?;
     Ok(Some(format!("{UNIT} enabled and started")))
 }
 
-const CURRENT: &str = "corosync to take the new corosync.conf";
-const VOTING: &str = "the vote of the quorum device (corosync-quorumtool -s, journalctl -u corosync-qdevice)";
+const CONF_LOADED: &str = "corosync to load the new corosync.conf";
+const DEVICE_VOTING: &str = "the quorum device to vote (see \"corosync-quorumtool -s\" and \"journalctl -u corosync-qdevice\")";
 
-/// Waits until corosync of this node counts by the cluster's corosync.conf; for the vote, until this member casts it too.
+/// Waits until the local corosync counts votes according to the cluster's corosync.conf. With `DEVICE_VOTING`, also
+/// waits until this member casts the device's vote.
 fn wait(node: &Node, deadline: Deadline, what: &str) -> anyhow::Result<()> {
-    deadline.wait(node, what, LOOK, || {
+    deadline.wait(node, what, POLL_INTERVAL, || {
         let conf = observe::shared_conf(node)?.unwrap_or_default();
         let local =
             node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();
         let status = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default();
         ensure!(
-            what == CURRENT || conf.qdevice_votes() > 0,
-            "another member has taken the device out of corosync.conf again"
+            what == CONF_LOADED || conf.qdevice_votes() > 0,
+            "another member has removed the quorum device from corosync.conf in the meantime"
         );
-        let is_counting = local.config_version() == conf.config_version()
+        let is_loaded = local.config_version() == conf.config_version()
             && status.quorum.expected_votes == conf.expected_votes() + conf.qdevice_votes();
-        Ok(match fault(&conf, &status) {
+        Ok(match problem(&conf, &status) {
             None => Progress::Done(()),
-            _ if is_counting && what == CURRENT => Progress::Done(()),
-            Some(fault) => Progress::Pending(fault),
+            _ if is_loaded && what == CONF_LOADED => Progress::Done(()),
+            Some(reason) => Progress::Pending(reason),
         })
     })
 }
 
-/// What is wrong with the device as this member's corosync shows it.
-pub fn fault(conf: &CorosyncConf, status: &QuorumStatus) -> Option<String> {
+/// Returns the problem with the quorum device that corosync reports on this member, if there is one.
+pub fn problem(conf: &CorosyncConf, status: &QuorumStatus) -> Option<String> {
     let own = status.qdevices.iter().find(|(nodeid, _)| *nodeid == status.nodeid);
     let own = own.map_or("NR", |(_, flags)| flags);
     let (votes, expected) = (conf.qdevice_votes(), conf.expected_votes() + conf.qdevice_votes());
     let cast = status.qdevice_votes.unwrap_or(0);
-    // In the part without the device's vote its row says 0 and its flag NV (votequorum(5), corosync-quorumtool(8)).
+    // In the partition without the device's vote, the device's row shows 0 and the flag is NV (votequorum(5),
+    // corosync-quorumtool(8)).
     if !own.starts_with("A,V") {
         let what = if own.starts_with('A') { "gets no vote from" } else { "is not connected to" };
         return Some(format!("this node {what} the quorum device (pvecm status shows {own})"));
     }
     if cast != votes {
-        return Some(format!("the quorum device gives {cast} votes instead of {votes}"));
+        return Some(format!("the quorum device provides {cast} votes instead of {votes}"));
     }
     let running = status.quorum.expected_votes;
     (running != expected)
-        .then(|| format!("corosync expects {running} votes, but nodes and quorum device have {expected}"))
+        .then(|| format!("corosync expects {running} votes, but the nodes and the quorum device have {expected} in total"))
 }
 
-/// Stops the daemon and removes what this member has of the device; the last member that does takes it out of
-/// corosync.conf. A daemon that still runs when the device goes would be started again and again by systemd, and corosync
-/// would count it as registered from then on.
-pub fn take_down(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
-    take_down_to(node, request, &[], deadline)
+/// Stops the daemon and deletes this member's quorum device files. The last member to do so also removes the device
+/// from corosync.conf.
+///
+/// If a daemon were still running at that point, systemd would restart it repeatedly, and corosync would keep counting
+/// it as registered.
+pub fn remove(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
+    remove_and_restore(node, request, &[], deadline)
 }
 
-/// The same; these lines of `quorum { }` come back with it.
-fn take_down_to(
+/// Like [`remove`], but also restores `lines` to the `quorum { }` section.
+fn remove_and_restore(
     node: &Node,
     request: &Request,
     lines: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
     let mut done = Vec::new();
-    let facts = look(node, request)?;
+    let facts = inspect(node, request)?;
     if facts.is_running() || facts.daemon.is_enabled() {
         services::systemctl(node, &["disable", "--now", UNIT], deadline.remaining(node))?;
         let _ = services::systemctl(node, &["reset-failed", UNIT], TOOL_TIMEOUT);
         done.push(format!("{UNIT} stopped and disabled"));
     }
-    if node.exists(DIR) {
+    if node.exists(CONFIG_DIR) {
         remove_dir(node)?;
         done.push("certificates removed".to_owned());
     }
     let status = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default();
-    let is_other = |(nodeid, flags): &&(u32, String)| *nodeid != status.nodeid && flags.starts_with("A,");
-    match status.qdevices.iter().find(is_other) {
+    let is_connected_peer = |(nodeid, flags): &&(u32, String)| *nodeid != status.nodeid && flags.starts_with("A,");
+    match status.qdevices.iter().find(is_connected_peer) {
         Some((nodeid, _)) => {
             let nodes = facts.conf.nodes();
             let other = nodes.iter().find(|node| node.nodeid == *nodeid).map_or("", |node| &node.name);
-            done.push(format!("left in corosync.conf until {UNIT} of {other} is stopped too"));
+            done.push(format!("device kept in corosync.conf until {UNIT} is also stopped on {other}"));
         }
-        None if change(node, &gone(request), lines, deadline)?.is_some() => {
-            wait(node, deadline, CURRENT)?;
-            done.push("device taken out of corosync.conf".to_owned());
+        None if update_conf(node, &removal_request(request), lines, deadline)?.is_some() => {
+            wait(node, deadline, CONF_LOADED)?;
+            done.push("device removed from corosync.conf".to_owned());
         }
         None => {}
     }
     Ok(done)
 }
 
-/// The request for no device.
-fn gone(request: &Request) -> Request {
+/// Returns a request to remove the device from the same cluster.
+fn removal_request(request: &Request) -> Request {
     Request { cluster_name: request.cluster_name.clone(), ..Request::default() }
 }
 
-/// Changes corosync.conf under the locks of ours and of PVE; returns as [`edit`] does.
-fn change(
+/// Applies [`edit`] to corosync.conf while holding this collection's lock and the Proxmox VE lock, and returns its
+/// result.
+fn update_conf(
     node: &Node,
     request: &Request,
     lines: &[String],
@@ -301,18 +310,20 @@ fn change(
 ) -> anyhow::Result<Option<Vec<String>>> {
     let _locks = [ClusterLock::acquire(node, LOCK, deadline)?, ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?];
     let mut conf = shared_conf(node, request)?;
-    let Some(outgrown) = edit(&mut conf, request, lines) else { return Ok(None) };
-    super::reload::write_next(node, conf, &[])?;
-    Ok(Some(outgrown))
+    let Some(removed_lines) = edit(&mut conf, request, lines) else { return Ok(None) };
+    super::reload::write_next_version(node, conf, &[])?;
+    Ok(Some(removed_lines))
 }
 
-/// Adds the device, and takes out of `quorum { }` what corosync does not start with beside one; or removes the device where no
-/// host is wanted, and puts `lines` back. Returns the lines that went; nothing where there is nothing to change.
+/// Adds the device and removes the `quorum { }` options that would prevent corosync from starting with it. If the
+/// request has no host, removes the device and restores `lines` instead.
+///
+/// Returns the removed lines, or `None` if there is nothing to change.
 fn edit(conf: &mut CorosyncConf, request: &Request, lines: &[String]) -> Option<Vec<String>> {
     if request.host.is_empty() {
-        let is_there = conf.remove_qdevice();
+        let was_present = conf.remove_qdevice();
         conf.restore_quorum_options(lines);
-        return is_there.then(Vec::new);
+        return was_present.then(Vec::new);
     }
     if conf.has_qdevice() {
         return None;
@@ -329,10 +340,11 @@ fn shared_conf(node: &Node, request: &Request) -> anyhow::Result<CorosyncConf> {
 }
 
 fn remove_dir(node: &Node) -> anyhow::Result<()> {
-    node.remove_tree(DIR).map(drop).with_context(|| format!("can't remove {DIR:?}"))
+    node.remove_tree(CONFIG_DIR).map(drop).with_context(|| format!("cannot remove {CONFIG_DIR:?}"))
 }
 
-/// The address of the QNetd host: corosync-qdevice resolves names, but a cluster must not hang on a name server.
+/// Parses the IP address of the QNetd host. corosync-qdevice can resolve names, but a cluster must not depend on a name
+/// server.
 fn address(request: &Request) -> anyhow::Result<IpAddr> {
     request.host.parse().with_context(|| format!("host {:?} is not an IP address", request.host))
 }

@@ -1,5 +1,5 @@
-//! The QNetd host, which may serve many clusters and needs nothing of Proxmox VE: its authority, its service, and the
-//! certificates that it gives to members of a cluster.
+//! Manages the QNetd host: its CA, its service and the certificates that it issues to cluster members. The host can
+//! serve many clusters and does not need Proxmox VE.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -11,27 +11,27 @@ use host::{Deadline, Node, Progress};
 use serde_json::{Map, Value};
 use tools::services;
 
-use super::database::{show, tool, with_file};
-use super::{LOOK, PORT, TOOL_TIMEOUT};
+use super::database::{show, run_tool, with_temp_file};
+use super::{POLL_INTERVAL, PORT, TOOL_TIMEOUT};
 
 const UNIT: &str = "corosync-qnetd";
 const TOOL: &str = "corosync-qnetd-certutil";
 const DB: &str = "/etc/corosync/qnetd/nssdb";
-/// The authority's certificate, in words and in PEM.
-const AUTHORITY: &str = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt";
+/// The CA certificate, as a text description followed by the PEM block.
+const CA_CERTIFICATE: &str = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt";
 
-/// What the host has and gives.
+/// The result of setting up the QNetd host.
 #[derive(Debug, Default)]
 pub struct Service {
-    /// PEM certificate of its authority; none in check mode where it has none yet.
-    pub authority: Option<String>,
-    /// What it signed, base64 of DER, by the names of the requests.
+    /// The CA certificate in PEM format. `None` in check mode if the CA does not exist yet.
+    pub ca: Option<String>,
+    /// The signed certificates as base64-encoded DER, keyed by the name of the request.
     pub certificates: Map<String, Value>,
-    /// What was done, or would be.
+    /// The actions that were taken, or would be taken in check mode.
     pub done: Vec<String>,
 }
 
-/// Makes the host serve, and signs requests of a cluster's members.
+/// Sets up and starts QNetd, and signs the certificate requests of a cluster's members.
 pub fn serve(
     node: &Node,
     cluster: &str,
@@ -41,14 +41,14 @@ pub fn serve(
 ) -> anyhow::Result<Service> {
     let mut service = Service::default();
     let unit = services::query(node, &[UNIT], TOOL_TIMEOUT)?.get(UNIT).cloned().unwrap_or_default();
-    let text = format!("{UNIT} is not installed on this host: apt-get install {UNIT}");
+    let text = format!("{UNIT} is not installed on this host: run \"apt-get install {UNIT}\"");
     ensure!(unit.is_installed(), Finding::error("not-installed", text));
-    // The server's own certificate is made last.
+    // The server certificate is created last, so the database is complete if it exists.
     let is_new = show(node, DB, "QNetd Cert", &[])?.is_empty();
     if is_new {
-        service.done.push("authority and certificate of the host".to_owned());
+        service.done.push("CA and server certificate created".to_owned());
         if !is_check {
-            make(node)?;
+            create_database(node)?;
         }
     }
     if is_new || !unit.is_active() || !unit.is_enabled() {
@@ -62,43 +62,44 @@ pub fn serve(
             )?;
         }
     }
-    service.authority = node.read(AUTHORITY)?.and_then(|text| pem_of(&text));
+    service.ca = node.read(CA_CERTIFICATE)?.and_then(|text| extract_pem(&text));
     if !is_check {
-        wait_until_answering(node, deadline)?;
+        wait_until_listening(node, deadline)?;
     }
     for (name, request) in requests {
-        service.done.push(format!("certificate for {name}"));
+        service.done.push(format!("certificate signed for {name}"));
         if !is_check {
             let request = request.as_str().unwrap_or_default();
-            let signed = sign(node, cluster, request).with_context(|| format!("the request of {name}"))?;
+            let signed = sign(node, cluster, request).with_context(|| format!("cannot sign the certificate request of {name}"))?;
             service.certificates.insert(name.clone(), signed.into());
         }
     }
     Ok(service)
 }
 
-/// Removes what the host keeps of a cluster; returns whether there was anything.
+/// Removes the cluster's certificate from this host. Returns whether it existed.
 pub fn forget(node: &Node, cluster: &str, is_check: bool) -> anyhow::Result<bool> {
     let path = certificate_path(cluster);
     if is_check { Ok(node.exists(&path)) } else { node.remove(&path) }
 }
 
-/// A database without the server's certificate has never served anybody: it was cut off in the making.
-fn make(node: &Node) -> anyhow::Result<()> {
+/// Creates the database from scratch. An existing database without a server certificate is left over from an
+/// interrupted run and was never in use, so it is deleted.
+fn create_database(node: &Node) -> anyhow::Result<()> {
     if node.exists(DB) {
-        std::fs::remove_dir_all(node.path(DB)).with_context(|| format!("can't remove {DB:?}"))?;
+        std::fs::remove_dir_all(node.path(DB)).with_context(|| format!("cannot remove {DB:?}"))?;
     }
-    // Without write access of the group, as Debian's package makes it.
-    tool(node, TOOL, &["-i", "-G"])
+    // `-G` denies write access to the group, as the Debian package does.
+    run_tool(node, TOOL, &["-i", "-G"])
 }
 
 fn sign(node: &Node, cluster: &str, request: &str) -> anyhow::Result<String> {
-    let der = base64::decode(request).context("it is not base64")?;
+    let der = base64::decode(request).context("the request is not valid base64")?;
     let path = certificate_path(cluster);
-    // What is read afterwards is what this run has signed.
+    // Remove any earlier certificate, so that the file read below is the one signed by this run.
     node.remove(&path)?;
-    with_file(node, &der, |file| tool(node, TOOL, &["-s", "-c", file, "-n", cluster]))?;
-    let signed = node.read_bytes(&path)?.with_context(|| format!("{TOOL} left no {path:?}"))?;
+    with_temp_file(node, &der, |file| run_tool(node, TOOL, &["-s", "-c", file, "-n", cluster]))?;
+    let signed = node.read_bytes(&path)?.with_context(|| format!("{TOOL} did not create {path:?}"))?;
     Ok(base64::encode(&signed))
 }
 
@@ -106,19 +107,19 @@ fn certificate_path(cluster: &str) -> String {
     format!("{DB}/cluster-{cluster}.crt")
 }
 
-fn pem_of(text: &str) -> Option<String> {
+fn extract_pem(text: &str) -> Option<String> {
     Some(text[text.find("-----BEGIN CERTIFICATE-----")?..].to_owned())
 }
 
-fn wait_until_answering(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+fn wait_until_listening(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     let locals = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
-    let what = format!("QNetd to answer on {PORT}/tcp (journalctl -u {UNIT})");
-    deadline.wait(node, &what, LOOK, || {
-        let ask =
+    let what = format!("QNetd to accept connections on {PORT}/tcp (see \"journalctl -u {UNIT}\")");
+    deadline.wait(node, &what, POLL_INTERVAL, || {
+        let is_listening =
             |address: IpAddr| node.connect(SocketAddr::new(address, PORT), Duration::from_secs(2)).is_ok();
-        Ok(match locals.into_iter().any(ask) {
+        Ok(match locals.into_iter().any(is_listening) {
             true => Progress::Done(()),
-            false => Progress::Pending("it refuses".to_owned()),
+            false => Progress::Pending("cannot connect to the port".to_owned()),
         })
     })
 }

@@ -1,4 +1,4 @@
-//! What prevents a quorum device, and against its removal, each by a stable id.
+//! The reasons for refusing to add or remove a quorum device, each with a stable ID.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use formats::votequorum::{Options, votes};
 use host::Node;
 use tools::lrm::DISARM_HINT;
 
-use super::{Facts, PORT, Request, UNIT, address, helps};
+use super::{Facts, PORT, Request, UNIT, address, is_useful};
 
 /// Describes every refusal to add or remove a quorum device, for the documentation.
 pub const REFUSALS: &[Check] = &[
@@ -81,94 +81,94 @@ pub const REFUSALS: &[Check] = &[
     ),
 ];
 
-/// Every reason against adding the device, or against what is left to do on this member.
-pub fn against_setup(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Finding>> {
-    let mut faults = Vec::new();
+/// Returns every reason for refusing to add the device or to complete its setup on this member.
+pub fn setup_refusals(node: &Node, facts: &Facts, request: &Request) -> anyhow::Result<Vec<Finding>> {
+    let mut refusals = Vec::new();
     let nodes = facts.conf.nodes();
     let host = request.host.as_str();
-    let mut refuse_if = |is_so: bool, id: &'static str, text: String| {
-        if is_so {
-            faults.push(Finding::error(id, text));
+    let mut refuse_if = |condition: bool, id: &'static str, text: String| {
+        if condition {
+            refusals.push(Finding::error(id, text));
         }
     };
     refuse_if(
         !facts.daemon.is_installed(),
         "not-installed",
-        format!("{UNIT} is not installed on this node: apt-get install {UNIT}"),
+        format!("{UNIT} is not installed on this node: run \"apt-get install {UNIT}\""),
     );
     match facts.conf.qdevice_host() {
         Some(other) => refuse_if(
             other != host,
             "other-device",
             format!(
-                "the cluster has a quorum device at {other}: remove it first (sddc.pve.qdevice with \
-                 pve_qdevice_state=absent)"
+                "the cluster already has a quorum device at {other}: remove it first by running sddc.pve.qdevice \
+                 with pve_qdevice_state=absent"
             ),
         ),
         None => {
             refuse_if(
                 facts.conf.qdevice_votes() > 0,
                 "other-device",
-                "the cluster has a quorum device of another model: remove it first".to_owned(),
+                "the cluster already has a quorum device of a different model: remove it first".to_owned(),
             );
             let (count, votes) = (nodes.len(), facts.conf.expected_votes());
             refuse_if(
-                !helps(&nodes),
+                !is_useful(&nodes),
                 "odd-votes",
                 format!(
-                    "the cluster has {count} nodes with {votes} votes. A quorum device helps only with an even \
-                     number; with an odd number the whole cluster would depend on the device (pvecm(1), \"QDevice\"): add or \
-                     remove a node first"
+                    "the cluster has {count} nodes with {votes} votes, but a quorum device requires even numbers, \
+                     because otherwise the whole cluster would depend on it (pvecm(1), \"QDevice\"): add or remove a \
+                     node first"
                 ),
             );
         }
     }
-    for finding in facts.wanted(request).problems() {
-        // Each names what to change.
+    for finding in facts.desired_conf(request).problems() {
+        // Each finding already includes its remedy.
         refuse_if(true, "corosync-conf", finding);
     }
-    let offline = offline(facts);
+    let offline = offline_nodes(facts);
     refuse_if(
         !offline.is_empty(),
         "nodes-offline",
         format!(
-            "{} not online, and would come back with an older corosync.conf: bring all nodes up first",
+            "offline members ({}) would come back with an outdated corosync.conf: bring all nodes online first",
             offline.join(", ")
         ),
     );
     refuse_if(
         !facts.status.quorum.quorate,
         "no-quorum",
-        "the cluster has no quorum: bring its nodes up first".to_owned(),
+        "the cluster has no quorum: bring its nodes online first".to_owned(),
     );
     let address = address(request)?;
-    let is_own = |node: &ConfNode| node.links.values().any(|own| addresses_equal(own, host));
+    let has_host_address = |node: &ConfNode| node.links.values().any(|own| addresses_equal(own, host));
     refuse_if(
-        nodes.iter().any(is_own),
+        nodes.iter().any(has_host_address),
         "host-is-member",
-        format!("{host} is an address of a member: use a host outside of the cluster"),
+        format!("{host} belongs to a cluster member: use a host outside the cluster"),
     );
     if let Err(error) = node.connect(SocketAddr::new(address, PORT), Duration::from_secs(5)) {
-        // Before QNetd was told to serve, a host that says no is one that is there.
-        let is_to_come = request.authority.is_none() && error.kind() == ErrorKind::ConnectionRefused;
+        // Until QNetd has been set up, a refused connection is enough to show that the host is reachable.
+        let is_not_started_yet = request.ca.is_none() && error.kind() == ErrorKind::ConnectionRefused;
         refuse_if(
-            !is_to_come,
+            !is_not_started_yet,
             "qnetd-unreachable",
             format!(
-                "nothing answers at {host}, port {PORT}/tcp, from this node ({error}): check that the address is right, and \
-                 what firewalls let through"
+                "this node cannot connect to {host} on port {PORT}/tcp ({error}): check the address and the \
+                 firewalls"
             ),
         );
     }
-    Ok(faults)
+    Ok(refusals)
 }
 
-/// Every reason against taking the device away.
-pub fn against_removal(facts: &Facts) -> Vec<Finding> {
+/// Returns every reason for refusing to remove the device.
+pub fn removal_refusals(facts: &Facts) -> Vec<Finding> {
     if facts.conf.qdevice_votes() == 0 {
         return Vec::new();
     }
-    let mut faults = Vec::new();
+    let mut refusals = Vec::new();
     let nodes = facts.conf.nodes();
     let is_online = |node: &&ConfNode| facts.status.quorum.members.contains(&node.nodeid);
     let up: Vec<&ConfNode> = nodes.iter().filter(is_online).collect();
@@ -176,32 +176,32 @@ pub fn against_removal(facts: &Facts) -> Vec<Finding> {
     let (online, expected) = (votes(up.iter().copied()), options.expected(&nodes));
     let needed = options.quorum(&nodes, up.len());
     if online < needed {
-        faults.push(Finding::error("quorum-forecast", format!(
-                "removing the device would cost quorum ({online} of {expected} votes left, {needed} needed): bring the other \
-                 members up first ({})",
-                offline(facts).join(", ")
+        refusals.push(Finding::error("quorum-forecast", format!(
+                "the cluster would lose quorum without the device ({online} of {expected} votes left, {needed} \
+                 needed): first bring the other members online ({})",
+                offline_nodes(facts).join(", ")
             )));
     }
-    // Its daemons stop first, and only with quorum can it be taken out of the configuration then.
+    // The daemons are stopped first, and the cluster must still have quorum after that to remove the device from
+    // corosync.conf.
     let with_device = facts.conf.expected_votes() + facts.conf.qdevice_votes();
     if online >= needed && online < with_device / 2 + 1 {
-        faults.push(Finding::error("quorum-forecast", format!(
-                "removing the device would cost quorum meanwhile ({online} of {with_device} votes left): bring the other \
-                 members up first ({})",
-                offline(facts).join(", ")
+        refusals.push(Finding::error("quorum-forecast", format!(
+                "the cluster would lose quorum while the device is being removed ({online} of {with_device} votes \
+                 left): first bring the other members online ({})",
+                offline_nodes(facts).join(", ")
             )));
     }
     if facts.is_ha_active {
-        faults.push(Finding::error("ha-active", format!("high availability is active on this node, and without \
-                                                            the device the next node that fails may cost quorum, and \
-                                                            this one be fenced: {DISARM_HINT}"
+        refusals.push(Finding::error("ha-active", format!("HA is active on this node, and without the device the next node failure could cost quorum and fence \
+             this node: {DISARM_HINT}"
         )));
     }
-    faults
+    refusals
 }
 
-/// Listed nodes that are not members now.
-pub fn offline(facts: &Facts) -> Vec<String> {
+/// Returns the names of the nodes in corosync.conf that are not online.
+pub fn offline_nodes(facts: &Facts) -> Vec<String> {
     let mut names = Vec::new();
     for node in facts.conf.nodes() {
         if !facts.status.quorum.members.contains(&node.nodeid) {

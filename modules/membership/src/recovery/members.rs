@@ -1,64 +1,67 @@
-//! What is wrong with nodes that the cluster lists, as the facts of all that could be asked show it. Pure.
+//! Diagnoses the nodes in corosync.conf from the facts of all reachable nodes. Performs no I/O.
 
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts};
 use tools::services::MEMBER_UNITS;
 
-use super::{Action, DUPLICATE, Picture, names, online};
+use super::{Action, DUPLICATE_NODEID, Diagnosis, join_names, online_ids};
 use crate::pmxcfs_down;
 
-/// What stands in the way of services that are down, so that starting them is no remedy.
-const BEFORE_SERVICES: [&str; 2] = ["address-not-local", DUPLICATE];
+/// The diagnoses that must be fixed before starting the stopped services can help.
+const BLOCKS_SERVICE_START: [&str; 2] = ["address-not-local", DUPLICATE_NODEID];
 
-/// Nodes whose id another one had before them.
-pub(super) fn duplicates(
-    diagnosis: &mut Picture,
+/// Reports nodes that use the node ID of an earlier member.
+pub(super) fn check_duplicate_ids(
+    diagnosis: &mut Diagnosis,
     conf: &ClusterConfig,
     known: &[&NodeFacts],
-    truth: &NodeFacts,
+    reference: &NodeFacts,
 ) {
-    // Its corosync runs; or its join has ended, as a certificate shows.
+    // The original owner of an ID is the node whose corosync is running or, failing that, whose certificate shows a
+    // completed join.
     let rank = |listed: &&ClusterNode| {
         let facts = known.iter().find(|facts| facts.node == listed.name);
         facts.map_or(0, |facts| 2 * u8::from(facts.quorum.is_some()) + u8::from(facts.fingerprint.is_some()))
     };
-    let had_it = |id: u32| conf.nodes.iter().rev().filter(|listed| listed.nodeid == id).max_by_key(rank);
+    let owner_of = |id: u32| conf.nodes.iter().rev().filter(|listed| listed.nodeid == id).max_by_key(rank);
     let pairs: Vec<(&str, &str)> = conf
         .nodes
         .iter()
-        .filter_map(|listed| Some((listed.name.as_str(), had_it(listed.nodeid)?.name.as_str())))
-        .filter(|(name, first)| name != first)
+        .filter_map(|listed| Some((listed.name.as_str(), owner_of(listed.nodeid)?.name.as_str())))
+        .filter(|(name, owner)| name != owner)
         .collect();
-    let is_quorate = truth.state == ClusterState::Member;
+    let is_quorate = reference.state == ClusterState::Member;
     let joiners: Vec<&str> = pairs.iter().map(|(name, _)| *name).collect();
-    let repaired = if is_quorate || joiners.is_empty() { None } else { without(&joiners, conf, known) };
+    let repaired = if is_quorate || joiners.is_empty() { None } else { conf_without(&joiners, conf, known) };
     if let Some(repaired) = &repaired {
-        diagnosis.newest = Some(repaired.render());
+        diagnosis.newest_conf = Some(repaired.render());
         for member in repaired.nodes() {
-            let finding = format!("its corosync.conf lists {} with another node's id", joiners.join(", "));
-            let remedy = "sddc.pve.recover -e pve_recover=apply";
-            diagnosis.add(Action::Adopt, DUPLICATE, &member.name, finding, remedy);
+            let finding = format!("corosync.conf lists {} with the node ID of another node", joiners.join(", "));
+            let remedy = "run sddc.pve.recover -e pve_recover=apply";
+            diagnosis.add(Action::Adopt, DUPLICATE_NODEID, &member.name, finding, remedy);
         }
     }
-    for (name, first) in pairs {
-        let rejoin = format!("sddc.pve.rejoin -e pve_rejoin={name}");
+    for (name, owner) in pairs {
+        let rejoin = format!("run sddc.pve.rejoin -e pve_rejoin={name}");
         let remedy = match (is_quorate, &repaired) {
-            // Their corosyncs have kept the list before it.
-            (true, _) => format!("{rejoin} (pvecm delnode would stop {first})"),
-            (false, Some(_)) => format!("once the others have quorum: {rejoin}"),
+            // On the quorate members, corosync is still running with the previous node list.
+            (true, _) => format!("{rejoin} (pvecm delnode would stop {owner})"),
+            (false, Some(_)) => format!("once the other members have quorum, {rejoin}"),
             (false, None) => format!(
-                "on every other node, delete the section of {name} from /etc/corosync/corosync.conf, raise config_version \
-                 by one and restart corosync; with quorum, copy that file to /etc/pve/corosync.conf; then {rejoin}"
+                "on every other node, delete the entry for {name} from /etc/corosync/corosync.conf, increase \
+                 config_version by one and restart corosync; once the cluster has quorum, copy that file to \
+                 /etc/pve/corosync.conf; then {rejoin}"
             ),
         };
-        let finding = format!("its node id is that of {first} too: corosync starts on neither of them");
-        diagnosis.add(Action::Person, DUPLICATE, name, finding, remedy);
+        let finding = format!("the node has the same node ID as {owner}, so corosync cannot start on either of them");
+        diagnosis.add(Action::Person, DUPLICATE_NODEID, name, finding, remedy);
     }
 }
 
-/// The next configuration without these nodes, where that is safe: every listed node was asked, these never became members,
-/// and all others have the same file and would not be fenced when corosync restarts.
-fn without(joiners: &[&str], conf: &ClusterConfig, known: &[&NodeFacts]) -> Option<CorosyncConf> {
+/// Returns the next configuration without `joiners`, if removing them is safe. That requires that every configured node
+/// has responded, that the joiners never became members, and that all other nodes have the same file and would not be
+/// fenced when corosync restarts.
+fn conf_without(joiners: &[&str], conf: &ClusterConfig, known: &[&NodeFacts]) -> Option<CorosyncConf> {
     let mut repaired = CorosyncConf::parse(&conf.text).ok()?;
     for listed in &conf.nodes {
         let facts = known.iter().find(|facts| facts.node == listed.name)?;
@@ -76,45 +79,48 @@ fn without(joiners: &[&str], conf: &ClusterConfig, known: &[&NodeFacts]) -> Opti
     Some(repaired)
 }
 
-/// Who sees whom, where nobody is quorate.
-pub(super) fn no_quorum(
-    diagnosis: &mut Picture,
+/// Reports that no member has quorum, and which partitions exist.
+pub(super) fn report_no_quorum(
+    diagnosis: &mut Diagnosis,
     members: &[(&NodeFacts, &ClusterConfig)],
     conf: &ClusterConfig,
-    truth: &NodeFacts,
+    reference: &NodeFacts,
 ) {
-    let mut parts: Vec<String> =
-        members.iter().map(|(facts, _)| names(conf, online(facts), true, "+")).collect();
-    parts.retain(|part| !part.is_empty());
-    parts.dedup();
-    // The largest part is the one to bring the others to; with equal ones, that of the configuration which counts.
-    let truth = members
+    let mut partitions: Vec<String> =
+        members.iter().map(|(facts, _)| join_names(conf, online_ids(facts), true, "+")).collect();
+    partitions.retain(|partition| !partition.is_empty());
+    partitions.dedup();
+    // The other nodes should be reconnected to the largest partition. A tie goes to the partition with the
+    // authoritative configuration.
+    let reference = members
         .iter()
         .map(|(facts, _)| *facts)
-        .fold(truth, |best, facts| if online(facts).len() > online(best).len() { facts } else { best });
-    let sees = online(truth);
-    if sees.is_empty() {
+        .fold(reference, |best, facts| if online_ids(facts).len() > online_ids(best).len() { facts } else { best });
+    let reference_online = online_ids(reference);
+    if reference_online.is_empty() {
         let finding = "corosync is not running on any reachable member";
         diagnosis.add(Action::Person, "no-quorum", "", finding, "apply the remedies below to restore quorum");
         return;
     }
-    let others = names(conf, sees, false, ", ");
+    let others = join_names(conf, reference_online, false, ", ");
     diagnosis.add(
         Action::Person,
         "no-quorum",
         "",
-        format!("no member is quorate; those that see each other: {}", parts.join(" | ")),
+        format!("no member has quorum; partitions: {}", partitions.join(" | ")),
         format!(
-            "bring up {others}, or repair the network between the parts. Only if these are off for good, which looks the same \
-             as a partition: sddc.pve.recover -e pve_recover=apply -e pve_gone={}",
-            names(conf, sees, false, ",")
+            "bring {others} online, or repair the network between the partitions. A network partition looks the same \
+             as lost nodes, so only if you are sure that they are permanently lost, run sddc.pve.recover -e \
+             pve_recover=apply -e pve_gone={}",
+            join_names(conf, reference_online, false, ",")
         ),
     );
 }
 
-/// Whether a node has no key, or one of another size than the members whose corosync runs: nothing else helps it.
-pub(super) fn lost_key(
-    diagnosis: &mut Picture,
+/// Reports a node whose corosync key is missing or differs in size from that of a running member. Returns whether it
+/// did, in which case no other remedy can help the node.
+pub(super) fn check_authkey(
+    diagnosis: &mut Diagnosis,
     facts: &NodeFacts,
     conf: &ClusterConfig,
     holder: Option<&NodeFacts>,
@@ -127,9 +133,10 @@ pub(super) fn lost_key(
         return false;
     }
     let finding = match facts.authkey_bytes {
-        None => "/etc/corosync/authkey is missing, without which corosync does not start".to_owned(),
+        None => "/etc/corosync/authkey is missing, so corosync cannot start".to_owned(),
         Some(own) => format!(
-            "/etc/corosync/authkey has {own} bytes, on {} it has {}: corosync accepts only members with the same key",
+            "/etc/corosync/authkey has {own} bytes, but the key on {} has {}: corosync only accepts members with the \
+             same key",
             holder.node,
             holder.authkey_bytes.unwrap_or_default()
         ),
@@ -137,17 +144,17 @@ pub(super) fn lost_key(
     let listed = conf.nodes.iter().find(|listed| listed.name == facts.node);
     let address = listed.and_then(|listed| listed.links.values().next()).unwrap_or(&facts.node);
     let remedy = format!(
-        "on {}: scp -p /etc/corosync/authkey root@{address}:/etc/corosync/authkey && ssh root@{address} 'systemctl \
-         reset-failed corosync; systemctl restart corosync'",
+        "on {}, run: scp -p /etc/corosync/authkey root@{address}:/etc/corosync/authkey && ssh root@{address} \
+         'systemctl reset-failed corosync; systemctl restart corosync'",
         holder.node
     );
     diagnosis.add(Action::Person, "authkey-differs", &facts.node, finding, remedy);
     true
 }
 
-/// A node that the cluster lists and that could be asked.
-pub(super) fn listed_node(
-    diagnosis: &mut Picture,
+/// Diagnoses a reachable node that is in the cluster's corosync.conf.
+pub(super) fn check_listed_node(
+    diagnosis: &mut Diagnosis,
     facts: &NodeFacts,
     conf: &ClusterConfig,
     is_online: bool,
@@ -157,34 +164,35 @@ pub(super) fn listed_node(
     let is_active = |unit: &str| facts.services.get(unit).is_some_and(|service| service.active == "active");
     let Some(own) = &facts.cluster else {
         if facts.operation.is_some() {
-            // Whether it will have been a member is seen from how that ends.
+            // Whether the node is a member depends on the outcome of its unfinished operation.
             return;
         }
         let is_configured =
-            facts.remnants.iter().any(|trace| ["corosync-conf", "authkey"].contains(&&*trace.id));
+            facts.remnants.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
         let was_member = conf.nodes.iter().any(|listed| listed.name == name && listed.has_certificate);
         let (action, remedy) = match is_active("corosync") {
             false if is_configured => (
                 Action::Person,
                 format!(
-                    "it has corosync's configuration, and a join may be under way: run this again, and then \
-                     sddc.pve.rejoin -e pve_rejoin={name}"
+                    "the node has a corosync configuration, so a join may be in progress: run this again, and if the \
+                     problem remains, run sddc.pve.rejoin -e pve_rejoin={name}"
                 ),
             ),
-            true => (Action::Person, "its corosync is running: stop it, and run this again".to_owned()),
+            true => (Action::Person, "corosync is running on the node: stop it, then run this again".to_owned()),
             false if was_member && facts.remnants.is_empty() => {
-                (Action::Person, format!("it was a member: sddc.pve.reinstate -e pve_reinstate={name}"))
+                (Action::Person, format!("the node was a member before: run sddc.pve.reinstate -e pve_reinstate={name}"))
             }
             false => (
                 Action::Withdraw,
                 format!(
-                    "remove it from the cluster, if it never came up; if it was a member: sddc.pve.rejoin -e \
-                     pve_rejoin={name}"
+                    "if the node never came online, remove it from the cluster; if it was a member before, run \
+                     sddc.pve.rejoin -e pve_rejoin={name}"
                 ),
             ),
         };
         let finding =
-            "the cluster lists it, and it is not in a cluster: an unfinished join, or a new installation";
+            "the node is in the cluster's corosync.conf but is not a member, because of an unfinished join or a \
+             reinstallation";
         diagnosis.add(action, "half-member", name, finding, remedy);
         return;
     };
@@ -192,61 +200,63 @@ pub(super) fn listed_node(
         return;
     }
     if !is_online && own.config_version < conf.config_version {
-        let (has, newest) = (own.config_version, conf.config_version);
+        let (version, newest) = (own.config_version, conf.config_version);
         let (action, remedy) = match (facts.ha.active, is_certain) {
             (true, _) => (
                 Action::Person,
                 format!(
-                    "high availability is active on it: by hand, write the corosync.conf of config version {newest} to \
-                     /etc/corosync/corosync.conf on it and restart corosync"
+                    "HA is active on the node, so manually copy corosync.conf with config version {newest} to its \
+                     /etc/corosync/corosync.conf and restart corosync"
                 ),
             ),
             (false, true) => (
                 Action::Adopt,
                 format!(
-                    "write the corosync.conf of config version {newest} to /etc/corosync/corosync.conf on it and restart corosync"
+                    "copy corosync.conf with config version {newest} to /etc/corosync/corosync.conf on the node and \
+                     restart corosync"
                 ),
             ),
             (false, false) => (
                 Action::Person,
                 format!(
-                    "once a member is quorate, or every node can be asked, it gets the corosync.conf of config version {newest}"
+                    "the node can be given corosync.conf with config version {newest} once a member has quorum or \
+                     every node is reachable"
                 ),
             ),
         };
         let finding = format!(
-            "its corosync.conf is out of date (version {has}, the cluster has {newest}), so corosync keeps \
-                     it out"
+            "the node's corosync.conf is outdated (version {version}, but the cluster has {newest}), so corosync does \
+             not let it join"
         );
         diagnosis.add(action, "older-configuration", name, finding, remedy);
         return;
     }
-    // corosync would not start, or not where anybody finds it, before that is repaired.
+    // Until that problem is fixed, corosync would either not start or be unreachable for the other members.
     if diagnosis
         .diagnoses
         .iter()
-        .any(|found| found.node == name && BEFORE_SERVICES.contains(&found.id.as_str()))
+        .any(|found| found.node == name && BLOCKS_SERVICE_START.contains(&found.id.as_str()))
     {
         return;
     }
-    // With two of one id it starts nowhere.
+    // With a duplicate node ID, corosync does not start on any node.
     let can_start =
-        |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE);
+        |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE_NODEID);
     let stopped: Vec<&str> =
         MEMBER_UNITS.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
-    let obstacle = pmxcfs_down::obstacle(facts)
+    let start_problem = pmxcfs_down::start_problem(facts)
         .filter(|_| stopped.contains(&"pve-cluster") && facts.operation.is_none());
-    if let Some((finding, remedy)) = obstacle {
+    if let Some((finding, remedy)) = start_problem {
         let (finding, remedy) =
-            (format!("pve-cluster not running, and {finding}"), format!("{remedy}, and run this again"));
+            (format!("pve-cluster is not running, and {finding}"), format!("{remedy}, then run this again"));
         diagnosis.add(Action::Person, "service-down", name, finding, remedy);
     } else if !stopped.is_empty() && facts.operation.is_none() {
         let stopped = stopped.join(" ");
-        let mut remedy = format!("systemctl start {stopped}");
+        let mut remedy = format!("run \"systemctl start {stopped}\"");
         if facts.services.get("pve-cluster").is_some_and(|service| service.active == "failed") {
-            remedy = format!("{remedy}; {}", pmxcfs_down::DATABASE);
+            remedy = format!("{remedy}; {}", pmxcfs_down::DATABASE_REMEDY);
         }
-        diagnosis.add(Action::Start, "service-down", name, format!("{stopped} not running"), remedy);
+        diagnosis.add(Action::Start, "service-down", name, format!("services not running: {stopped}"), remedy);
     } else if !is_online && is_active("corosync") {
         let down = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
         let down: Vec<&str> = down.map(|link| link.address.as_str()).collect();
@@ -254,17 +264,18 @@ pub(super) fn listed_node(
             Action::Person,
             "cut-off",
             name,
-            format!("its corosync runs and sees no quorate member; links that are down: {}", down.join(", ")),
-            "repair the network of these links: UDP 5405 + link number, both ways; different keys cause the same symptom: \
-             compare what \"sha256sum /etc/corosync/authkey\" says here and on another member",
+            format!("corosync is running but is not connected to a quorate member; links that are down: {}", down.join(", ")),
+            "repair the network for these links, and allow UDP port 5405 + link number in both directions; different \
+             keys cause the same symptom, so also compare the output of \"sha256sum /etc/corosync/authkey\" on this \
+             node and on another member",
         );
     } else if is_online && facts.fingerprint.is_none() {
         diagnosis.add(
             Action::Repair,
             "incomplete-member",
             name,
-            "it is a member and has no certificate, as after a join that failed late",
-            "create its certificate and share its keys (pve_cluster_trust)",
+            "the node is a member but has no certificate, which happens when a join fails at a late stage",
+            "create the node's certificate and share its keys with pve_cluster_trust",
         );
     }
 }

@@ -1,12 +1,13 @@
-//! What is wrong with a cluster, from the facts of all nodes that answer, and what is to be done about each. Pure; carrying
-//! a remedy out on a node is `apply`'s.
+//! Diagnoses a cluster from the facts of all reachable nodes, and chooses a remedy for each problem. Performs no I/O:
+//! `apply` carries out the remedies.
 //!
-//! The truth is what a quorate member has. Where none is quorate, a remedy is safe only if every listed node was asked:
-//! else the silent ones may be the cluster, and the others cut off.
+//! The configuration of a quorate member is authoritative. If no member is quorate, a remedy is only safe if every node
+//! in corosync.conf has responded. Otherwise the unreachable nodes may be the working cluster, and the reachable ones
+//! an isolated partition.
 
 mod apply;
 mod diagnoses;
-pub mod gone;
+pub mod lost_members;
 mod members;
 
 use formats::corosync_conf::CorosyncConf;
@@ -19,23 +20,23 @@ use observe::membership_state::MembershipState;
 use crate::pmxcfs_down;
 pub use apply::apply;
 pub use diagnoses::DIAGNOSES;
-use members::{duplicates, listed_node, lost_key, no_quorum};
+use members::{check_duplicate_ids, check_listed_node, check_authkey, report_no_quorum};
 
-/// Id of the diagnosis that two nodes have the same node id.
-const DUPLICATE: &str = "duplicate-nodeid";
+/// The ID of the diagnosis for two nodes with the same node ID.
+const DUPLICATE_NODEID: &str = "duplicate-nodeid";
 
-/// What was found.
+/// The result of diagnosing a cluster.
 #[derive(Debug, Default)]
-pub struct Picture {
-    /// What is wrong.
+pub struct Diagnosis {
+    /// The problems found, each with its remedy.
     pub diagnoses: Vec<Finding>,
-    /// The corosync.conf that all nodes should have, where that is certain.
-    pub newest: Option<String>,
-    /// A quorate member, else the only candidate for one.
+    /// The corosync.conf that all nodes should have, if it can be determined with certainty.
+    pub newest_conf: Option<String>,
+    /// The name of a quorate member or, if there is none, of the best candidate.
     pub member: Option<String>,
 }
 
-impl Picture {
+impl Diagnosis {
     fn add(
         &mut self,
         action: Action,
@@ -48,7 +49,7 @@ impl Picture {
         self.diagnoses.push(Finding { node, hint, action, ..Finding::error(id, finding) });
     }
 
-    /// Nodes whose remedy is of a kind.
+    /// Returns the nodes whose remedy is `action`.
     pub fn nodes(&self, action: Action) -> Vec<&str> {
         self.diagnoses
             .iter()
@@ -58,18 +59,19 @@ impl Picture {
     }
 }
 
-/// Diagnoses a cluster. A remedy comes before those that depend on it: quorum first, and pmxcfs first on each node.
-pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Picture {
+/// Diagnoses a cluster. Each remedy is listed before those that depend on it: quorum comes first overall, and pmxcfs
+/// first on each node.
+pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     let mut diagnosis = find_problems(cluster, nodes);
     for facts in nodes.iter().filter_map(DesiredNode::facts) {
-        pmxcfs_first(&mut diagnosis, facts);
+        report_pmxcfs_first(&mut diagnosis, facts);
     }
     diagnosis.diagnoses.sort_by_key(|found| found.id != "no-quorum");
     diagnosis
 }
 
 /// Reports a stopped pmxcfs before the node's manual remedies, which would be refused without it.
-fn pmxcfs_first(diagnosis: &mut Picture, facts: &NodeFacts) {
+fn report_pmxcfs_first(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     let is_down =
         facts.services.get("pve-cluster").is_some_and(|unit| unit.is_installed() && !unit.is_active());
     let is_reported =
@@ -83,130 +85,131 @@ fn pmxcfs_first(diagnosis: &mut Picture, facts: &NodeFacts) {
             Action::Person,
             "service-down",
             &facts.node,
-            "pve-cluster not running",
+            "pve-cluster is not running",
             pmxcfs_down::remedy(facts),
         );
         diagnosis.diagnoses[first..].rotate_right(1);
     }
 }
 
-fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Picture {
-    let mut diagnosis = Picture::default();
+fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
+    let mut diagnosis = Diagnosis::default();
     let known: Vec<&NodeFacts> = nodes.iter().filter_map(DesiredNode::facts).collect();
     // sddc.pve.remove needs a quorate member.
     let is_in_cluster = |facts: &&&NodeFacts| facts.cluster.as_ref().is_some_and(|conf| conf.name == cluster);
     let states = Vec::from_iter(known.iter().filter(is_in_cluster).map(|facts| facts.state));
-    let if_gone = |name: &str| match states.contains(&ClusterState::Member) {
-        true => format!("if it is gone for good: sddc.pve.remove -e pve_remove={name}"),
-        false if states.is_empty() => "if all members are lost: sddc.pve.restore".to_owned(),
-        false => "if it is gone for good, restore quorum first".to_owned(),
+    let lost_node_remedy = |name: &str| match states.contains(&ClusterState::Member) {
+        true => format!("if the node is permanently lost, run sddc.pve.remove -e pve_remove={name}"),
+        false if states.is_empty() => "if all members are lost, run sddc.pve.restore".to_owned(),
+        false => "if the node is permanently lost, restore quorum first".to_owned(),
     };
     for node in nodes.iter().filter(|node| node.facts().is_none()) {
         diagnosis.add(
             Action::Person,
             "unreachable",
             &node.name,
-            "it can't be reached, so nothing is known about it",
+            "the node is unreachable, so its state is unknown",
             format!(
-                "bring it up; where it is up and only ssh is lost, as after a join that hangs: on its console, put your public \
-                 key into /root/.ssh/authorized_keys2; {}",
-                if_gone(&node.name)
+                "bring the node online; if it is running and only SSH access is lost, as after a stuck join, use its \
+                 console to add your public key to /root/.ssh/authorized_keys2; {}",
+                lost_node_remedy(&node.name)
             ),
         );
     }
-    // From what a node did not report nothing follows.
-    let (busy, known): (Vec<&NodeFacts>, Vec<&NodeFacts>) =
+    // No conclusions can be drawn from incomplete facts.
+    let (incomplete, known): (Vec<&NodeFacts>, Vec<&NodeFacts>) =
         known.into_iter().partition(|facts| !facts.unknown.is_empty());
-    for facts in &busy {
+    for facts in &incomplete {
         let why: Vec<&str> = facts.unknown.values().map(String::as_str).collect();
         diagnosis.add(
             Action::Person,
             "not-known",
             &facts.node,
             format!("some facts are missing: {}", why.join("; ")),
-            "run this again when it is less busy",
+            "run this again when the node is less busy",
         );
     }
     for facts in &known {
-        alone(&mut diagnosis, cluster, facts, &known);
+        check_node(&mut diagnosis, cluster, facts, &known);
     }
     let members: Vec<(&NodeFacts, &ClusterConfig)> = known
         .iter()
         .filter_map(|facts| Some((*facts, facts.cluster.as_ref()?)))
-        .filter(|of| of.1.name == cluster)
+        .filter(|entry| entry.1.name == cluster)
         .collect();
     let is_quorate = |facts: &NodeFacts| facts.state == ClusterState::Member;
-    // A quorate member goes before one with a newer configuration, that before one whose join did not end, and at last one whose
-    // corosync runs before one that sees nobody.
+    // Prefer a quorate member, then the newest configuration, then a member that has completed its join, and finally
+    // one whose corosync is running.
     let rank = |(facts, conf): &&(&NodeFacts, &ClusterConfig)| {
         (is_quorate(facts), conf.config_version, facts.fingerprint.is_some(), facts.quorum.is_some())
     };
-    let truth = members.iter().max_by_key(rank);
-    let Some((truth, conf)) = truth.copied() else { return diagnosis };
-    // Whoever runs corosync with it has the cluster's key.
+    let reference = members.iter().max_by_key(rank);
+    let Some((reference, conf)) = reference.copied() else { return diagnosis };
+    // A member that is running corosync with a key is taken to have the cluster's key.
     let has_key = |facts: &&NodeFacts| facts.quorum.is_some() && facts.authkey_bytes.is_some();
-    let key_holder = std::iter::once(truth).chain(members.iter().map(|(facts, _)| *facts)).find(has_key);
-    let has_quorum = is_quorate(truth);
-    let is_asked = |listed: &ClusterNode| known.iter().any(|facts| facts.node == listed.name);
-    let is_certain = has_quorum || conf.nodes.iter().all(is_asked);
-    diagnosis.member = Some(truth.node.clone());
-    diagnosis.newest = is_certain.then(|| conf.text.clone());
+    let key_holder = std::iter::once(reference).chain(members.iter().map(|(facts, _)| *facts)).find(has_key);
+    let has_quorum = is_quorate(reference);
+    let has_responded = |listed: &ClusterNode| known.iter().any(|facts| facts.node == listed.name);
+    let is_certain = has_quorum || conf.nodes.iter().all(has_responded);
+    diagnosis.member = Some(reference.node.clone());
+    diagnosis.newest_conf = is_certain.then(|| conf.text.clone());
 
-    let sees = online(truth);
+    let reference_online = online_ids(reference);
     if has_quorum {
-        // Facts of different moments may differ in a member; two parts have none in common.
-        let is_apart = |facts: &NodeFacts| !online(facts).iter().any(|id| sees.contains(id));
-        let other = members.iter().find(|(facts, _)| is_quorate(facts) && is_apart(facts));
+        // Facts gathered at different moments may disagree about a member, but two partitions have no member in common.
+        let is_disjoint = |facts: &NodeFacts| !online_ids(facts).iter().any(|id| reference_online.contains(id));
+        let other = members.iter().find(|(facts, _)| is_quorate(facts) && is_disjoint(facts));
         if let Some((other, _)) = other {
             diagnosis.add(
                 Action::Person,
                 "two-quorate-parts",
                 "",
-                format!("{} and {} are both quorate and don't see each other", truth.node, other.node),
-                "repair the network between them; where they don't merge, decide which is the cluster, and for the nodes of \
-                 the other: sddc.pve.rejoin -e pve_rejoin=NAME,…",
+                format!("{} and {} both have quorum but are not connected to each other", reference.node, other.node),
+                "repair the network between them; if the partitions do not merge, choose the one to keep, and rejoin \
+                 the nodes of the other one with sddc.pve.rejoin -e pve_rejoin=NAME,…",
             );
         }
     } else {
-        no_quorum(&mut diagnosis, &members, conf, truth);
+        report_no_quorum(&mut diagnosis, &members, conf, reference);
     }
-    duplicates(&mut diagnosis, conf, &known, truth);
-    let is_strange = |listed: &&ClusterNode| {
-        !sees.contains(&listed.nodeid) && !nodes.iter().any(|node| node.name == listed.name)
+    check_duplicate_ids(&mut diagnosis, conf, &known, reference);
+    let is_unknown = |listed: &&ClusterNode| {
+        !reference_online.contains(&listed.nodeid) && !nodes.iter().any(|node| node.name == listed.name)
     };
-    for listed in conf.nodes.iter().filter(is_strange) {
+    for listed in conf.nodes.iter().filter(is_unknown) {
         diagnosis.add(
             Action::Person,
             "unknown-node",
             &listed.name,
-            "the cluster lists it, it is not online, and it is not in the inventory",
-            format!("bring it up and put it into the inventory; {}", if_gone(&listed.name)),
+            "the node is in corosync.conf, but is offline and not in the inventory",
+            format!("bring the node online and add it to the inventory; {}", lost_node_remedy(&listed.name)),
         );
     }
-    for (listed, has) in conf.outdated_nodes() {
+    for (listed, loaded) in conf.outdated_nodes() {
         diagnosis.add(
             Action::Reload,
             "not-reloaded",
             &listed.name,
-            format!("its corosync runs with config version {has}, the file has {}", conf.config_version),
-            "corosync-cfgtool -R on any member",
+            format!("corosync is running with config version {loaded}, but corosync.conf has version {}", conf.config_version),
+            "run \"corosync-cfgtool -R\" on any member",
         );
     }
     for facts in &known {
         match conf.nodes.iter().find(|listed| listed.name == facts.node) {
-            Some(_) if lost_key(&mut diagnosis, facts, conf, key_holder) => {}
+            Some(_) if check_authkey(&mut diagnosis, facts, conf, key_holder) => {}
             Some(listed) => {
-                listed_node(&mut diagnosis, facts, conf, sees.contains(&listed.nodeid), is_certain);
-                old_address(&mut diagnosis, facts);
+                check_listed_node(&mut diagnosis, facts, conf, reference_online.contains(&listed.nodeid), is_certain);
+                check_announced_address(&mut diagnosis, facts);
             }
-            None if facts.entry_under_former_name().is_some() => renamed(&mut diagnosis, facts),
+            None if facts.entry_under_former_name().is_some() => report_renamed(&mut diagnosis, facts),
             None if members.iter().any(|(member, _)| member.node == facts.node) => diagnosis.add(
                 Action::Person,
                 "removed",
                 &facts.node,
-                "the cluster does not list it any more, and it still has the old configuration",
+                "the node has been removed from the cluster but still has the cluster's old configuration",
                 format!(
-                    "sddc.pve.remove -e pve_remove={name} cleans it, or sddc.pve.rejoin -e pve_rejoin={name}",
+                    "clean the node up with sddc.pve.remove -e pve_remove={name}, or add it again with \
+                     sddc.pve.rejoin -e pve_rejoin={name}",
                     name = facts.node
                 ),
             ),
@@ -216,83 +219,85 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Picture {
     diagnosis
 }
 
-/// A member under a name that the cluster does not know. Its guests lie below the one that it knows.
-fn renamed(diagnosis: &mut Picture, facts: &NodeFacts) {
+/// Reports a member that was renamed after it joined. Its guests are still stored under its previous name.
+fn report_renamed(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     let (name, former) = (&facts.node, facts.entry_under_former_name().map_or("", |listed| listed.name.as_str()));
     diagnosis.add(
         Action::Person,
         "renamed",
         name,
-        format!("it was renamed: the cluster has it as {former}, and its guests below that name"),
+        format!("the node was renamed, but the cluster knows it as {former} and stores its guests under that name"),
         format!(
-            "give it its name back: {former} in place of {name} in its /etc/hostname and /etc/hosts, \"hostnamectl hostname \
-             {former}\", \"systemctl restart pve-cluster pveproxy pvedaemon pvestatd\"; and use that name in the inventory"
+            "restore the previous name: replace {name} with {former} in the node's /etc/hostname and /etc/hosts, run \
+             \"hostnamectl hostname {former}\" and \"systemctl restart pve-cluster pveproxy pvedaemon pvestatd\", and \
+             use that name in the inventory"
         ),
     );
 }
 
-/// pmxcfs gives the others an address that the node has no more.
-fn old_address(diagnosis: &mut Picture, facts: &NodeFacts) {
+/// Reports a node for which pmxcfs announces an address that the node no longer has.
+fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     let is_own = |address: &String| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
-    // That its links are on it is reported already.
+    // Skip this if the node has already been reported for a link address that it does not have.
     let is_reported =
         diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "address-not-local");
     let reported = facts.pmxcfs.address.as_ref().filter(|reported| !is_reported && !is_own(reported));
     let Some(reported) = reported else { return };
     let (action, remedy) = match facts.name_addresses.first().is_some_and(is_own) {
         true => {
-            (Action::Restart, "systemctl restart pve-cluster, which looks up the address of the node's name")
+            (Action::Restart, "run \"systemctl restart pve-cluster\", which resolves the node's name again")
         }
         false => (
             Action::Person,
-            "give the node's name its present address in its /etc/hosts, then systemctl restart pve-cluster",
+            "map the node's name to its current address in its /etc/hosts, then run \"systemctl restart \
+             pve-cluster\"",
         ),
     };
-    let finding = format!("pmxcfs announces it at {reported}, which is not one of its addresses");
+    let finding = format!("pmxcfs announces the address {reported}, which is not configured on the node");
     diagnosis.add(action, "old-address", &facts.node, finding, remedy);
 }
 
-fn online(facts: &NodeFacts) -> &[u32] {
+fn online_ids(facts: &NodeFacts) -> &[u32] {
     facts.quorum.as_ref().map_or(&[], |votes| &votes.members)
 }
 
-/// Names of listed nodes, those that are among the ids, or those that are not.
-fn names(conf: &ClusterConfig, ids: &[u32], are_among: bool, between: &str) -> String {
-    let chosen = conf.nodes.iter().filter(|listed| ids.contains(&listed.nodeid) == are_among);
-    chosen.map(|listed| listed.name.as_str()).collect::<Vec<_>>().join(between)
+/// Joins the names of the nodes whose IDs are in `ids` or, if `is_included` is false, are not in `ids`.
+fn join_names(conf: &ClusterConfig, ids: &[u32], is_included: bool, separator: &str) -> String {
+    let chosen = conf.nodes.iter().filter(|listed| ids.contains(&listed.nodeid) == is_included);
+    chosen.map(|listed| listed.name.as_str()).collect::<Vec<_>>().join(separator)
 }
 
-/// Whether undoing a node's join takes quorum away from a member whose high availability is active.
-fn has_others_fenced(known: &[&NodeFacts], facts: &NodeFacts) -> bool {
-    // All of them are settled at once.
+/// Returns whether rolling back this node's join would cost a member with active HA its quorum.
+fn rollback_would_fence_member(known: &[&NodeFacts], facts: &NodeFacts) -> bool {
+    // All unfinished joins are recovered concurrently, so their votes are considered together.
     let joining: Vec<&str> =
         known.iter().filter(|facts| facts.is_in_transition()).map(|facts| facts.node.as_str()).collect();
-    let hangs_on_them = |member: &&NodeFacts| {
+    let depends_on_joiners = |member: &&NodeFacts| {
         let Some(cluster) = member.cluster.as_ref().filter(|_| member.ha.active) else { return false };
         CorosyncConf::parse(&cluster.text)
             .is_ok_and(|conf| MembershipState::from_facts(&conf, cluster, true).quorum_depends_on(&joining))
     };
     facts.is_in_transition()
-        && known.iter().filter(|member| member.state == ClusterState::Member).any(hangs_on_them)
+        && known.iter().filter(|member| member.state == ClusterState::Member).any(depends_on_joiners)
 }
 
-/// What a node's own facts show.
-fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&NodeFacts]) {
+/// Reports the problems that are visible in a single node's facts.
+fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known: &[&NodeFacts]) {
     let name = facts.node.as_str();
     if let Some(operation) = &facts.operation {
-        let (action, remedy) = match has_others_fenced(known, facts) {
+        let (action, remedy) = match rollback_would_fence_member(known, facts) {
             true => (
                 Action::Person,
-                "sddc.pve.site -e pve_ha_disarm=true: a member loses quorum when it is undone, and resets itself while high \
-                 availability is armed",
+                "run sddc.pve.site -e pve_ha_disarm=true, because rolling the operation back would cost a member its \
+                 quorum, and that member would fence itself while HA is armed",
             ),
-            false => (Action::Settle, "finish or undo it by its journal, if its process is gone"),
+            false => (Action::Settle, "if the operation's process is no longer running, resume it or roll it back from its journal"),
         };
         diagnosis.add(
             action,
             "unfinished-operation",
             name,
-            format!("{} of {} is unfinished ({})", operation.kind, operation.target, operation.id),
+            format!("operation {} for {} is unfinished ({})", operation.kind, operation.target, operation.id),
             remedy,
         );
     }
@@ -301,12 +306,12 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
             Action::Person,
             "broken-configuration",
             name,
-            format!("its corosync.conf can't be read: {problem}"),
-            "on a node with a good local copy: perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' /etc/corosync/corosync.conf \
-             >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf; where /etc/pve is \
-             read-only, first repair all local copies and restart corosync",
+            format!("corosync.conf cannot be read: {problem}"),
+            "on a node with an intact local copy, run: perl -pe 's/(?<=config_version: )[0-9]+/$&+1/e' \
+             /etc/corosync/corosync.conf >/etc/pve/corosync.conf.new && mv /etc/pve/corosync.conf.new \
+             /etc/pve/corosync.conf; if /etc/pve is read-only, first repair all local copies and restart corosync",
         );
-        // It is a member as before, whatever else it looks like without its configuration.
+        // The node is still a member, even if it does not look like one without a readable configuration.
         return;
     }
     match &facts.cluster {
@@ -314,44 +319,46 @@ fn alone(diagnosis: &mut Picture, cluster: &str, facts: &NodeFacts, known: &[&No
             Action::Person,
             "other-cluster",
             name,
-            format!("it is in cluster \"{}\", not \"{cluster}\"", conf.name),
-            "correct cluster_name, or take it out of the inventory",
+            format!("the node is in cluster \"{}\", not \"{cluster}\"", conf.name),
+            "correct cluster_name, or remove the node from the inventory",
         ),
         Some(conf) => {
             let own = conf.nodes.iter().find(|listed| listed.name == name);
-            let is_strange = |address: &&String| {
+            let is_not_local = |address: &&String| {
                 !facts.addresses.is_empty()
                     && !facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
             };
             let remedy = match conf.nodes.len() {
-                1 => format!("sddc.pve.reset -e pve_reset_confirm={cluster}, then sddc.pve.site"),
-                _ => format!("sddc.pve.rejoin -e pve_rejoin={name}"),
+                1 => format!("run sddc.pve.reset -e pve_reset_confirm={cluster}, then sddc.pve.site"),
+                _ => format!("run sddc.pve.rejoin -e pve_rejoin={name}"),
             };
-            if let Some(address) = own.and_then(|listed| listed.links.values().find(is_strange)) {
+            if let Some(address) = own.and_then(|listed| listed.links.values().find(is_not_local)) {
                 diagnosis.add(
                     Action::Person,
                     "address-not-local",
                     name,
                     format!(
-                        "a link of it is on {address}, which is not one of its addresses: nothing can reach it there"
+                        "a link uses the address {address}, which is not configured on the node, so the node is \
+                         unreachable on that link"
                     ),
-                    format!("{remedy}; or give it that address"),
+                    format!("{remedy}; alternatively, configure that address on the node"),
                 );
             }
         }
         None if facts.state == ClusterState::Remnants && facts.operation.is_none() => {
-            let trace = facts.remnants.first().cloned().unwrap_or_default();
-            // Guests come first: they are not to go with what is left.
-            let (finding, remedy) = match trace.id == FORMER_NAME {
+            let leftover = facts.remnants.first().cloned().unwrap_or_default();
+            // Guests are dealt with first, so that they are not deleted along with the leftovers.
+            let (finding, remedy) = match leftover.id == FORMER_NAME {
                 true => (
-                    format!("it is not in a cluster, and {} has {}", trace.path, trace.detail),
-                    format!("run that mv on {name}, and run this again"),
+                    format!("the node is not in a cluster, but has leftovers in {}: {}", leftover.path, leftover.detail),
+                    format!("move the guests on {name} with the command shown, then run this again"),
                 ),
                 false => (
-                    format!("it is not in a cluster, and something is left of one: {}", trace.path),
+                    format!("the node is not in a cluster, but has leftovers from one: {}", leftover.path),
                     format!(
-                        "sddc.pve.remove -e pve_remove={name} removes that, or sddc.pve.rejoin -e pve_rejoin={name}; where no \
-                         member is left: sddc.pve.reset -e pve_reset_confirm={cluster}"
+                        "clean the node up with sddc.pve.remove -e pve_remove={name}, or add it again with \
+                         sddc.pve.rejoin -e pve_rejoin={name}; if no member is left, run sddc.pve.reset -e \
+                         pve_reset_confirm={cluster}"
                     ),
                 ),
             };

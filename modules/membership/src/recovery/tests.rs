@@ -1,4 +1,4 @@
-//! Each stuck state as its facts show it, after the golden files where there are some.
+//! Tests the diagnosis of each broken state from its facts, which are based on the golden files if there are any.
 
 use fake::{Fake, golden};
 use formats::corosync_conf::{ConfNode, CorosyncConf};
@@ -7,10 +7,10 @@ use observe::gather::gather;
 
 use super::*;
 
-const THREE: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
+const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
 fn conf(version: u64, names: &[&str]) -> String {
-    let mut conf = CorosyncConf::parse(&golden::file_in(THREE)).unwrap();
+    let mut conf = CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
     for listed in conf.nodes() {
         conf.remove_node(&listed.name);
     }
@@ -24,7 +24,7 @@ fn conf(version: u64, names: &[&str]) -> String {
     conf.render()
 }
 
-/// A member that sees these others.
+/// Returns the facts of a member that is connected to the `online` nodes.
 fn member(name: &str, text: &str, online: &[&str]) -> NodeFacts {
     let fake = Fake::member(name, &format!("10.88.0.1{}", &name[3..]), text);
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
@@ -36,199 +36,200 @@ fn fresh(name: &str) -> NodeFacts {
     gather(&fake.node(), std::time::Duration::from_secs(1))
 }
 
-fn found(facts: Vec<NodeFacts>, silent: &[&str]) -> Vec<(&'static str, String, Action)> {
-    let picture = picture(facts, silent);
-    picture.diagnoses.into_iter().map(|found| (&*found.id.leak(), found.node, found.action)).collect()
+fn problems(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Vec<(&'static str, String, Action)> {
+    let diagnosis = diagnose_facts(facts, unreachable);
+    diagnosis.diagnoses.into_iter().map(|found| (&*found.id.leak(), found.node, found.action)).collect()
 }
 
-fn picture(facts: Vec<NodeFacts>, silent: &[&str]) -> Picture {
+fn diagnose_facts(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Diagnosis {
     let known = facts.into_iter().map(|facts| DesiredNode {
         name: facts.node.clone(),
         info: Some(Box::new(facts)),
         ..DesiredNode::default()
     });
-    let silent = silent.iter().map(|name| DesiredNode { name: (*name).to_owned(), ..DesiredNode::default() });
-    diagnose("oracle", &known.chain(silent).collect::<Vec<_>>())
+    let unreachable = unreachable.iter().map(|name| DesiredNode { name: (*name).to_owned(), ..DesiredNode::default() });
+    diagnose("oracle", &known.chain(unreachable).collect::<Vec<_>>())
 }
 
-fn is(id: &'static str, node: &str, action: Action) -> (&'static str, String, Action) {
+fn problem(id: &'static str, node: &str, action: Action) -> (&'static str, String, Action) {
     (id, node.to_owned(), action)
 }
 
 #[test]
-fn a_healthy_cluster_and_fresh_nodes_have_nothing() {
-    let text = golden::file_in(THREE);
+fn healthy_cluster_and_fresh_nodes_have_no_problems() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let all = ["pve1", "pve2", "pve3"];
-    assert!(found(all.iter().map(|name| member(name, &text, &all)).collect(), &[]).is_empty());
-    assert!(found(vec![fresh("pve1"), fresh("pve2")], &[]).is_empty());
+    assert!(problems(all.iter().map(|name| member(name, &text, &all)).collect(), &[]).is_empty());
+    assert!(problems(vec![fresh("pve1"), fresh("pve2")], &[]).is_empty());
 }
 
-/// 14-one-down, 17-delnode, 19-rejoin-same-name.
+/// Based on the golden files 14-one-down, 17-delnode and 19-rejoin-same-name.
 #[test]
-fn one_down_one_removed_one_installed_again() {
-    let text = golden::file_in(THREE);
+fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let two = ["pve1", "pve2"];
-    let here = || two.iter().map(|name| member(name, &text, &two)).collect::<Vec<_>>();
-    assert_eq!(found(here(), &["pve3"]), [is("unreachable", "pve3", Action::Person)]);
-    assert_eq!(found(here(), &[]), [is("unknown-node", "pve3", Action::Person)]);
-    let mut reinstalled = here();
+    let survivors = || two.iter().map(|name| member(name, &text, &two)).collect::<Vec<_>>();
+    assert_eq!(problems(survivors(), &["pve3"]), [problem("unreachable", "pve3", Action::Person)]);
+    assert_eq!(problems(survivors(), &[]), [problem("unknown-node", "pve3", Action::Person)]);
+    let mut reinstalled = survivors();
     reinstalled.push(fresh("pve3"));
-    assert_eq!(found(reinstalled, &[]), [is("half-member", "pve3", Action::Withdraw)]);
-    // Whose join may be under way is nobody's to take off the list.
-    let mut joining = here();
+    assert_eq!(problems(reinstalled, &[]), [problem("half-member", "pve3", Action::Withdraw)]);
+    // A node whose join may be in progress must not be removed from the node list.
+    let mut joining = survivors();
     joining.push(NodeFacts { operation: Some(UnfinishedOperation::default()), ..fresh("pve3") });
-    assert_eq!(found(joining, &[]), [is("unfinished-operation", "pve3", Action::Settle)]);
-    // While high availability is active nothing is undone that costs a member its quorum.
+    assert_eq!(problems(joining, &[]), [problem("unfinished-operation", "pve3", Action::Settle)]);
+    // While HA is active, an operation is not rolled back if that would cost a member its quorum.
     let pair = conf(2, &["pve1", "pve3"]);
     let mut first = member("pve1", &pair, &["pve1", "pve3"]);
     first.ha.active = true;
     let operation = UnfinishedOperation { kind: "join".to_owned(), ..UnfinishedOperation::default() };
     let joining = NodeFacts { operation: Some(operation), ..fresh("pve3") };
-    assert_eq!(found(vec![first, joining], &[]), [is("unfinished-operation", "pve3", Action::Person)]);
-    let mut placed = here();
+    assert_eq!(problems(vec![first, joining], &[]), [problem("unfinished-operation", "pve3", Action::Person)]);
+    let mut configured = survivors();
     let starting = Fake::standalone("pve3", "10.88.0.13");
     starting.write("/etc/corosync/authkey", "key");
-    placed.push(gather(&starting.node(), std::time::Duration::from_secs(1)));
-    let of_placed = found(placed, &[]);
-    assert!(of_placed.contains(&is("half-member", "pve3", Action::Person)), "{of_placed:?}");
+    configured.push(gather(&starting.node(), std::time::Duration::from_secs(1)));
+    let configured_problems = problems(configured, &[]);
+    assert!(configured_problems.contains(&problem("half-member", "pve3", Action::Person)), "{configured_problems:?}");
     let newer = conf(11, &two);
     let mut removed: Vec<NodeFacts> = two.iter().map(|name| member(name, &newer, &two)).collect();
     removed.push(member("pve3", &text, &[]));
-    assert_eq!(found(removed, &[]), [is("removed", "pve3", Action::Person)]);
+    assert_eq!(problems(removed, &[]), [problem("removed", "pve3", Action::Person)]);
 }
 
-/// 22-concurrent-join: pve4 was given config version 3, the cluster has 4.
+/// Based on 22-concurrent-join: pve4 received config version 3, but the cluster has 4.
 #[test]
-fn a_join_that_hangs_with_an_older_configuration_gets_the_clusters() {
+fn stuck_join_with_an_outdated_configuration_adopts_the_current_one() {
     let (newest, older) = (conf(4, &["pve1", "pve2", "pve3", "pve4"]), conf(3, &["pve1", "pve2", "pve4"]));
     let three = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = three.iter().map(|name| member(name, &newest, &three)).collect();
     let mut stuck = member("pve4", &older, &[]);
     facts.push(stuck.clone());
-    let picture = picture(facts.clone(), &[]);
-    assert_eq!(picture.nodes(Action::Adopt), ["pve4"]);
-    assert_eq!((picture.diagnoses.len(), picture.newest.as_deref()), (1, Some(newest.as_str())));
+    let diagnosis = diagnose_facts(facts.clone(), &[]);
+    assert_eq!(diagnosis.nodes(Action::Adopt), ["pve4"]);
+    assert_eq!((diagnosis.diagnoses.len(), diagnosis.newest_conf.as_deref()), (1, Some(newest.as_str())));
     stuck.ha.active = true;
     facts[3] = stuck;
-    assert_eq!(found(facts, &[]), [is("older-configuration", "pve4", Action::Person)]);
+    assert_eq!(problems(facts, &[]), [problem("older-configuration", "pve4", Action::Person)]);
 }
 
-/// A member that was told to read the file while the ring changed.
+/// The member received the reload request while the ring was changing.
 #[test]
-fn a_corosync_that_did_not_read_the_file_is_to_read_it_again() {
-    let text = golden::file_in(THREE);
+fn member_that_missed_a_reload_is_reloaded() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
-    for of in &mut facts {
-        of.cluster.as_mut().unwrap().nodes[1].config_version = Some(2);
+    for node_facts in &mut facts {
+        node_facts.cluster.as_mut().unwrap().nodes[1].config_version = Some(2);
     }
-    assert_eq!(found(facts, &[]), [is("not-reloaded", "pve2", Action::Reload)]);
+    assert_eq!(problems(facts, &[]), [problem("not-reloaded", "pve2", Action::Reload)]);
 }
 
-/// 15-no-quorum: what is newest is certain only when all were asked.
+/// Based on 15-no-quorum: the newest configuration is only certain if all nodes have responded.
 #[test]
-fn without_quorum_the_newest_configuration_counts_only_when_no_node_is_silent() {
+fn without_quorum_the_newest_configuration_is_used_only_if_all_nodes_respond() {
     let (newest, older) = (conf(12, &["pve1", "pve2", "pve3"]), conf(11, &["pve1", "pve2", "pve3"]));
     let facts = || vec![member("pve1", &newest, &[]), member("pve2", &older, &[])];
-    let partly = picture(facts(), &["pve3"]);
-    assert_eq!((partly.newest, partly.diagnoses.len()), (None, 3));
-    let text = &partly.diagnoses[0];
+    let partial = diagnose_facts(facts(), &["pve3"]);
+    assert_eq!((partial.newest_conf, partial.diagnoses.len()), (None, 3));
+    let text = &partial.diagnoses[0];
     assert_eq!((text.id.as_str(), text.action), ("no-quorum", Action::Person));
     let commands = "sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3";
     assert!(text.hint.ends_with(commands), "{text:?}");
-    assert_eq!(partly.diagnoses[2].action, Action::Person);
+    assert_eq!(partial.diagnoses[2].action, Action::Person);
     let mut all = facts();
     all.push(member("pve3", &older, &[]));
-    let all = picture(all, &[]);
+    let all = diagnose_facts(all, &[]);
     assert_eq!(all.nodes(Action::Adopt), ["pve2", "pve3"]);
 }
 
-/// A network that is cut: nobody may be given anything.
+/// In a partitioned network, no remedy may be applied automatically.
 #[test]
-fn a_partition_is_reported_and_left_to_a_person() {
-    let text = golden::file_in(THREE);
+fn partition_is_reported_and_left_to_the_administrator() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let facts =
         [member("pve1", &text, &["pve2"]), member("pve2", &text, &["pve1"]), member("pve3", &text, &[])];
-    let mut cut = facts[2].clone();
-    cut.links[0].peers.iter_mut().for_each(|peer| peer.connected = false);
+    let mut isolated = facts[2].clone();
+    isolated.links[0].peers.iter_mut().for_each(|peer| peer.connected = false);
     assert_eq!(
-        found(vec![facts[0].clone(), facts[1].clone(), cut], &[]),
-        [is("cut-off", "pve3", Action::Person)]
+        problems(vec![facts[0].clone(), facts[1].clone(), isolated], &[]),
+        [problem("cut-off", "pve3", Action::Person)]
     );
     let mut other = facts[2].clone();
     other.state = ClusterState::Member;
-    let two = picture(vec![facts[0].clone(), facts[1].clone(), other], &[]);
+    let two = diagnose_facts(vec![facts[0].clone(), facts[1].clone(), other], &[]);
     assert_eq!(two.diagnoses[0].id, "two-quorate-parts");
 }
 
-/// 03-create-errors/link0-not-local, 07-add-errors/nodeid-taken, 30-dual-link/07, 40-pmxcfs.
+/// Based on 03-create-errors/link0-not-local, 07-add-errors/nodeid-taken, 30-dual-link/07 and 40-pmxcfs.
 #[test]
-fn what_pve_accepts_and_then_breaks_is_named() {
-    let text = golden::file_in(THREE);
+fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let all = ["pve1", "pve2", "pve3"];
-    let one = |change: &dyn Fn(&mut NodeFacts)| {
+    let with_first_changed = |change: &dyn Fn(&mut NodeFacts)| {
         let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
         change(&mut facts[0]);
-        found(facts, &[])
+        problems(facts, &[])
     };
-    let strange = one(&|facts| facts.addresses[0].address = "10.88.0.77".into());
-    assert_eq!(strange, [is("address-not-local", "pve1", Action::Person)]);
-    let incomplete = one(&|facts| facts.fingerprint = None);
-    assert_eq!(incomplete, [is("incomplete-member", "pve1", Action::Repair)]);
-    let garbage = one(&|facts| {
+    let not_local = with_first_changed(&|facts| facts.addresses[0].address = "10.88.0.77".into());
+    assert_eq!(not_local, [problem("address-not-local", "pve1", Action::Person)]);
+    let incomplete = with_first_changed(&|facts| facts.fingerprint = None);
+    assert_eq!(incomplete, [problem("incomplete-member", "pve1", Action::Repair)]);
+    let garbage = with_first_changed(&|facts| {
         facts.cluster_problem = Some("cannot read \"/etc/pve/corosync.conf\": line 1".into());
     });
-    assert_eq!(garbage, [is("broken-configuration", "pve1", Action::Person)]);
-    let down = one(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
-    assert_eq!(down, [is("service-down", "pve1", Action::Start)]);
-    let unended =
-        one(&|facts| facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() }));
-    assert_eq!(unended, [is("unfinished-operation", "pve1", Action::Settle)]);
-    let foreign = one(&|facts| facts.cluster.as_mut().unwrap().name = "prod".into());
-    assert!(foreign.contains(&is("other-cluster", "pve1", Action::Person)), "{foreign:?}");
-    let twice = one(&|facts| {
+    assert_eq!(garbage, [problem("broken-configuration", "pve1", Action::Person)]);
+    let down = with_first_changed(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
+    assert_eq!(down, [problem("service-down", "pve1", Action::Start)]);
+    let unfinished =
+        with_first_changed(&|facts| facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() }));
+    assert_eq!(unfinished, [problem("unfinished-operation", "pve1", Action::Settle)]);
+    let foreign = with_first_changed(&|facts| facts.cluster.as_mut().unwrap().name = "prod".into());
+    assert!(foreign.contains(&problem("other-cluster", "pve1", Action::Person)), "{foreign:?}");
+    let duplicate = with_first_changed(&|facts| {
         let conf = facts.cluster.as_mut().unwrap();
         (conf.nodes[2].nodeid, conf.config_version) = (1, 99);
     });
-    assert!(twice.contains(&is("duplicate-nodeid", "pve3", Action::Person)), "{twice:?}");
+    assert!(duplicate.contains(&problem("duplicate-nodeid", "pve3", Action::Person)), "{duplicate:?}");
 }
 
-/// /etc was restored from a backup that has no /etc/corosync/authkey.
+/// /etc was restored from a backup that does not contain /etc/corosync/authkey.
 #[test]
-fn a_member_that_lost_corosyncs_key_gets_it_from_another() {
+fn remedy_for_a_lost_corosync_key_copies_it_from_another_member() {
     let text = conf(2, &["pve1", "pve2"]);
-    let mut without = member("pve2", &text, &[]);
-    (without.quorum, without.authkey_bytes) = (None, None);
-    without.services.get_mut("corosync").unwrap().active = "failed".into();
-    let diagnosis = picture(vec![member("pve1", &text, &[]), without.clone()], &[]);
+    let mut keyless = member("pve2", &text, &[]);
+    (keyless.quorum, keyless.authkey_bytes) = (None, None);
+    keyless.services.get_mut("corosync").unwrap().active = "failed".into();
+    let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), keyless.clone()], &[]);
     let ids: Vec<(&str, &str)> =
         diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
     assert_eq!(ids, [("no-quorum", ""), ("authkey-differs", "pve2")]);
-    assert_eq!(diagnosis.diagnoses[0].finding, "no member is quorate; those that see each other: pve1");
+    assert_eq!(diagnosis.diagnoses[0].finding, "no member has quorum; partitions: pve1");
     assert_eq!(
         diagnosis.diagnoses[1].hint,
-        "on pve1: scp -p /etc/corosync/authkey root@10.88.0.12:/etc/corosync/authkey && ssh root@10.88.0.12 'systemctl \
-         reset-failed corosync; systemctl restart corosync'"
+        "on pve1, run: scp -p /etc/corosync/authkey root@10.88.0.12:/etc/corosync/authkey && ssh root@10.88.0.12 \
+         'systemctl reset-failed corosync; systemctl restart corosync'"
     );
-    // corosync runs with a key of its own.
-    let (text, two) = (golden::file_in(THREE), ["pve1", "pve2"]);
+    // corosync is running, but with a different key.
+    let (text, two) = (golden::file_in(THREE_NODE_CONF), ["pve1", "pve2"]);
     let mut facts: Vec<NodeFacts> = two.iter().map(|name| member(name, &text, &two)).collect();
     facts.push(NodeFacts { authkey_bytes: Some(128), ..member("pve3", &text, &[]) });
-    let diagnosis = picture(facts, &[]);
-    let finding = "/etc/corosync/authkey has 128 bytes, on pve2 it has 256: corosync accepts only members with the same key";
+    let diagnosis = diagnose_facts(facts, &[]);
+    let finding = "/etc/corosync/authkey has 128 bytes, but the key on pve2 has 256: corosync only accepts members with the \
+         same key";
     assert_eq!(diagnosis.diagnoses[0].finding, finding);
 }
 
-/// A node was renamed, and its guests lie below its former name.
+/// The node was renamed, and its guests are still stored under its previous name.
 #[test]
-fn nobody_is_advised_to_remove_guests() {
+fn remedy_for_leftovers_never_deletes_guests() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/pve/nodes/pve/lxc/100.conf", "");
     fake.write(
         "/etc/pve/.vmlist",
         r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "lxc", "version": 1}}}"#,
     );
-    let diagnosis = picture(vec![gather(&fake.node(), std::time::Duration::from_secs(1))], &[]);
+    let diagnosis = diagnose_facts(vec![gather(&fake.node(), std::time::Duration::from_secs(1))], &[]);
     let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert!(
         found.finding.ends_with("mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
@@ -238,54 +239,54 @@ fn nobody_is_advised_to_remove_guests() {
 }
 
 #[test]
-fn a_member_that_was_renamed_is_no_removed_one() {
-    let text = golden::file_in(THREE);
+fn renamed_member_is_not_diagnosed_as_removed() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
     facts[2].node = "pve-999".to_owned();
-    let diagnosis = picture(facts, &[]);
+    let diagnosis = diagnose_facts(facts, &[]);
     let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert_eq!(
         (found.id.as_str(), found.node.as_str(), found.action),
         ("renamed", "pve-999", Action::Person)
     );
-    assert!(found.finding.contains("has it as pve3") && !found.hint.contains("playbooks"), "{found:?}");
+    assert!(found.finding.contains("knows it as pve3") && !found.hint.contains("playbooks"), "{found:?}");
 }
 
 #[test]
-fn nothing_follows_from_what_a_busy_node_did_not_report() {
-    let text = golden::file_in(THREE);
+fn no_conclusions_are_drawn_from_incomplete_facts() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
     facts[0].unknown = [("quorum".to_owned(), "\"corosync-quorumtool -s\" did not end".to_owned())].into();
     (facts[0].quorum, facts[0].services) = (None, Default::default());
-    assert_eq!(found(facts, &[]), [is("not-known", "pve1", Action::Person)]);
+    assert_eq!(problems(facts, &[]), [problem("not-known", "pve1", Action::Person)]);
 }
 
 #[test]
-fn an_address_that_a_node_had_is_not_reported_forever() {
-    let text = golden::file_in(THREE);
+fn outdated_pmxcfs_address_is_diagnosed_with_a_remedy() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let all = ["pve1", "pve2", "pve3"];
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
     facts[0].pmxcfs.address = Some("10.88.0.77".to_owned());
-    assert_eq!(found(facts.clone(), &[]), [is("old-address", "pve1", Action::Restart)]);
+    assert_eq!(problems(facts.clone(), &[]), [problem("old-address", "pve1", Action::Restart)]);
     facts[0].name_addresses = vec!["10.88.0.77".to_owned()];
-    assert_eq!(found(facts, &[]), [is("old-address", "pve1", Action::Person)]);
+    assert_eq!(problems(facts, &[]), [problem("old-address", "pve1", Action::Person)]);
 }
 
-/// The second node was admitted and never came up.
+/// The second node was admitted but never came online.
 #[test]
-fn a_half_member_of_a_cluster_of_one_is_to_be_withdrawn_there() {
+fn half_member_of_a_single_node_cluster_is_withdrawn() {
     let text = conf(2, &["pve1", "pve2"]);
-    let picture = picture(vec![member("pve1", &text, &[]), fresh("pve2")], &[]);
-    let ids: Vec<&str> = picture.diagnoses.iter().map(|found| found.id.as_str()).collect();
-    assert_eq!((ids, picture.member.as_deref()), (vec!["no-quorum", "half-member"], Some("pve1")));
-    assert_eq!(picture.nodes(Action::Withdraw), ["pve2"]);
+    let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), fresh("pve2")], &[]);
+    let ids: Vec<&str> = diagnosis.diagnoses.iter().map(|found| found.id.as_str()).collect();
+    assert_eq!((ids, diagnosis.member.as_deref()), (vec!["no-quorum", "half-member"], Some("pve1")));
+    assert_eq!(diagnosis.nodes(Action::Withdraw), ["pve2"]);
 }
 
-/// 07-add-errors/nodeid-taken: the second node took the id of the first, and has no certificate.
+/// Based on 07-add-errors/nodeid-taken: the second node took the node ID of the first and has no certificate.
 #[test]
-fn who_took_a_node_id_is_distinguished_from_who_had_it() {
+fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
     let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");
     for (joiner, holder) in [("pve2", "pve1"), ("pve1", "pve2")] {
         let (mut holding, mut joining) = (member(holder, &text, &[]), member(joiner, &text, &[]));
@@ -294,16 +295,16 @@ fn who_took_a_node_id_is_distinguished_from_who_had_it() {
         joining.services.get_mut("corosync").unwrap().active = "failed".into();
         let mut quorate = holding.clone();
         quorate.state = ClusterState::Member;
-        let diagnosis = picture(vec![joining.clone(), quorate], &[]);
+        let diagnosis = diagnose_facts(vec![joining.clone(), quorate], &[]);
         let ids: Vec<(&str, &str)> =
             diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
-        assert!(diagnosis.diagnoses[0].hint.starts_with(&format!("sddc.pve.rejoin -e pve_rejoin={joiner}")));
-        // Its corosync was started again, and failed too.
+        assert!(diagnosis.diagnoses[0].hint.starts_with(&format!("run sddc.pve.rejoin -e pve_rejoin={joiner}")));
+        // The original owner's corosync was restarted and has also failed.
         let mut down = holding;
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);
         down.services.get_mut("corosync").unwrap().active = "failed".into();
-        let diagnosis = picture(vec![joining, down], &[]);
+        let diagnosis = diagnose_facts(vec![joining, down], &[]);
         assert_eq!(diagnosis.nodes(Action::Person), ["", joiner], "{diagnosis:?}");
         assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
         assert!(!diagnosis.diagnoses[0].hint.contains("pvecm expected"), "{diagnosis:?}");
@@ -312,16 +313,16 @@ fn who_took_a_node_id_is_distinguished_from_who_had_it() {
 }
 
 #[test]
-fn a_duplicate_node_id_is_repaired_only_where_nothing_is_guessed() {
+fn duplicate_node_id_is_repaired_only_when_the_facts_are_unambiguous() {
     let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");
-    let repairs = |spoil: fn(&mut Vec<NodeFacts>)| {
+    let repairs = |modify: fn(&mut Vec<NodeFacts>)| {
         let mut nodes = vec![member("pve1", &text, &[]), member("pve2", &text, &[])];
         for facts in &mut nodes {
             (facts.quorum, facts.state) = (None, ClusterState::NoQuorum);
         }
         nodes[1].fingerprint = None;
-        spoil(&mut nodes);
-        picture(nodes, &[]).nodes(Action::Adopt).join(" ")
+        modify(&mut nodes);
+        diagnose_facts(nodes, &[]).nodes(Action::Adopt).join(" ")
     };
     assert_eq!(repairs(|_| ()), "pve1");
     assert_eq!(repairs(|nodes| nodes.truncate(1)), "");
@@ -332,25 +333,25 @@ fn a_duplicate_node_id_is_repaired_only_where_nothing_is_guessed() {
 }
 
 #[test]
-fn without_quorum_its_remedy_comes_first_and_remove_is_not_advised() {
-    // pve2 does not answer, and pve3 is not in the inventory.
-    let diagnoses = picture(vec![member("pve1", &golden::file_in(THREE), &[])], &["pve2"]).diagnoses;
+fn quorum_remedy_comes_first_and_remove_is_not_advised_without_quorum() {
+    // pve2 does not respond, and pve3 is not in the inventory.
+    let diagnoses = diagnose_facts(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), &[])], &["pve2"]).diagnoses;
     let ids = Vec::from_iter(diagnoses.iter().map(|found| found.id.as_str()));
     assert_eq!(ids, ["no-quorum", "unreachable", "unknown-node"]);
     assert!(diagnoses.iter().all(|found| !found.hint.contains("sddc.pve.remove")), "{diagnoses:?}");
 }
 
 #[test]
-fn a_failed_pmxcfs_is_diagnosed_before_remedies_that_need_it() {
+fn failed_pmxcfs_is_diagnosed_before_remedies_that_need_it() {
     let failed = |fake: Fake| {
         fake.machine().stop("pve-cluster.service");
         fake.machine().units.get_mut("pve-cluster.service").unwrap().active = "failed".into();
         gather(&fake.node(), std::time::Duration::from_secs(1))
     };
-    let remnant = Fake::standalone("pve1", "10.88.0.11");
-    remnant.write("/etc/corosync/authkey", "key");
-    for fake in [remnant, Fake::member("pve1", "10.88.0.11", &conf(1, &["pve1"]))] {
-        let diagnoses = picture(vec![failed(fake)], &[]).diagnoses;
+    let with_leftover = Fake::standalone("pve1", "10.88.0.11");
+    with_leftover.write("/etc/corosync/authkey", "key");
+    for fake in [with_leftover, Fake::member("pve1", "10.88.0.11", &conf(1, &["pve1"]))] {
+        let diagnoses = diagnose_facts(vec![failed(fake)], &[]).diagnoses;
         let first = diagnoses.iter().find(|found| found.node == "pve1").unwrap();
         assert!(
             first.id == "service-down" && first.hint.contains("mv /var/lib/pve-cluster "),

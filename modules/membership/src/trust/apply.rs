@@ -1,4 +1,4 @@
-//! Repairs what was planned. Each step is whole in itself, so a run that is cut off is taken up by the next.
+//! Applies the planned repairs. Each step is self-contained, so the next run completes an interrupted one.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
@@ -10,86 +10,87 @@ use observe::node_certificate::BAD_KEY;
 use operation::cluster_lock::ClusterLock;
 use tools::{names, sshd};
 
-use super::{Edit, Plan, Request, look, plan};
+use super::{Edit, Plan, Request, inspect, plan};
 use crate::credential::authorized_keys;
 
 const LOCK: &str = "sddc-pve-trust";
-/// PVE's run loses races on the shared authorized_keys with other nodes.
-const TRIES: u32 = 3;
+/// How often `pvecm updatecerts` is tried. It can lose a race with other nodes for the shared authorized_keys.
+const MAX_ATTEMPTS: u32 = 3;
 
-/// Looks again under the cluster's lock, since other members repair the shared files too, and does what is to be done;
-/// returns that.
+/// Repairs this node and returns the plan that was applied. The node is inspected again under the cluster lock, because
+/// other members also repair the shared files.
 pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Plan> {
     let lock = ClusterLock::acquire(node, LOCK, deadline)?;
-    let facts = look(node, request, deadline)?;
-    let todo = plan(&facts)?;
-    for edit in &todo.edits {
+    let facts = inspect(node, request, deadline)?;
+    let repairs = plan(&facts)?;
+    for edit in &repairs.edits {
         write(node, edit)?;
     }
-    if !todo.refusals.is_empty() {
-        let keys: Vec<String> = todo.refusals.iter().map(|refusal| refusal.key.clone()).collect();
+    if !repairs.cloud_init_blocks.is_empty() {
+        let keys: Vec<String> = repairs.cloud_init_blocks.iter().map(|block| block.key.clone()).collect();
         authorized_keys::drop_refusals(node, &keys, deadline)?;
         lock.renew();
     }
-    if !todo.keys.is_empty() || todo.certificate.is_some() {
+    if !repairs.keys.is_empty() || repairs.certificate.is_some() {
         lock.renew();
         if !node.path(sshd::AUTHORIZED_KEYS).is_symlink() {
             sshd::link_to_shared_keys(node, root_keys::SHARED, &facts.former_keys)?;
         }
-        if todo.certificate.as_ref().is_some_and(|fault| fault.id == BAD_KEY) {
-            node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", facts.own))?;
+        if repairs.certificate.as_ref().is_some_and(|problem| problem.id == BAD_KEY) {
+            node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", facts.node_name))?;
         }
-        update_certificates(node, request, &todo, &lock, deadline)?;
+        update_certificates(node, request, &repairs, &lock, deadline)?;
     }
     drop(lock);
-    if todo.certificate.is_some() || todo.api.is_some() {
+    if repairs.certificate.is_some() || repairs.api.is_some() {
         reload_api(node, deadline)?;
     }
-    Ok(todo)
+    Ok(repairs)
 }
 
 fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
-    let is_for_all =
+    let is_world_readable =
         std::fs::metadata(node.path(&edit.path)).is_ok_and(|found| found.permissions().mode() & 0o004 != 0);
-    let mode = if is_for_all { FileMode::Public } else { FileMode::Private };
+    let mode = if is_world_readable { FileMode::Public } else { FileMode::Private };
     node.write(&edit.path, &edit.after, mode)?;
     ensure!(
         node.read_bytes(&edit.path)?.as_deref() == Some(&edit.after),
-        "{:?} was written and holds something else now: somebody else writes it; run this again",
+        "{:?} was changed by another process right after it was written: run this again",
         edit.path
     );
     Ok(())
 }
 
-/// Runs PVE's own set-up until what it should repair is repaired: its exit code proves nothing.
+/// Runs `pvecm updatecerts` until the problems are gone. The result is checked directly, because the exit code is
+/// unreliable.
 fn update_certificates(
     node: &Node,
     request: &Request,
-    todo: &Plan,
+    repairs: &Plan,
     lock: &ClusterLock<'_>,
     deadline: Deadline,
 ) -> anyhow::Result<()> {
     let mut args = vec!["updatecerts"];
-    args.extend(todo.certificate.as_ref().map(|_| "--force"));
-    let (mut left, mut message) = (Vec::new(), String::new());
-    for _ in 0..TRIES {
+    args.extend(repairs.certificate.as_ref().map(|_| "--force"));
+    let (mut problems, mut message) = (Vec::new(), String::new());
+    for _ in 0..MAX_ATTEMPTS {
         let cmd = Cmd::new("pvecm", args.iter().copied(), deadline.remaining(node).max(Duration::from_secs(1)));
         message = node.run(&cmd)?.tail().replace('\n', " | ");
         lock.renew();
-        let observed = look::look_at_files(node, request)?;
-        left = observed.key_faults;
-        left.extend(observed.certificate.problem.map(|fault| fault.finding));
-        if left.is_empty() {
+        let observed = inspect::inspect_files(node, request)?;
+        problems = observed.key_problems;
+        problems.extend(observed.certificate.problem.map(|problem| problem.finding));
+        if problems.is_empty() {
             return Ok(());
         }
         if deadline.is_expired(node) {
             break;
         }
     }
-    bail!("\"pvecm {}\" did not repair it: {}; it said: {message}", args.join(" "), left.join("; "))
+    bail!("\"pvecm {}\" did not fix these problems: {}; its output was: {message}", args.join(" "), problems.join("; "))
 }
 
-/// Proven by the certificate that it shows afterwards.
+/// Reloads pveproxy and waits until it serves the node's certificate.
 fn reload_api(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     let cmd = Cmd::new(
         "systemctl",

@@ -1,11 +1,13 @@
-//! What a member is trusted by, brought back to what it should be after a reinstall or by accident: host keys that others
-//! know it by, root's keys as PVE shares them, its own certificate. One look, one pure plan, one way to apply it.
+//! Repairs a member's trust relationships after a reinstallation or an accident: the known host keys, the root keys
+//! that Proxmox VE shares, and the node's certificate. The node is inspected, a plan is computed without I/O, and the
+//! plan is applied.
 //!
-//! Only the own node's certificate is ever made again, and a custom one (`pveproxy-ssl.pem`) is never touched. The other
-//! nodes' host keys are reported by the caller, who has them from a connection to each node that is trusted already.
+//! Only the local node's certificate is ever regenerated, and a custom certificate (`pveproxy-ssl.pem`) is never
+//! touched. The caller supplies the host keys of the other nodes, which it has obtained over an already trusted
+//! connection to each.
 
 mod apply;
-mod look;
+mod inspect;
 
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
@@ -16,178 +18,179 @@ use tools::sshd;
 
 use crate::credential::authorized_keys::Shadow;
 pub use apply::apply;
-pub use look::look;
+pub use inspect::inspect;
 
-/// The cluster, and what is known of its nodes.
+/// A request to check and repair trust in a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// Its name.
+    /// The name of the cluster.
     pub cluster_name: String,
-    /// Its nodes, with the facts of those that could be asked.
+    /// The cluster's nodes, with facts for those that were reachable.
     pub nodes: Vec<DesiredNode>,
-    /// A certificate that ends within so many days is made again.
+    /// A certificate that expires within this many days is renewed.
     pub renew_days: u32,
 }
 
-/// What was found on this node.
+/// The state of the keys and the certificate on this node.
 pub struct Facts {
     /// This node's name.
-    pub own: String,
-    /// Members whose host keys are known, this one among them.
+    pub node_name: String,
+    /// The members whose host keys are known, including this node.
     pub identities: Vec<Identity>,
     /// Members whose host keys are not known.
     pub unverified: Vec<String>,
-    /// Files of known hosts.
+    /// The `known_hosts` files that exist on this node.
     pub files: Vec<KnownHosts>,
-    /// Why root's keys are not as PVE sets them up.
-    pub key_faults: Vec<String>,
-    /// What of root's keys somebody should look at.
+    /// How root's keys differ from the setup that Proxmox VE creates.
+    pub key_problems: Vec<String>,
+    /// Observations about root's keys that the administrator should review.
     pub key_notes: Vec<String>,
-    /// Keys of former members, in base64, that are in root's own file and must not be kept when it becomes a link.
+    /// The base64 keys of former members in root's local `authorized_keys`. They must be dropped when that file becomes
+    /// a symlink.
     pub former_keys: Vec<String>,
-    /// Lines of the shared keys that keep a key of this node from letting root in.
+    /// Lines in the shared keys that prevent one of this node's keys from granting root access.
     pub shadows: Vec<Shadow>,
-    /// The own certificate.
+    /// The state of this node's certificate.
     pub certificate: CertificateState,
-    /// Why the cluster's authority can sign no other one.
-    pub authority_fault: Option<String>,
-    /// What the API shows.
-    pub api: Api,
+    /// Why the cluster CA cannot sign a new certificate.
+    pub ca_problem: Option<String>,
+    /// The state of the certificate that the API serves.
+    pub api: ApiCertificate,
 }
 
-/// A file of known hosts.
+/// A `known_hosts` file.
 pub struct KnownHosts {
-    /// Its path.
+    /// The absolute path of the file.
     pub path: String,
-    /// Its content.
+    /// The contents of the file.
     pub content: Vec<u8>,
-    /// Where it is a link, to where.
-    pub link: Option<String>,
+    /// The target, if the file is a symlink.
+    pub link_target: Option<String>,
 }
 
-/// Which certificate the API of this node shows.
-pub enum Api {
-    /// The one it should, or it was not asked.
-    Right,
-    /// Another one.
-    Other(String),
-    /// None: it does not answer, or what it should show can't be read.
-    Silent(String),
+/// Which certificate the API of this node serves.
+pub enum ApiCertificate {
+    /// The API serves the expected certificate, or was not checked.
+    Expected,
+    /// The API serves a different certificate, with this fingerprint.
+    Different(String),
+    /// The API does not respond or the expected certificate cannot be read, for this reason.
+    Unknown(String),
 }
 
-/// What is to be done; nothing, on a member that is as it should be.
+/// The repairs to make on this node. Empty if the member is healthy.
 #[derive(Default)]
 pub struct Plan {
-    /// Files of known hosts to be written.
+    /// The `known_hosts` files to rewrite.
     pub edits: Vec<Edit>,
-    /// Why PVE's set-up of root's keys is to be run again.
+    /// The reasons for running the Proxmox VE setup of root's keys again.
     pub keys: Vec<String>,
-    /// cloud-init's refusals of root that are to be taken out of the shared keys.
-    pub refusals: Vec<Shadow>,
-    /// Why the own certificate is to be made again.
+    /// cloud-init's root login blocks that must be removed from the shared keys.
+    pub cloud_init_blocks: Vec<Shadow>,
+    /// The reason for regenerating this node's certificate.
     pub certificate: Option<Finding>,
-    /// Why the API is to be reloaded, where the certificate stays.
+    /// The reason for reloading the API although the certificate is not regenerated.
     pub api: Option<String>,
-    /// What is reported and not repaired.
+    /// Problems that are reported but not repaired.
     pub notes: Vec<String>,
 }
 
-/// A change of a file.
+/// A change to a `known_hosts` file.
 pub struct Edit {
-    /// Its path.
+    /// The absolute path of the file.
     pub path: String,
-    /// Content as it is.
+    /// The current contents.
     pub before: Vec<u8>,
-    /// Content as it should be.
+    /// The corrected contents.
     pub after: Vec<u8>,
-    /// What is wrong.
+    /// The entries that have a wrong key.
     pub conflicts: Vec<Conflict>,
 }
 
 impl Plan {
-    /// Whether anything is to be done.
+    /// Returns whether the plan contains any repair.
     pub fn has_work(&self) -> bool {
         !(self.edits.is_empty()
             && self.keys.is_empty()
-            && self.refusals.is_empty()
+            && self.cloud_init_blocks.is_empty()
             && self.certificate.is_none()
             && self.api.is_none())
     }
 
-    /// What is to be done, a line each.
+    /// Returns a one-line description of each problem that the plan repairs.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for edit in &self.edits {
-            for at in &edit.conflicts {
+            for conflict in &edit.conflicts {
                 lines.push(format!(
-                    "{} line {}: another {} key of {}",
-                    edit.path, at.line, at.algorithm, at.node
+                    "{} line {}: wrong {} key for {}",
+                    edit.path, conflict.line, conflict.algorithm, conflict.node
                 ));
             }
         }
         lines.extend_from_slice(&self.keys);
-        lines.extend(self.refusals.iter().map(|refusal| {
+        lines.extend(self.cloud_init_blocks.iter().map(|block| {
             let path = root_keys::SHARED;
             format!(
-                "{path} line {}: cloud-init's refusal of root for a key that lets root in here",
-                refusal.line
+                "{path} line {}: cloud-init blocks root login for a key that is authorised on this node",
+                block.line
             )
         }));
-        lines.extend(self.certificate.as_ref().map(|fault| fault.finding.clone()));
+        lines.extend(self.certificate.as_ref().map(|problem| problem.finding.clone()));
         lines.extend(self.api.clone());
         lines
     }
 }
 
-/// A new authority is everybody's matter: no node makes one for itself here.
-const NEW_AUTHORITY: &str = "a new authority invalidates every node's certificate, so it is left to you: restore it from a \
-                             backup of /etc/pve, or remove its certificate and its key and run \"pvecm updatecerts --force\" \
-                             on every node";
+/// The remedy for an unusable cluster CA. Replacing the CA affects every node, so it is never done automatically.
+const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is not created automatically: restore the CA from a backup \
+     of /etc/pve, or remove its certificate and key and run \"pvecm updatecerts --force\" on every node";
 
-/// What follows from what was found. An error where it can't be repaired here without harm elsewhere.
+/// Plans the repairs. Fails if a problem cannot be repaired on this node without harming other nodes.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
-    let mut plan = Plan { keys: facts.key_faults.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
+    let mut plan = Plan { keys: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
     for shadow in &facts.shadows {
         match shadow.is_refusal {
-            true => plan.refusals.push(shadow.clone()),
+            true => plan.cloud_init_blocks.push(shadow.clone()),
             false => plan.notes.push(format!(
-                "a key that lets root in by {} only runs the command of {} line {}, which is read first: remove one of them",
+                "a key authorised for root in {} is restricted to the forced command in {} line {}, which sshd reads \
+                 first: remove one of the two entries",
                 sshd::OWN_KEYS,
                 root_keys::SHARED,
                 shadow.line
             )),
         }
     }
-    for KnownHosts { path, content, link } in &facts.files {
+    for KnownHosts { path, content, link_target } in &facts.files {
         let Some(Repaired { content: after, conflicts }) = known_hosts::repair(content, &facts.identities)
         else {
             continue;
         };
-        match link {
+        match link_target {
             None => plan.edits.push(Edit { path: path.clone(), before: content.clone(), after, conflicts }),
             Some(target) => plan.notes.push(format!(
-                "{path} is a link to {target}, which has another key of {}: correct it there",
+                "{path} is a symlink to {target}, which has a wrong key for {}: correct that file",
                 conflicts[0].node
             )),
         }
     }
-    match (&facts.certificate.problem, &facts.authority_fault) {
-        (fault, None) => plan.certificate.clone_from(fault),
+    match (&facts.certificate.problem, &facts.ca_problem) {
+        (problem, None) => plan.certificate.clone_from(problem),
         (None, Some(_)) => {}
-        // It is good as long as it lasts, and a new one would last no longer.
-        (Some(fault), Some(authority)) if fault.id == EXPIRING => {
-            plan.notes.push(format!("{}, and {authority}: {NEW_AUTHORITY}", fault.finding));
+        // The certificate is still valid, and a new one would not last any longer.
+        (Some(problem), Some(ca_problem)) if problem.id == EXPIRING => {
+            plan.notes.push(format!("{}, and {ca_problem}: {CA_REMEDY}", problem.finding));
         }
-        (Some(fault), Some(authority)) => {
-            anyhow::bail!("{}, and {authority}: {NEW_AUTHORITY}", fault.finding)
+        (Some(problem), Some(ca_problem)) => {
+            anyhow::bail!("{}, and {ca_problem}: {CA_REMEDY}", problem.finding)
         }
     }
     match &facts.api {
-        Api::Right => {}
-        Api::Other(shown) => {
-            plan.api = Some(format!("the API shows {shown}, which is not the node's certificate"))
+        ApiCertificate::Expected => {}
+        ApiCertificate::Different(served) => {
+            plan.api = Some(format!("the API serves {served}, which is not the node's certificate"))
         }
-        Api::Silent(why) => plan.notes.push(why.clone()),
+        ApiCertificate::Unknown(why) => plan.notes.push(why.clone()),
     }
     Ok(plan)
 }

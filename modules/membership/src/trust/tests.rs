@@ -1,4 +1,4 @@
-//! What follows from what was found; what it does to a node is shown with the module.
+//! Tests the planning of trust repairs. The tests of the module cover their effect on a node.
 
 use formats::facts::HostKey;
 
@@ -7,7 +7,7 @@ use super::*;
 fn facts() -> Facts {
     let key = HostKey { algorithm: "ssh-rsa".into(), key: "R2".into(), fingerprint: String::new() };
     Facts {
-        own: "pve1".into(),
+        node_name: "pve1".into(),
         identities: vec![Identity {
             node: "pve2".into(),
             names: ["pve2".to_owned()].into(),
@@ -15,50 +15,50 @@ fn facts() -> Facts {
         }],
         unverified: Vec::new(),
         files: Vec::new(),
-        key_faults: Vec::new(),
+        key_problems: Vec::new(),
         key_notes: Vec::new(),
         former_keys: Vec::new(),
         shadows: Vec::new(),
         certificate: CertificateState { expires: "some day".into(), problem: None },
-        authority_fault: None,
-        api: Api::Right,
+        ca_problem: None,
+        api: ApiCertificate::Expected,
     }
 }
 
 #[test]
-fn a_member_that_is_as_it_should_be_gives_no_work() {
+fn healthy_member_needs_no_repairs() {
     let mut facts = facts();
     facts.key_notes = vec!["a key of root@pve9".into()];
-    facts.api = Api::Silent("no answer".into());
+    facts.api = ApiCertificate::Unknown("no answer".into());
     let plan = plan(&facts).unwrap();
     assert!(!plan.has_work());
     assert_eq!(plan.notes, ["a key of root@pve9", "no answer"]);
 }
 
 #[test]
-fn a_link_to_elsewhere_is_reported_and_not_written() {
+fn symlinked_known_hosts_file_is_reported_and_not_rewritten() {
     let mut facts = facts();
     let wrong = b"pve2 ssh-rsa OLD\n".to_vec();
     facts.files = vec![KnownHosts {
         path: "/root/.ssh/known_hosts".into(),
         content: wrong,
-        link: Some("/srv/hosts".into()),
+        link_target: Some("/srv/hosts".into()),
     }];
     let planned = plan(&facts).unwrap();
     assert!(!planned.has_work());
     assert_eq!(
         planned.notes,
-        ["/root/.ssh/known_hosts is a link to /srv/hosts, which has another key of pve2: correct it there"]
+        ["/root/.ssh/known_hosts is a symlink to /srv/hosts, which has a wrong key for pve2: correct that file"]
     );
-    facts.files[0].link = None;
-    assert_eq!(plan(&facts).unwrap().lines(), ["/root/.ssh/known_hosts line 1: another ssh-rsa key of pve2"]);
+    facts.files[0].link_target = None;
+    assert_eq!(plan(&facts).unwrap().lines(), ["/root/.ssh/known_hosts line 1: wrong ssh-rsa key for pve2"]);
 }
 
 #[test]
-fn without_an_authority_no_certificate_is_made() {
+fn certificate_is_not_regenerated_without_a_ca() {
     let mut facts = facts();
-    facts.authority_fault = Some("the authority is missing".into());
-    assert!(plan(&facts).is_ok(), "a good certificate needs no authority");
+    facts.ca_problem = Some("the authority is missing".into());
+    assert!(plan(&facts).is_ok(), "a valid certificate does not need the CA");
     facts.certificate.problem =
         Some(Finding::error(observe::node_certificate::INVALID, "the certificate expired"));
     let error = plan(&facts).err().unwrap().to_string();

@@ -13,7 +13,7 @@ use membership::credential::question::{self, Action, Question, Reply};
 use membership::credential::registry::Registered;
 use membership::credential::token::Token;
 use membership::credential::{client, issue, seal};
-use membership::{admission, answer, claim, join, qdevice};
+use membership::{admission, answer, node_lock, join, qdevice};
 use preparation::link_probe;
 use serde_json::json;
 use tools::services;
@@ -181,8 +181,8 @@ fn roots_password_of_before_comes_back() {
 fn a_claim_holds_until_its_time() {
     let fake = Scene::read("join-early").machine();
     let node = fake.node();
-    claim::check(&node, Some("abcdefghij0123456789")).unwrap();
-    let error = claim::check(&node, Some("another")).unwrap_err().to_string();
+    node_lock::check(&node, Some("abcdefghij0123456789")).unwrap();
+    let error = node_lock::check(&node, Some("another")).unwrap_err().to_string();
     assert!(error.contains("for 588 s at most"), "{error}");
 }
 
@@ -232,8 +232,8 @@ fn a_quorum_device_is_whole() {
     let request = qdevice::Request {
         cluster_name: CLUSTER.to_owned(),
         host: "10.90.0.13".to_owned(),
-        authority: Some(authority),
+        ca: Some(authority),
         certificate: None,
     };
-    assert!(qdevice::look(&fake.node(), &request).unwrap().is_whole(&request));
+    assert!(qdevice::inspect(&fake.node(), &request).unwrap().is_set_up(&request));
 }

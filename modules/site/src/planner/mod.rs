@@ -9,7 +9,7 @@ mod spelling;
 
 use ansible_module::{Diff, Failure, Options, Outcome};
 use formats::inventory::{NodeWithFacts, DesiredNode};
-use membership::effects;
+use membership::side_effects;
 use membership::modules::pve_cluster_plan_info;
 use membership::plan::{Plan as Decided, Request};
 
@@ -66,7 +66,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         step.outcome.diff.push(Diff::text(
             "what changes on each node that joins",
             "",
-            effects::OF_JOIN.concat(),
+            side_effects::ON_JOIN.concat(),
         ));
     }
     let mut expected = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use membership::belongings::{self, BACKUP_DIR};
+use membership::local_config::{self, BACKUP_DIR};
 use membership::plan::Plan as Decided;
 
 use super::hosts::Host;
@@ -42,15 +42,15 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         let left = import
             .map_or_else(|| host.look.settings.clone(), |import| import.left_behind(&host.look.settings));
         let cluster = primary.map(|primary| &primary.look.settings);
-        let lost = belongings::lost(&left, cluster);
+        let lost = local_config::lost(&left, cluster);
         lines.extend(
             lost.map(|lost| format!("{name} loses by joining: {lost}. A copy stays in {BACKUP_DIR} on it.")),
         );
-        let consequences = belongings::consequences(&left, cluster, &host.look.references);
+        let consequences = local_config::consequences(&left, cluster, &host.look.references);
         lines.extend(consequences.iter().map(|consequence| format!("{name}: {consequence}.")));
         if let Some(primary) = primary {
             let of_cluster = import.map(|import| import.left_behind(&primary.look.settings));
-            lines.extend(belongings::storage_advice(
+            lines.extend(local_config::storage_advice(
                 name,
                 &left,
                 of_cluster.as_ref().unwrap_or(&primary.look.settings),

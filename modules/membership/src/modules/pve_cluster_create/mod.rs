@@ -1,4 +1,4 @@
-//! `pve_cluster_create`: makes the first node a cluster of its own.
+//! `pve_cluster_create`: creates a cluster on its first node.
 
 mod plan;
 pub mod spec;
@@ -12,18 +12,18 @@ use serde_json::{Value, json};
 use tools::names;
 
 use crate::create::Request;
-use crate::{claim, effects};
+use crate::{node_lock, side_effects};
 use plan::Plan;
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     if args.state != State::Present {
-        return keep(node, is_check, &args).map_err(refused);
+        return update_lock(node, is_check, &args).map_err(lock_failure);
     }
     let cluster_name = args.cluster_name.clone();
     let target = |own: &str| request_target(&cluster_name, own);
@@ -34,15 +34,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let name = session.facts.node.clone();
     session.describe_attempt(&cluster_name, None, vec![name.clone()]);
-    let what = format!("node {name:?} can't create cluster {cluster_name:?}");
-    let plan = plan::plan(&session.facts, &args).map_err(|faults| session.refusal(&what, &faults))?;
+    let what = format!("node {name:?} cannot create cluster {cluster_name:?}");
+    let plan = plan::plan(&session.facts, &args).map_err(|problems| session.refusal(&what, &problems))?;
     let address = own_address(&session.facts);
     let outcome: Result<Outcome, Failure> = match plan {
         Plan::Keep { differences } => {
             let changed = session.attached.is_some();
             session.warnings.extend(differences);
             let msg = format!("node {name:?} is a quorate member of cluster {cluster_name:?}");
-            Ok(with_cluster(session.outcome(changed, msg), &seen(&session)))
+            Ok(with_cluster(session.outcome(changed, msg), &existing_cluster(&session)))
         }
         Plan::Create { preview, .. } if is_check => {
             let msg = format!("node {name:?} would create cluster {cluster_name:?}");
@@ -54,7 +54,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             ))
         }
         Plan::Create { request, .. } => {
-            claim::check(node, args.claim.as_deref()).map_err(refused)?;
+            node_lock::check(node, args.claim.as_deref()).map_err(lock_failure)?;
             let result = session.perform(request)?;
             let conf = node.read(formats::corosync_conf::SHARED_CONF)?.unwrap_or_default();
             let msg = format!("node {name:?} created cluster {cluster_name:?}");
@@ -66,26 +66,28 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     Ok(if outcome.diff.is_empty() {
         outcome
     } else {
-        outcome.diff(Diff::text(SIDE_EFFECTS, "", effects::OF_CREATION.concat()))
+        outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effects::ON_CREATE.concat()))
     })
 }
 
-/// Keeps the node for one who is about to form a cluster, or gives it free. Lies below /run: no change of the node.
-fn keep(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
+/// Takes or releases the lock that a controller holds while it creates a cluster. The lock is stored below /run, so
+/// this does not count as a change.
+fn update_lock(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let owner = args.claim.as_deref().unwrap_or_default();
     match args.state {
         _ if is_check => {}
-        State::Locked => claim::take(node, owner, args.lifetime)?,
-        _ => claim::give_back(node, owner)?,
+        State::Locked => node_lock::acquire(node, owner, args.lifetime)?,
+        _ => node_lock::release(node, owner)?,
     }
     Ok(Outcome::unchanged("nothing on this node has changed").with("steps", [0; 0]).with("elapsed", 0))
 }
 
-/// Says whether to wait: the claim of another controller ends by itself, and nothing else does.
-fn refused(error: anyhow::Error) -> Failure {
-    let is_taken = error.is::<claim::Taken>();
-    Failure::from(error).with("claimed_by_another", is_taken)
+/// Converts an error into a failure that tells the caller whether to retry. Only another controller's lock goes away
+/// without intervention.
+fn lock_failure(error: anyhow::Error) -> Failure {
+    let is_locked = error.is::<node_lock::AlreadyLocked>();
+    Failure::from(error).with("claimed_by_another", is_locked)
 }
 
 fn request_target(cluster_name: &str, own: &str) -> String {
@@ -100,7 +102,7 @@ fn request_target(cluster_name: &str, own: &str) -> String {
     request.target()
 }
 
-fn seen(session: &Session<'_>) -> Value {
+fn existing_cluster(session: &Session<'_>) -> Value {
     let cluster = session.facts.cluster.as_ref();
     json!({
         "cluster": cluster.map(|cluster| &cluster.name),

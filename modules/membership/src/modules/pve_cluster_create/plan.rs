@@ -1,4 +1,4 @@
-//! What creating a cluster means on a node with these facts. Pure.
+//! Plans the creation of a cluster from the node's facts. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -11,30 +11,30 @@ use super::spec::Args;
 use crate::create::{self, Request};
 use crate::join::check;
 
-/// What is to be done.
+/// The action to take on this node.
 pub(super) enum Plan {
-    /// The cluster is there.
+    /// The cluster already exists.
     Keep {
-        /// What of it is not as asked for, and is left so.
+        /// The settings that differ from the arguments. They are not changed.
         differences: Vec<String>,
     },
-    /// It is to be made.
+    /// The cluster must be created.
     Create {
-        /// With this.
+        /// The operation that creates it.
         request: Request,
-        /// corosync.conf as it will be.
+        /// The corosync.conf that the operation will produce.
         preview: String,
     },
 }
 
-/// Decides; the error is every reason against it.
+/// Returns the plan, or every reason for refusing.
 pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> {
     let links = links_or_default(args.links.clone(), facts);
     match &facts.cluster {
         Some(cluster) if cluster.name != args.cluster_name => {
             return Err(vec![format!(
                 "this node is a member of another cluster, {:?}: run pve_cluster_reset first if it should leave that \
-                 one",
+                 cluster",
                 cluster.name
             )]);
         }
@@ -43,20 +43,20 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         }
         Some(cluster) => {
             return Err(vec![format!(
-                "this node is in cluster {:?} already, but without quorum: {}see \"journalctl -u corosync\"",
+                "this node is already in cluster {:?} but has no quorum: {}see \"journalctl -u corosync\"",
                 cluster.name,
-                if cluster.nodes.len() > 1 { "bring its other nodes up, " } else { "" }
+                if cluster.nodes.len() > 1 { "bring the other nodes online, or " } else { "" }
             )]);
         }
         None => {}
     }
-    let mut faults: Vec<String> = create::name_fault(&args.cluster_name).into_iter().collect();
-    faults.extend(check::node_problems(facts, &links, true));
+    let mut problems: Vec<String> = create::name_problem(&args.cluster_name).into_iter().collect();
+    problems.extend(check::node_problems(facts, &links, true));
     if args.votes == 0 {
-        faults.push("the first node needs at least one vote, or there is never quorum".to_owned());
+        problems.push("the first node needs at least one vote, otherwise the cluster can never have quorum".to_owned());
     }
-    if !faults.is_empty() {
-        return Err(faults);
+    if !problems.is_empty() {
+        return Err(problems);
     }
     let request = Request {
         cluster_name: args.cluster_name.clone(),
@@ -87,26 +87,26 @@ fn differences(facts: &NodeFacts, args: &Args, links: &[LinkAddress]) -> Vec<Str
     let own = cluster.and_then(|cluster| cluster.nodes.iter().find(|node| node.name == facts.node));
     let Some(own) = own else { return Vec::new() };
     let mut found = Vec::new();
-    let mut compare = |what: &str, is: String, asked: String| {
-        if is != asked {
-            found.push(format!("{what} is {is}, not {asked}: an existing cluster is not changed here"));
+    let mut compare = |what: &str, actual: String, requested: String| {
+        if actual != requested {
+            found.push(format!("{what} is {actual}, not {requested}: this module does not change an existing cluster"));
         }
     };
     if args.links.is_some() {
-        let asked: BTreeMap<u8, String> = by_number(links);
-        compare("the set of links", format!("{:?}", own.links), format!("{asked:?}"));
+        let requested: BTreeMap<u8, String> = by_number(links);
+        compare("the set of links", format!("{:?}", own.links), format!("{requested:?}"));
     }
-    // The defaults are those of a new cluster: an existing one need not have them.
+    // The defaults only apply to a new cluster, so an existing one is not compared with them.
     if args.nodeid != 1 {
-        compare("the node id", own.nodeid.to_string(), args.nodeid.to_string());
+        compare("the node ID", own.nodeid.to_string(), args.nodeid.to_string());
     }
     if args.votes != 1 {
         compare("the number of votes", own.votes.to_string(), args.votes.to_string());
     }
     let conf = cluster.and_then(|cluster| CorosyncConf::parse(&cluster.text).ok());
-    if let (Some(asked), Some(conf)) = (args.token_coefficient, conf) {
-        let is = conf.token_coefficient().map_or("not set".to_owned(), |value| value.to_string());
-        compare("the token coefficient", is, asked.to_string());
+    if let (Some(requested), Some(conf)) = (args.token_coefficient, conf) {
+        let actual = conf.token_coefficient().map_or("not set".to_owned(), |value| value.to_string());
+        compare("the token coefficient", actual, requested.to_string());
     }
     found
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_create`.
+//! The options, return values and documentation of `pve_cluster_create`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use formats::corosync_conf::LinkAddress;
@@ -11,7 +11,7 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
@@ -33,29 +33,29 @@ pub struct Args {
     /// Seconds after which the lock expires, in case the controller dies.
     #[option(default = 60, range = 10..=3600)]
     pub lifetime: u64,
-    /// Corosync links of this node. Link 0 on the address of the node's own name when not given. Every node that joins
-    /// later needs the same link numbers.
+    /// The corosync links of this node. By default, link 0 uses the address that the node's name resolves to. Every
+    /// node that joins later needs the same link numbers.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
-    /// corosync's node id of this node.
+    /// The corosync node ID of this node.
     #[option(default = 1, range = NODE_IDS)]
     pub nodeid: u32,
-    /// Votes of this node in the quorum.
+    /// The number of quorum votes that this node has.
     #[option(default = 1, range = VOTES)]
     pub votes: u32,
-    /// Milliseconds by which every node beyond the second lengthens corosync's token time-out (corosync.conf(5)). Proxmox
-    /// VE 9 writes 125 when not given; older versions take no such option.
+    /// Milliseconds added to corosync's token timeout for each node beyond the second (corosync.conf(5)). Proxmox VE 9
+    /// uses 125 by default. Older versions do not support this option.
     #[option(range = 0..=60000, not_secret)]
     pub token_coefficient: Option<u32>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation. After that, the node is separated again, and the end of corosync's log is in the
-    /// error.
+    /// Timeout for the whole operation, in seconds. When it expires, the node is separated from the cluster again, and
+    /// the error includes the end of the corosync log.
     #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// Wanted state.
+/// The desired state.
 #[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -66,13 +66,13 @@ pub enum State {
     Unlocked,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Runs all checks that only read, and shows corosync.conf as it would be."],
+    check_mode_details: &["Runs all read-only checks and shows the corosync.conf that would be created."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
@@ -84,7 +84,7 @@ const TABLE: Spec = Spec {
         Ret::new(
             "address",
             Kind::Str,
-            &["The address of the node's own name, for O(sddc.pve.pve_cluster_join#module:peer)."],
+            &["The address that the node's name resolves to, for use as O(sddc.pve.pve_cluster_join#module:peer)."],
         )
         .returned("with O(state=present)")
         .sample(r#""10.10.1.21""#),
@@ -95,17 +95,17 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "C(pvecm create) exits 0 on several failures, such as a link address that is not local. Success is what \
-         corosync, /etc/pve and the API show afterwards.",
-        "Runs as a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a connection that \
-         is cut does not stop it; a second run attaches to it.",
-        "Guests on the node are kept: they become guests of the cluster's first node.",
-        "Root's authorised keys are copied to C(/root/.ssh/authorized_keys2) first, so that ssh needs neither \
-         /etc/pve nor quorum.",
+        "C(pvecm create) exits with 0 on several failures, such as a link address that is not local. The module \
+         therefore determines success from the state of corosync, /etc/pve and the API.",
+        "The operation runs in a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a lost \
+         connection does not stop it. A second run attaches to it.",
+        "Existing guests are kept and become guests of the cluster's first node.",
+        "Root's authorised keys are first copied to C(/root/.ssh/authorized_keys2), so that SSH access depends on \
+         neither /etc/pve nor quorum.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Says which node should create the cluster."),
-        SeeAlso::Module("sddc.pve.pve_cluster_join", "Makes the other nodes members."),
+        SeeAlso::Module("sddc.pve.pve_cluster_plan_info", "Determines which node should create the cluster."),
+        SeeAlso::Module("sddc.pve.pve_cluster_join", "Joins the other nodes to the cluster."),
         SeeAlso::Link(
             "pvecm(1)",
             "https://pve.proxmox.com/pve-docs/pvecm.1.html",
@@ -118,9 +118,9 @@ const TABLE: Spec = Spec {
         "pve_cluster_create",
         "Create a Proxmox VE cluster on its first node",
         &[
-            "Creates a cluster of this one node and waits until it is quorate, C(/etc/pve) takes writes and the API answers \
-             with the node's certificate.",
-            "A node that is in the cluster of that name already is left as it is; differences are reported as \
+            "Creates a single-node cluster and waits until it is quorate, C(/etc/pve) is writable and the API \
+             responds with the node's certificate.",
+            "A node that is already in a cluster of that name is not changed, and any differences are reported as \
              warnings. A node that is in another cluster is refused.",
         ],
     )
@@ -131,9 +131,9 @@ const CLUSTER: Ret = Ret::new("cluster", Kind::Str, &["Name of the cluster."]).s
 const CLAIMED_BY_ANOTHER: Ret = Ret::new(
     "claimed_by_another",
     Kind::Bool,
-    &["Whether it failed because another controller keeps this node for a while: try again."],
+    &["Whether the module failed because another controller holds the lock on this node. If so, try again later."],
 )
-.returned("when a claim can't be made, or keeps the cluster from being made");
+.returned("when the lock cannot be taken, or prevents the cluster from being created");
 
 const EXAMPLES: &str = r"- name: Create the cluster on the first node
   sddc.pve.pve_cluster_create:

@@ -1,4 +1,4 @@
-//! Creating a cluster over a fake node: the four promises of a changing module, and its refusals.
+//! Tests cluster creation on a fake node: idempotence, check mode, recovery after a kill, rollback and refusals.
 
 use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::{
@@ -20,7 +20,7 @@ fn call(fake: &Fake, args: Value) -> serde_json::Map<String, Value> {
 }
 
 #[test]
-fn the_first_run_creates_and_the_second_finds_it() {
+fn first_run_creates_the_cluster_and_second_run_changes_nothing() {
     let fake = fresh_node("pve1", "10.88.0.11");
     let first = call(&fake, args());
     assert_eq!(
@@ -42,18 +42,18 @@ fn the_first_run_creates_and_the_second_finds_it() {
 }
 
 #[test]
-fn a_refusal_of_cloud_init_stays_with_the_node_that_has_it() {
+fn cloud_init_root_block_is_not_shared_with_the_cluster() {
     let fake = fresh_node("pve1", "10.88.0.11");
-    let refusal =
+    let block =
         "command=\"echo 'Please login as the user \\\"debian\\\"';exit 142\" ssh-ed25519 AAAAadmin admin\n";
-    fake.write("/etc/pve/priv/authorized_keys", format!("{refusal}{CONTROLLER_KEY}\n"));
+    fake.write("/etc/pve/priv/authorized_keys", format!("{block}{CONTROLLER_KEY}\n"));
     assert_eq!(call(&fake, args())["changed"], true);
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), format!("{CONTROLLER_KEY}\n"));
-    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{refusal}{CONTROLLER_KEY}\n"));
+    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{block}{CONTROLLER_KEY}\n"));
 }
 
 #[test]
-fn an_api_that_is_closed_to_its_own_node_is_not_waited_for() {
+fn api_that_denies_access_to_its_own_node_is_not_waited_for() {
     let fake = fresh_node("pve1", "10.88.0.11");
     fake.write("/etc/default/pveproxy", "ALLOW_FROM=\"192.0.2.1\"\nDENY_FROM=\"all\"\n");
     fake.on_https(|_, exchange| {
@@ -63,12 +63,12 @@ fn an_api_that_is_closed_to_its_own_node_is_not_waited_for() {
     let created = call(&fake, args());
     assert_eq!(created["changed"], true, "{created:?}");
     assert_eq!(created["cluster"], "prod");
-    let message = "not asked, since /etc/default/pveproxy does not let this node in";
+    let message = "not checked, because /etc/default/pveproxy denies access to this node";
     assert!(created["steps"].to_string().contains(message), "{created:?}");
 }
 
 #[test]
-fn a_node_that_another_controller_has_claimed_creates_nothing() {
+fn node_locked_by_another_controller_does_not_create_a_cluster() {
     let fake = fresh_node("pve1", "10.88.0.11");
     let claim = |owner: &str, state: &str| {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
@@ -78,29 +78,29 @@ fn a_node_that_another_controller_has_claimed_creates_nothing() {
         assert_eq!(claimed["changed"], false, "{claimed:?}");
     }
     assert_unchanged(&fake, &before);
-    let others = claim("b", "locked");
-    assert!(others["msg"].as_str().unwrap().contains("another controller"), "{others:?}");
-    assert_eq!(others["claimed_by_another"], true, "{others:?}");
+    let other_owner = claim("b", "locked");
+    assert!(other_owner["msg"].as_str().unwrap().contains("another controller"), "{other_owner:?}");
+    assert_eq!(other_owner["claimed_by_another"], true, "{other_owner:?}");
     for args in [args(), json!({ "cluster_name": "prod", "claim": "b" })] {
         let refused = call(&fake, args);
         assert_eq!(refused["claimed_by_another"], true, "{refused:?}");
     }
-    // Given free by who has it only; and a claim that is over does not count.
+    // Only the owner can release the lock, and a lock that is no longer held does not allow the creation.
     claim("b", "unlocked");
     assert_eq!(call(&fake, args())["failed"], true);
     claim("a", "unlocked");
-    let over = call(&fake, json!({ "cluster_name": "prod", "claim": "a" }));
-    assert!(over["msg"].as_str().unwrap().contains("expired"), "{over:?}");
-    assert_eq!(over["claimed_by_another"], false, "{over:?}");
+    let expired = call(&fake, json!({ "cluster_name": "prod", "claim": "a" }));
+    assert!(expired["msg"].as_str().unwrap().contains("expired"), "{expired:?}");
+    assert_eq!(expired["claimed_by_another"], false, "{expired:?}");
     assert_unchanged(&fake, &before);
     claim("a", "locked");
-    let mut mine = args();
-    mine["claim"] = json!("a");
-    assert_eq!(call(&fake, mine)["changed"], true);
+    let mut owner_args = args();
+    owner_args["claim"] = json!("a");
+    assert_eq!(call(&fake, owner_args)["changed"], true);
 }
 
 #[test]
-fn the_former_states_claimed_and_released_take_and_release_the_lock() {
+fn former_states_claimed_and_released_take_and_release_the_lock() {
     let fake = fresh_node("pve1", "10.88.0.11");
     let set = |owner: &str, state: &str| {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
@@ -112,7 +112,7 @@ fn the_former_states_claimed_and_released_take_and_release_the_lock() {
 }
 
 #[test]
-fn check_mode_shows_corosync_conf_and_touches_nothing() {
+fn check_mode_shows_corosync_conf_and_changes_nothing() {
     let fake = fresh_node("pve1", "10.88.0.11");
     let before = fake::harness::read_tree(&fake.path("/"));
     let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
@@ -123,28 +123,28 @@ fn check_mode_shows_corosync_conf_and_touches_nothing() {
 }
 
 #[test]
-fn killed_at_any_program_a_rerun_converges() {
+fn rerun_converges_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = fresh_node("pve1", "10.88.0.11");
-        let is_over =
+        let has_completed =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let rerun = call(&fake, args());
-        assert_eq!(rerun["cluster"], "prod", "killed at program {number}: {rerun:?}");
+        assert_eq!(rerun["cluster"], "prod", "killed at command {number}: {rerun:?}");
         assert_eq!(call(&fake, args())["changed"], false);
-        if is_over {
-            assert!(number > 3, "only {number} programs were killed");
+        if has_completed {
+            assert!(number > 3, "the run was killed at only {number} commands");
             break;
         }
     }
 }
 
 #[test]
-fn a_cluster_that_others_have_joined_since_is_not_taken_apart() {
+fn creation_is_not_rolled_back_after_other_nodes_have_joined() {
     let killed = |number| {
         let fake = fresh_node("pve1", "10.88.0.11");
-        let is_over =
+        let has_completed =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
-        (!is_over).then_some(fake)
+        (!has_completed).then_some(fake)
     };
     let fake = (1..).map_while(killed).last().unwrap();
     let conf = conf_with_second_node().replace("oracle", "prod");
@@ -158,7 +158,7 @@ fn a_cluster_that_others_have_joined_since_is_not_taken_apart() {
 }
 
 #[test]
-fn a_cluster_without_quorum_is_separated_again_and_corosync_is_quoted() {
+fn creation_without_quorum_is_rolled_back_and_reports_the_corosync_log() {
     let fake = fresh_node("pve1", "10.88.0.11");
     let before = state(&fake);
     fake.on(|_, cmd| {
@@ -173,23 +173,23 @@ fn a_cluster_without_quorum_is_separated_again_and_corosync_is_quoted() {
 }
 
 #[test]
-fn the_controllers_key_is_kept_where_pmxcfs_does_not_own_it() {
+fn controller_key_is_kept_outside_pmxcfs() {
     let fake = fresh_node("pve1", "10.88.0.11");
     call(&fake, args());
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{CONTROLLER_KEY}\n"));
 }
 
 #[test]
-fn what_cannot_be_is_refused_before_anything_changes() {
+fn invalid_arguments_are_refused_before_anything_changes() {
     let cases = [
-        (json!({"cluster_name": "a_b"}), "has other characters"),
+        (json!({"cluster_name": "a_b"}), "contains invalid characters"),
         (
             json!({"links": [{"number": 0, "address": "10.88.0.99"}]}),
-            "10.88.0.99 of link 0 is on no interface",
+            "10.88.0.99 of link 0 is not configured on any interface",
         ),
         (
             json!({"links": [{"number": 0, "address": "10.88.0.11"}, {"number": 1, "address": "10.88.0.11"}]}),
-            "given to two links",
+            "used for two links",
         ),
         (json!({"nodeid": 0}), "option \"nodeid\" is 0: it must be from 1 to 4294967295"),
         (json!({"timeout": -1}), "option \"timeout\" is -1: it must be from 1 to 86400"),
@@ -208,7 +208,7 @@ fn what_cannot_be_is_refused_before_anything_changes() {
 }
 
 #[test]
-fn a_member_of_another_cluster_is_refused_and_differences_are_warnings() {
+fn member_of_another_cluster_is_refused_and_differences_are_warnings() {
     let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     let result = call(&fake, args());
@@ -216,10 +216,10 @@ fn a_member_of_another_cluster_is_refused_and_differences_are_warnings() {
         result["msg"].as_str().unwrap().contains("a member of another cluster, \"oracle\""),
         "{result:?}"
     );
-    let wanted = json!({"cluster_name": "oracle", "nodeid": 7, "token_coefficient": 650});
-    let outcome = run_module(run, &fake.node(), &invocation(&MODULE, wanted)).unwrap();
+    let requested = json!({"cluster_name": "oracle", "nodeid": 7, "token_coefficient": 650});
+    let outcome = run_module(run, &fake.node(), &invocation(&MODULE, requested)).unwrap();
     assert!(!outcome.changed);
-    assert!(outcome.warnings[0].starts_with("the node id is 1, not 7"), "{:?}", outcome.warnings);
+    assert!(outcome.warnings[0].starts_with("the node ID is 1, not 7"), "{:?}", outcome.warnings);
     assert!(
         outcome.warnings[1].starts_with("the token coefficient is 125, not 650"),
         "{:?}",

@@ -15,9 +15,9 @@ use operation::Operation;
 use serde_json::{Value, json};
 use tools::names;
 
-use crate::belongings::{self, BACKUP_DIR, References, Settings};
+use crate::local_config::{self, BACKUP_DIR, References, Settings};
 use crate::credential::seal;
-use crate::effects;
+use crate::side_effects;
 use crate::guests::{GuestImport, Scope, staging};
 use crate::join::{self, JoinMethod, Request, is_complete, stopped_evidence};
 use plan::Plan;
@@ -128,21 +128,21 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let (own, references) = match plan {
         Plan::Finish => (Settings::new(), References::new()),
-        _ => (import.left_behind(&belongings::settings_with_digests(node)?), belongings::references(node)?),
+        _ => (import.left_behind(&local_config::settings_with_digests(node)?), local_config::references(node)?),
     };
     let diffs = |outcome: Outcome| match outcome.diff(preview.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
-        outcome => outcome.diff(Diff::text(SIDE_EFFECTS, "", effects::OF_JOIN.concat())),
+        outcome => outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effects::ON_JOIN.concat())),
     };
     let Some(how) = how.filter(|_| !is_check) else {
         let msg = match plan {
             Plan::Finish => format!("node {name:?} is already a member of {cluster:?}, and its join would be completed"),
             _ => {
-                let lost = belongings::lost(&own, None)
+                let lost = local_config::lost(&own, None)
                     .map(|lost| format!(" and lose {lost}; a copy would be kept in {BACKUP_DIR}"));
                 let first =
                     format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default());
-                let consequences = belongings::consequences(&own, None, &references).into_iter();
+                let consequences = local_config::consequences(&own, None, &references).into_iter();
                 Vec::from_iter([first].into_iter().chain(consequences).chain(import.warnings)).join("; ")
             }
         };
@@ -167,7 +167,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     // If guests are imported, the import produces this report itself.
     if import.guests.is_empty() {
-        session.warnings.extend(belongings::report(node, &name, &own, &references));
+        session.warnings.extend(local_config::report(node, &name, &own, &references));
     }
     Ok(with_membership(diffs(session.outcome(true, msg)), &result))
 }

@@ -1,4 +1,4 @@
-//! `pve_cluster_links`: makes corosync's links those that are named, while the cluster runs.
+//! `pve_cluster_links`: changes the corosync links of a running cluster.
 
 pub mod spec;
 
@@ -12,21 +12,21 @@ use module_support::session::Session;
 use operation::Operation;
 
 use super::pve_inventory_info;
-use crate::links::{self, Change, Request, Seen};
+use crate::links::{self, Change, Request, LinkStatus};
 use crate::plan;
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let (cluster_name, networks) = (args.cluster_name, plan::links::parse_networks(args.link_networks)?);
-    let written = pve_inventory_info::hosts(args.hosts)?;
-    // Only what somebody has named moves a link: none of the defaults of a node that joins.
-    let named = hosts::nodes(&written, &cluster_name).into_iter().zip(written);
-    let nodes = Vec::from_iter(named.map(|(node, host)| DesiredNode {
+    let entries = pve_inventory_info::hosts(args.hosts)?;
+    // Only explicit settings may move a link, so the defaults for a joining node are discarded.
+    let specified = hosts::nodes(&entries, &cluster_name).into_iter().zip(entries);
+    let nodes = Vec::from_iter(specified.map(|(node, host)| DesiredNode {
         links: host.links,
         address: String::new(),
         ..node
@@ -37,41 +37,41 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let what = format!("the links of {cluster_name:?} were not changed");
-    let seen = session.inspect("ask every member for its links", |node| links::look(node, &cluster_name))?;
-    let wanted = links::wanted(&seen.conf, &seen.running.links, &nodes, &networks)
-        .map_err(|faults| session.refusal(&what, &faults))?;
-    let changes = session.inspect("order the changes", |_| seen.running.changes(&wanted))?;
-    let is_due = !changes.is_empty() || seen.is_rejected;
+    let status = session.inspect("ask every member for its links", |node| links::inspect(node, &cluster_name))?;
+    let desired = links::desired_links(&status.conf, &status.running.links, &nodes, &networks)
+        .map_err(|problems| session.refusal(&what, &problems))?;
+    let changes = session.inspect("order the changes", |_| status.running.changes(&desired))?;
+    let has_changes = !changes.is_empty() || status.is_rejected;
     let steps = Vec::from_iter(changes.iter().map(Change::to_string));
     let steps =
-        if steps.is_empty() { "corosync.conf gets the links that run".to_owned() } else { steps.join(", ") };
-    let msg = match (is_due, is_check) {
+        if steps.is_empty() { "update corosync.conf to match the links in use".to_owned() } else { steps.join(", ") };
+    let msg = match (has_changes, is_check) {
         (false, _) => {
-            session.unfinished.clone().unwrap_or(format!("{cluster_name:?} has the links that are named"))
+            session.unfinished.clone().unwrap_or(format!("{cluster_name:?} already has the requested links"))
         }
-        (true, true) => format!("the links of {cluster_name:?} would change: {steps}"),
+        (true, true) => format!("the links of {cluster_name:?} would be changed: {steps}"),
         (true, false) => {
-            let armed = links::armed(node, &seen.conf)?.join(", ");
+            let armed = links::ha_armed_members(node, &status.conf)?.join(", ");
             if !armed.is_empty() {
-                let fault = format!("high availability is armed on {armed}: disarm it first (pve_ha_disarm)");
-                return Err(session.refusal(&what, &[fault]));
+                let problem = format!("HA is armed on {armed}: disarm it first with pve_ha_disarm");
+                return Err(session.refusal(&what, &[problem]));
             }
             session.perform(Request {
                 cluster_name: cluster_name.clone(),
-                former: seen.running.links.clone(),
-                wanted: wanted.clone(),
-                config_version: seen.conf.config_version().unwrap_or_default(),
+                former: status.running.links.clone(),
+                wanted: desired.clone(),
+                config_version: status.conf.config_version().unwrap_or_default(),
             })?;
-            format!("the links of {cluster_name:?} have changed: {steps}")
+            format!("the links of {cluster_name:?} were changed: {steps}")
         }
     };
-    let has_settled = session.unfinished.is_some() || session.attached.is_some();
-    let outcome = described(session.outcome(is_due || has_settled, msg), &seen, &wanted, &changes)
-        .with("is_due", is_check && (is_due || has_settled));
-    Ok(if is_due { outcome.diff(diff(&seen, &wanted, changes.len().max(1))) } else { outcome })
+    let has_recovered = session.unfinished.is_some() || session.attached.is_some();
+    let outcome = with_link_results(session.outcome(has_changes || has_recovered, msg), &status, &desired, &changes)
+        .with("is_due", is_check && (has_changes || has_recovered));
+    Ok(if has_changes { outcome.diff(diff(&status, &desired, changes.len().max(1))) } else { outcome })
 }
 
-fn described(outcome: Outcome, seen: &Seen, wanted: &Links, changes: &[Change]) -> Outcome {
+fn with_link_results(outcome: Outcome, status: &LinkStatus, desired: &Links, changes: &[Change]) -> Outcome {
     let mut new_links = BTreeMap::<&String, Vec<DesiredLink>>::new();
     for change in changes {
         let Change::Add(number, link) = change else { continue };
@@ -84,18 +84,18 @@ fn described(outcome: Outcome, seen: &Seen, wanted: &Links, changes: &[Change]) 
         }
     }
     let addresses =
-        seen.running.links.values().chain(wanted.values()).flat_map(|link| link.addresses.values());
+        status.running.links.values().chain(desired.values()).flat_map(|link| link.addresses.values());
     outcome
         .with("changes", Vec::from_iter(changes.iter().map(Change::to_string)))
         .with("new_links", new_links)
         .with("addresses", BTreeSet::from_iter(addresses))
 }
 
-fn diff(seen: &Seen, wanted: &Links, writes: usize) -> Diff {
-    let mut after = seen.conf.clone();
-    after.set_links(wanted);
+fn diff(status: &LinkStatus, desired: &Links, writes: usize) -> Diff {
+    let mut after = status.conf.clone();
+    after.set_links(desired);
     (0..writes).for_each(|_| _ = after.increase_version());
-    Diff::text(SHARED_CONF, seen.conf.render(), after.render())
+    Diff::text(SHARED_CONF, status.conf.render(), after.render())
 }
 
 #[cfg(test)]

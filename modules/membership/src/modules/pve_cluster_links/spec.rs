@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_links`.
+//! The options, return values and documentation of `pve_cluster_links`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -13,76 +13,79 @@ use serde_json::{Map, Value};
 
 use crate::modules::pve_inventory_info::spec::HostEntry;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All members, each with its links. A link that no member names is removed, except link 0. An address or a priority
-    /// that is not named stays as it is; the priority 0 removes one. With O(hosts[].info), an address that the member lacks is
-    /// refused.
+    /// All members, each with its links. A link that is not specified for any member is removed, except for link 0. An
+    /// address or priority that is not specified is left unchanged, and priority 0 removes the priority. If
+    /// O(hosts[].info) is given, an address that is not configured on the member is refused.
     #[option(most = limits::NODES)]
     pub hosts: Vec<HostEntry>,
-    /// Network of each link by its number, as in V({1: 10.10.2.0/24}). Each member takes the one address that its
-    /// O(hosts[].info) has there.
+    /// The network of each link, keyed by link number, for example V({1: 10.10.2.0/24}). Each member uses its only
+    /// address in that network, according to O(hosts[].info).
     pub link_networks: Option<Map<String, Value>>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for all changes. After that they are undone.
+    /// Timeout for all changes, in seconds. When it expires, the changes are rolled back.
     #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Asks every member for its links, and shows the changes and corosync.conf in the end.",
+        "Queries the links of every member, and shows the changes and the resulting corosync.conf.",
     ],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("changes", Kind::List, &["The changes of corosync.conf, in their order."])
+        Ret::new("changes", Kind::List, &["The changes to corosync.conf, in order."])
             .elements(Kind::Str)
             .sample(r#"["remove link 0", "add link 0"]"#),
-        Ret::new("is_due", Kind::Bool, &["Whether anything is still to be changed, as in check mode."]),
+        Ret::new("is_due", Kind::Bool, &["Whether changes are still pending, which is only the case in check mode."]),
         Ret::new(
             "new_links",
             Kind::Dict,
-            &["The links that each member gets on the way, as M(sddc.pve.pve_link_probe) takes them."],
+            &["The links that are added to each member, including temporary ones, in the format that \
+                 M(sddc.pve.pve_link_probe) accepts."],
         )
         .sample(r#"{"node1": [{"number": 0, "address": "10.10.3.21"}]}"#),
-        Ret::new("addresses", Kind::List, &["All addresses of the former and the new links."])
+        Ret::new("addresses", Kind::List, &["All addresses of the previous and the new links."])
             .elements(Kind::Str),
         ATTACHED,
         OPERATION,
-        Ret::new("rolled_back", Kind::Bool, &["The cluster has its former links again."])
-            .returned("on failure of a change"),
+        Ret::new("rolled_back", Kind::Bool, &["Whether the previous links were restored."])
+            .returned("when a change fails"),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "Run it on one member. It asks the others over the ssh that Proxmox VE has between members.",
-        "It refuses while a member is offline, and while high availability is armed: M(sddc.pve.pve_ha_disarm).",
-        "Runs as a transient systemd unit with a journal, so it is finished or undone also when the connection is cut.",
-        "The role P(sddc.pve.links#role) also opens the ports, measures the new links first, and disarms high availability.",
+        "Run this module on one member. It queries the other members over the SSH access that Proxmox VE sets up \
+         between them.",
+        "The module refuses to change links while a member is offline or HA is armed. See M(sddc.pve.pve_ha_disarm).",
+        "The operation runs in a transient systemd unit with a journal, so it is completed or rolled back even if \
+         the connection is lost.",
+        "The role P(sddc.pve.links#role) also opens the ports, measures the new links first and disarms HA.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Gives the nodes their addresses.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Configures the addresses on the nodes.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_cluster_links",
-        "Change corosync's links of a running Proxmox VE cluster",
+        "Change the corosync links of a running Proxmox VE cluster",
         &[
-            "Adds, removes and moves links, and changes their priorities, without a restart of corosync. A working link remains at \
-             every moment, and each change is proven on every member before the next.",
-            "corosync takes no new address on a link that runs. So a link moves by being removed and added again; the only link \
-             moves beside a spare one.",
+            "Adds, removes and moves links, and changes their priorities, without restarting corosync. A working \
+             link remains at all times, and each change is verified on every member before the next one is made.",
+            "corosync does not accept a new address for an active link, so a link is moved by removing it and adding \
+             it again. If it is the only link, a temporary link carries the traffic in the meantime.",
         ],
     )
 };

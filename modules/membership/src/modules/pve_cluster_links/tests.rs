@@ -1,4 +1,5 @@
-//! Links of a fake cluster of three: the promises of a changing module, its refusals, and the way back.
+//! Tests link changes on a fake three-node cluster: idempotence, check mode, recovery after a kill, rollback and
+//! refusals.
 
 use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
@@ -12,7 +13,7 @@ fn cluster() -> Fake {
     Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"))
 }
 
-/// Each link in a network, as 89 for 10.89.0.0/24.
+/// Returns module arguments from pairs of link number and network, where 89 stands for 10.89.0.0/24.
 fn args(links: &[(u8, u8)]) -> Value {
     let host = |id: u8| {
         let link = |(number, network): &(u8, u8)| json!({"number": number, "address": format!("10.{network}.0.1{id}")});
@@ -25,7 +26,7 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
 }
 
-/// The links of pve2 in the cluster's file.
+/// Describes the links of pve2 in /etc/pve/corosync.conf.
 fn links(fake: &Fake) -> String {
     let conf = CorosyncConf::parse(&fake.machine().read(SHARED_CONF)).unwrap();
     assert_eq!(conf.problems(), [""; 0]);
@@ -37,16 +38,16 @@ fn links(fake: &Fake) -> String {
 }
 
 #[test]
-fn links_are_added_moved_and_removed_once_and_a_priority_that_is_not_named_stays() {
+fn link_changes_are_idempotent_and_keep_an_unspecified_priority() {
     let fake = cluster();
     let mut second = args(&[(1, 89)]);
     second["hosts"][1]["links"][0]["priority"] = json!(20);
     let before = state(&fake);
-    let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, second.clone()), true)));
+    let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, second.clone()), true)));
     assert_eq!(
-        foretold["new_links"]["pve3"],
+        preview["new_links"]["pve3"],
         json!([{"number": 1, "address": "10.89.0.13"}]),
-        "{foretold:?}"
+        "{preview:?}"
     );
     assert_unchanged(&fake, &before);
     for (args, after) in [
@@ -62,20 +63,20 @@ fn links_are_added_moved_and_removed_once_and_a_priority_that_is_not_named_stays
 }
 
 #[test]
-fn a_link_that_two_other_members_do_not_get_is_undone() {
+fn link_that_does_not_connect_two_other_members_is_rolled_back() {
     let fake = cluster();
     fake.on(|machine, cmd| {
-        // Only pve2 misses pve3 there.
+        // On the new link, only pve2 cannot reach pve3.
         machine.down_links = cmd.line().contains("HostKeyAlias=pve2").then_some((1, 3)).into_iter().collect();
         None
     });
     let result = call(&fake, args(&[(0, 90)]));
-    assert!(result["msg"].to_string().contains("pve2 does not reach pve3"), "{result:?}");
+    assert!(result["msg"].to_string().contains("pve2 cannot reach pve3"), "{result:?}");
     assert_eq!((&result["rolled_back"], links(&fake).as_str()), (&json!(true), "0 10.88.0.12 0"));
 }
 
 #[test]
-fn nothing_more_is_written_and_no_success_is_reported_once_a_member_is_offline() {
+fn operation_stops_writing_and_fails_when_a_member_goes_offline() {
     let fake = cluster();
     fake.on(|machine, _| {
         if machine.read(SHARED_CONF).contains("ring1_addr") {
@@ -84,7 +85,7 @@ fn nothing_more_is_written_and_no_success_is_reported_once_a_member_is_offline()
         None
     });
     let result = call(&fake, args(&[(0, 90)]));
-    assert!(result["msg"].to_string().contains("pve3 not online"), "{result:?}");
+    assert!(result["msg"].to_string().contains("offline members (pve3)"), "{result:?}");
     assert_eq!(
         (&result["rolled_back"], links(&fake).as_str()),
         (&json!(false), "0 10.88.0.12 0, 1 10.90.0.12 0")
@@ -92,17 +93,17 @@ fn nothing_more_is_written_and_no_success_is_reported_once_a_member_is_offline()
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_with_the_links_and_their_priority() {
+fn rerun_reaches_the_desired_links_and_priority_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = cluster();
-        let mut ranked = args(&[(0, 88)]);
-        ranked["hosts"][0]["links"][0]["priority"] = json!(7);
-        call(&fake, ranked);
+        let mut with_priority = args(&[(0, 88)]);
+        with_priority["hosts"][0]["links"][0]["priority"] = json!(7);
+        call(&fake, with_priority);
         let moved = invocation(&MODULE, args(&[(0, 90)]));
-        let ended = killed_at(&fake, number, |node| run_module(run, node, &moved));
+        let completed = killed_at(&fake, number, |node| run_module(run, node, &moved));
         let again = call(&fake, args(&[(0, 90)]));
         assert_eq!(links(&fake), "0 10.90.0.12 7", "{number}: {again:?}");
-        if ended.is_some() {
+        if completed.is_some() {
             assert!(number > 16, "{number}");
             break;
         }
@@ -110,10 +111,10 @@ fn killed_at_any_program_the_next_run_ends_with_the_links_and_their_priority() {
 }
 
 #[test]
-fn what_can_not_work_is_refused_and_changes_nothing() {
-    type Spoil = fn(&Fake, &mut Value);
-    let cases: [(Spoil, &str); 8] = [
-        (|fake, _| fake.machine().online = Some(["pve2".to_owned()].into()), "pve3 not online"),
+fn invalid_changes_are_refused_and_change_nothing() {
+    type Modify = fn(&Fake, &mut Value);
+    let cases: [(Modify, &str); 8] = [
+        (|fake, _| fake.machine().online = Some(["pve2".to_owned()].into()), "offline members (pve3)"),
         (|fake, _| _ = fake.machine().stale_config_versions.insert(2, 1), "different versions"),
         (
             |fake, _| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"mode":"active","state":"active"}"#),
@@ -125,21 +126,21 @@ fn what_can_not_work_is_refused_and_changes_nothing() {
         (|_, args| args["hosts"][2]["links"][0]["address"] = json!("10.88.0.12"), "address 10.88.0.12 of"),
         (|_, args| args["hosts"][2]["info"] = json!({"node": "pve3"}), "pve3 does not have 10.89.0.13"),
     ];
-    for (spoil, words) in cases {
+    for (modify, expected) in cases {
         let (fake, mut args) = (cluster(), args(&[(1, 89)]));
-        spoil(&fake, &mut args);
+        modify(&fake, &mut args);
         let before = state(&fake);
         let result = call(&fake, args);
-        assert!(result["failed"] == true && result["msg"].to_string().contains(words), "{words}: {result:?}");
+        assert!(result["failed"] == true && result["msg"].to_string().contains(expected), "{expected}: {result:?}");
         assert_unchanged(&fake, &before);
     }
 }
 
 #[test]
-fn an_inventory_that_names_no_link_removes_none() {
+fn inventory_without_links_removes_no_link() {
     let fake = cluster();
     assert_eq!(call(&fake, args(&[]))["changed"], false);
     call(&fake, args(&[(1, 89)]));
-    assert!(call(&fake, args(&[]))["msg"].to_string().contains("names no link"));
+    assert!(call(&fake, args(&[]))["msg"].to_string().contains("specifies no links"));
     assert_eq!(links(&fake), "0 10.88.0.12 0, 1 10.89.0.12 0");
 }

@@ -1,4 +1,4 @@
-//! `pve_cluster_quorum`: takes members that are gone for good out of a cluster that has no quorum without them.
+//! `pve_cluster_quorum`: restores quorum by removing permanently lost members from a cluster.
 
 pub mod spec;
 
@@ -13,38 +13,38 @@ use module_support::comma_list;
 use module_support::steps::Steps;
 use tools::names;
 
-use crate::recovery::gone::{self, Plan};
+use crate::recovery::lost_members::{self, Plan};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = go_on(node, &args, is_check, &mut steps);
-    steps.finish(node, ended)
+    let result = restore_quorum(node, &args, is_check, &mut steps);
+    steps.finish(node, result)
 }
 
-fn go_on(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let (cluster, gone) = (&args.cluster_name, comma_list::split(&args.gone));
-    let refusal = |faults: Vec<String>| format!("nothing has changed:\n- {}", faults.join("\n- "));
-    let own = gone::settled(node, &gone)?;
+    let refusal = |problems: Vec<String>| format!("nothing was changed:\n- {}", problems.join("\n- "));
+    let own = lost_members::gather_stable_facts(node, &gone)?;
     let plan =
-        gone::plan(cluster, &own, &args.nodes, &gone).map_err(|faults| anyhow::anyhow!(refusal(faults)))?;
+        lost_members::plan(cluster, &own, &args.nodes, &gone).map_err(|problems| anyhow::anyhow!(refusal(problems)))?;
     let survivors = Vec::from_iter(plan.after.nodes().into_iter().map(|member| member.name));
-    let members = format!("{cluster:?} has the members {}", survivors.join(", "));
-    if !survivors.contains(&own.node) || !plan.is_due(node)? {
+    let members = format!("{cluster:?} consists of {}", survivors.join(", "));
+    if !survivors.contains(&own.node) || !plan.has_changes(node)? {
         return Ok(Outcome::unchanged(members).with("survivors", survivors));
     }
-    let answers = plan.answers(node, &args.nodes);
-    ensure!(answers.is_empty(), refusal(answers));
+    let reachable = plan.still_reachable(node, &args.nodes);
+    ensure!(reachable.is_empty(), refusal(reachable));
     let diff = Diff::text(SHARED_CONF, plan.before.render(), plan.after.render());
     let outcome = |msg: String| Outcome::changed(msg).with("survivors", &survivors).diff(diff);
     if is_check {
-        return Ok(outcome(format!("{} would go on without {}", survivors.join(", "), gone.join(", "))));
+        return Ok(outcome(format!("{} would continue without {}", survivors.join(", "), gone.join(", "))));
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
@@ -55,30 +55,31 @@ fn go_on(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow:
         ..Entry::about(cluster, gone.clone())
     };
     let is_quorate = args.audit.record_result(node, entry, applied, &mut steps.warnings)?;
-    // The members are given up, whether or not their guests can be listed.
-    steps.warnings.extend(left_to_do(node, &plan, &gone).unwrap_or_else(|error| vec![format!("{error:#}")]));
+    // The members have already been removed, so a failure to list their guests is only a warning.
+    steps.warnings.extend(follow_up_notes(node, &plan, &gone).unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(outcome(if is_quorate {
-        format!("{members}, and quorum")
+        format!("{members} and has quorum")
     } else {
-        format!("{members}; not all are ready")
+        format!("{members} but does not have quorum yet")
     }))
 }
 
-fn left_to_do(node: &Node, plan: &Plan, gone: &[String]) -> anyhow::Result<Vec<String>> {
+fn follow_up_notes(node: &Node, plan: &Plan, gone: &[String]) -> anyhow::Result<Vec<String>> {
     let mut notes = Vec::new();
     for name in gone {
         let guests = Vec::from_iter(observe::guests(node, name)?.iter().map(u32::to_string)).join(", ");
         if !guests.is_empty() {
             notes.push(format!(
-                "{name} had the guests {guests}. High availability recovers its own; move the others out of /etc/pve/nodes/{name}"
+                "{name} hosted the guests {guests}: HA recovers those that it manages; move the others out of \
+                 /etc/pve/nodes/{name}"
             ));
         }
     }
     if plan.before.has_qdevice() && !plan.after.has_qdevice() {
-        notes.push("the quorum device was taken out: sddc.pve.qdevice sets it up again".to_owned());
+        notes.push("the quorum device was removed: run sddc.pve.qdevice to set it up again".to_owned());
     }
     if tools::ceph::is_used(node)? {
-        notes.push("Ceph has a quorum of its own, which this does not restore: see \"ceph -s\"".to_owned());
+        notes.push("Ceph has its own quorum, which this does not restore: check it with \"ceph -s\"".to_owned());
     }
     Ok(notes)
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_quorum`.
+//! The options, return values and documentation of `pve_cluster_quorum`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -9,54 +9,57 @@ use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All nodes of the cluster, with the facts of those that could be asked.
+    /// All nodes of the cluster, with facts for those that were reachable.
     #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// Names of the members that are gone for good.
+    /// The names of the members that are permanently lost.
     pub gone: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for this node's part.
+    /// Timeout for the changes on this node, in seconds.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Refuses as a real run does, and shows corosync.conf as it would be."],
+    check_mode_details: &["Runs the same checks as a real run and shows the resulting corosync.conf."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("survivors", Kind::List, &["Names of the nodes that the cluster lists afterwards."])
+        Ret::new("survivors", Kind::List, &["The names of the nodes that remain in corosync.conf."])
             .elements(Kind::Str),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "Run it on every survivor, first in check mode: each tries the addresses of those that are gone.",
-        "B(A node that is only cut off looks the same.) If it runs on, both parts start the same guests.",
-        "The files of those nodes stay in C(/etc/pve/nodes), with the configuration of their guests. A quorum device is taken out.",
+        "Run this module on every surviving member, first in check mode. Each survivor tries to connect to the \
+         addresses of the lost members.",
+        "B(A node that is only isolated by a network failure looks the same as a lost one.) If it is still running, \
+         both partitions start the same guests.",
+        "The files of the lost members, including their guest configurations, remain in C(/etc/pve/nodes). Any \
+         quorum device is removed.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node while there is quorum.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_member", "Removes a node from a cluster that has quorum.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_cluster_quorum",
-        "Give the survivors of a Proxmox VE cluster their quorum back",
+        "Restore quorum for the surviving members of a Proxmox VE cluster",
         &[
-            "Takes members that are gone for good out of a cluster that has no quorum without them. It refuses if one of them \
-           answers, or if another member does not.",
+            "Removes permanently lost members from a cluster that has no quorum without them. The module refuses if \
+             one of them responds, or if any other member does not.",
         ],
     )
 };
@@ -65,7 +68,7 @@ const EXAMPLES: &str = r#"- name: Gather the facts of the survivor
   sddc.pve.pve_cluster_info:
   register: node
 
-- name: Go on without the two others
+- name: Continue without the two lost members
   sddc.pve.pve_cluster_quorum:
     cluster_name: sddc-cluster
     nodes:

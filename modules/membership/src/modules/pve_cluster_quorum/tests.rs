@@ -1,4 +1,4 @@
-//! One of three is left.
+//! Tests restoring quorum when only one of three members is left.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::{Fake, Port, golden};
@@ -11,35 +11,35 @@ fn member(name: &str, online: &[&str]) -> Fake {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member(name, &format!("10.88.0.1{}", &name[3..]), &conf);
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
-    for place in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
-        fake.machine().ports.insert(place.parse().unwrap(), Port::Silent);
+    for endpoint in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
+        fake.machine().ports.insert(endpoint.parse().unwrap(), Port::Silent);
     }
     fake.node().sleep(Duration::ZERO);
     fake
 }
 
-fn call(answering: &[&Fake], gone: &str, is_check: bool) -> Map<String, Value> {
-    let described = |fake: &&Fake| {
+fn call(responding: &[&Fake], gone: &str, is_check: bool) -> Map<String, Value> {
+    let node_entry = |fake: &&Fake| {
         let facts = gather(&fake.node(), Duration::from_secs(1));
         json!({"name": facts.node, "address": facts.address, "info": facts})
     };
-    let nodes = Vec::from_iter(answering.iter().map(described));
+    let nodes = Vec::from_iter(responding.iter().map(node_entry));
     let mut call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [gone]}));
     call.check_mode = is_check;
-    fields(run_module(run, &answering[0].node(), &call))
+    fields(run_module(run, &responding[0].node(), &call))
 }
 
 #[test]
-fn the_survivor_gets_quorum_once_and_keeps_the_guests_of_the_others() {
+fn survivor_regains_quorum_and_keeps_the_guests_of_the_lost_members() {
     let fake = member("pve1", &[]);
     fake.machine().put_guest(102, "qemu", "pve2", "memory: 64\n");
     let before = read_tree(&fake.path("/"));
-    assert_eq!(call(&[&fake], "pve2,pve3", true)["msg"], "pve1 would go on without pve2, pve3");
+    assert_eq!(call(&[&fake], "pve2,pve3", true)["msg"], "pve1 would continue without pve2, pve3");
     assert!(before == read_tree(&fake.path("/")));
 
     let result = call(&[&fake], "pve2,pve3", false);
-    assert_eq!(result["msg"], "\"oracle\" has the members pve1, and quorum");
-    assert!(result["warnings"].to_string().contains("pve2 had the guests 102"), "{result:?}");
+    assert_eq!(result["msg"], "\"oracle\" consists of pve1 and has quorum");
+    assert!(result["warnings"].to_string().contains("pve2 hosted the guests 102"), "{result:?}");
     let conf = observe::shared_conf(&fake.node()).unwrap().unwrap();
     assert_eq!((conf.nodes().len(), conf.config_version()), (1, Some(4)));
     assert!(fake.path("/etc/pve/nodes/pve2/qemu-server/102.conf").exists());
@@ -47,7 +47,7 @@ fn the_survivor_gets_quorum_once_and_keeps_the_guests_of_the_others() {
 }
 
 #[test]
-fn a_run_that_was_killed_while_corosync_was_down_is_finished() {
+fn rerun_completes_a_run_that_was_killed_while_corosync_was_stopped() {
     let fake = member("pve1", &[]);
     let mut is_first = true;
     fake.on(move |_, cmd| {
@@ -58,31 +58,31 @@ fn a_run_that_was_killed_while_corosync_was_down_is_finished() {
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| call(&[&fake], "pve2,pve3", false)))
             .is_err()
     );
-    assert_eq!(call(&[&fake], "pve2,pve3", false)["msg"], "\"oracle\" has the members pve1, and quorum");
+    assert_eq!(call(&[&fake], "pve2,pve3", false)["msg"], "\"oracle\" consists of pve1 and has quorum");
 }
 
 #[test]
-fn it_refuses_unless_exactly_the_named_are_silent_and_quorum_is_lost() {
+fn refuses_unless_quorum_is_lost_and_exactly_the_given_members_are_offline() {
     let (alone, second, pair) = (member("pve1", &[]), member("pve2", &[]), member("pve1", &["pve2"]));
     let reachable = member("pve1", &[]);
     reachable.machine().ports.insert("10.88.0.13:22".parse().unwrap(), Port::Open);
     let cases: [(&[&Fake], &str, &str); 5] = [
-        (&[&alone, &second], "pve2,pve3", "pve2 answers, so it is not gone"),
-        (&[&alone], "pve2,pve4", "pve3 is not named as gone"),
-        (&[&pair], "pve2,pve3", "corosync of pve1 sees pve2 online"),
+        (&[&alone, &second], "pve2,pve3", "pve2 is reachable, so it is not lost"),
+        (&[&alone], "pve2,pve4", "pve3 is not specified as lost"),
+        (&[&pair], "pve2,pve3", "corosync on pve1 reports pve2 as online"),
         (&[&pair, &second], "pve3", "the cluster has quorum"),
-        (&[&reachable], "pve2,pve3", "pve3 answers at 10.88.0.13 port 22"),
+        (&[&reachable], "pve2,pve3", "pve3 still responds at 10.88.0.13 port 22"),
     ];
-    for (answering, gone, words) in cases {
-        let before = read_tree(&answering[0].path("/"));
-        let result = call(answering, gone, false);
-        assert!(result["failed"] == true && result["msg"].to_string().contains(words), "{result:?}");
-        assert!(before == read_tree(&answering[0].path("/")), "{words}");
+    for (responding, gone, expected) in cases {
+        let before = read_tree(&responding[0].path("/"));
+        let result = call(responding, gone, false);
+        assert!(result["failed"] == true && result["msg"].to_string().contains(expected), "{result:?}");
+        assert!(before == read_tree(&responding[0].path("/")), "{expected}");
     }
 }
 
 #[test]
-fn members_that_were_lost_a_moment_ago_are_missed_in_time() {
+fn waits_for_corosync_to_notice_recently_lost_members() {
     let fake = member("pve1", &["pve2", "pve3"]);
     let lost = fake.machine().clock + Duration::from_secs(11);
     fake.on(move |machine, _| {
@@ -91,5 +91,5 @@ fn members_that_were_lost_a_moment_ago_are_missed_in_time() {
         }
         None
     });
-    assert_eq!(call(&[&fake], "pve2,pve3", false)["msg"], "\"oracle\" has the members pve1, and quorum");
+    assert_eq!(call(&[&fake], "pve2,pve3", false)["msg"], "\"oracle\" consists of pve1 and has quorum");
 }

@@ -1,4 +1,4 @@
-//! `pve_cluster_recover`: what is wrong with a cluster, and those remedies of it that are safe on this node.
+//! `pve_cluster_recover`: diagnoses a cluster and applies the safe remedies on this node.
 
 pub mod spec;
 
@@ -13,17 +13,17 @@ use module_support::audit::{AuditPolicy, Entry};
 use module_support::steps::Steps;
 use tools::names;
 
-use crate::recovery::{self, Picture};
+use crate::recovery::{self, Diagnosis};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What this node does itself.
-const OWN: [Action; 5] = [Action::Settle, Action::Adopt, Action::Reload, Action::Start, Action::Restart];
+/// The remedies that this module applies on the affected node itself.
+const LOCAL_ACTIONS: [Action; 5] = [Action::Settle, Action::Adopt, Action::Reload, Action::Start, Action::Restart];
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
@@ -32,21 +32,21 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if args.apply {
         names::ensure_root(node)?;
         let own = names::own_name(node)?;
-        let mine: Vec<&Finding> = diagnosis
+        let local_findings: Vec<&Finding> = diagnosis
             .diagnoses
             .iter()
-            .filter(|found| found.node == own && OWN.contains(&found.action))
+            .filter(|found| found.node == own && LOCAL_ACTIONS.contains(&found.action))
             .collect();
-        if !mine.is_empty() && !is_check {
+        if !local_findings.is_empty() && !is_check {
             args.audit.ensure_writable(node)?;
         }
-        for found in mine {
+        for found in local_findings {
             if is_check {
-                applied.push(format!("{own} [{}]: {} (would be done)", found.id, found.hint));
+                applied.push(format!("{own} [{}]: {} (would be applied)", found.id, found.hint));
                 continue;
             }
             let done = steps.attempt(node, &found.id, || {
-                recovery::apply(node, found, diagnosis.newest.as_deref(), deadline)
+                recovery::apply(node, found, diagnosis.newest_conf.as_deref(), deadline)
             });
             let entry = Entry {
                 cluster: args.cluster_name.clone(),
@@ -56,7 +56,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 duration: steps.elapsed(node),
                 ..Entry::default()
             };
-            // What was repaired stays so, and the next remedy is not kept from the node.
+            // An audit log failure must neither invalidate a completed repair nor block the next remedy.
             match AuditPolicy::BestEffort.record_result(node, entry, done, &mut steps.warnings) {
                 Ok(text) => applied.push(format!("{own} [{}]: {text}", found.id)),
                 Err(error) => failed.push(format!("{own} [{}]: {error:#}", found.id)),
@@ -66,33 +66,34 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let msg = match (diagnosis.diagnoses.len(), applied.as_slice(), failed.as_slice()) {
         (_, _, [_, ..]) => failed.join("\n"),
         (_, [_, ..], _) => applied.join("; "),
-        (0, ..) => format!("nothing is wrong with {:?}", args.cluster_name),
-        (count, ..) => format!("{count} problem(s) in {:?}", args.cluster_name),
+        (0, ..) => format!("no problems found in {:?}", args.cluster_name),
+        (count, ..) => format!("{count} problem(s) found in {:?}", args.cluster_name),
     };
     let fields = serde_json::json!({
         "diagnoses": diagnosis.diagnoses.iter().map(as_result).collect::<Vec<_>>(),
         "report": report(&args.nodes, &diagnosis),
-        "apply_on": OWN.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
+        "apply_on": LOCAL_ACTIONS.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
         "withdraw": diagnosis.nodes(Action::Withdraw),
         "mend": diagnosis.nodes(Action::Repair),
         "member": diagnosis.member,
         "applied": applied,
     });
-    let ended = match failed.is_empty() {
+    let result = match failed.is_empty() {
         true => Ok(Outcome::new(!applied.is_empty(), msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
     };
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }
 
-/// An entry of the result `diagnoses`.
+/// Converts a finding into an entry of the `diagnoses` return value.
 fn as_result(found: &Finding) -> serde_json::Value {
     let Finding { id, node, finding, hint, action, .. } = found;
     serde_json::json!({"id": id, "node": node, "finding": finding, "remedy": hint, "action": action})
 }
 
-/// Who sees whom, then what is wrong, with its remedy.
-fn report(nodes: &[DesiredNode], diagnosis: &Picture) -> Vec<String> {
+/// Returns the lines of the report: a table of the members that each node is connected to, followed by each problem and
+/// its remedy.
+fn report(nodes: &[DesiredNode], diagnosis: &Diagnosis) -> Vec<String> {
     let mut lines = vec![format!("{:16} {:12} {:7} {:9} {}", "NODE", "STATE", "CONFIG", "VOTES", "SEES")];
     for node in nodes {
         let Some(facts) = node.facts() else {
@@ -117,10 +118,10 @@ fn report(nodes: &[DesiredNode], diagnosis: &Picture) -> Vec<String> {
         ));
     }
     for found in &diagnosis.diagnoses {
-        let by = if found.action == Action::Person { "by hand" } else { "safe to apply" };
+        let label = if found.action == Action::Person { "manual fix" } else { "safe to apply" };
         let node = if found.node.is_empty() { "cluster" } else { &found.node };
         lines.push(format!("{node} {found}"));
-        lines.push(format!("    {by}: {}", found.hint));
+        lines.push(format!("    {label}: {}", found.hint));
     }
     lines
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_recover`.
+//! The options, return values and documentation of `pve_cluster_recover`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -9,37 +9,37 @@ use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, NODE, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// All nodes of the cluster, with the facts of those that could be asked.
+    /// All nodes of the cluster, with facts for those that were reachable.
     #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// Carry out those remedies that are safe, on the node that this runs on: run it on every node. Without it nothing is
-    /// changed.
+    /// Whether to apply the safe remedies. The module only applies those for the node that it runs on, so run it on
+    /// every node. If this is disabled, nothing is changed.
     #[option(default = false)]
     pub apply: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the remedies of this node.
+    /// Timeout for the remedies on this node, in seconds.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says which remedies would be carried out on this node."],
+    check_mode_details: &["Reports which remedies would be applied on this node."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("diagnoses", Kind::List, &["What is wrong with the cluster, in the order in which to repair it."])
+        Ret::new("diagnoses", Kind::List, &["The problems found in the cluster, in the order in which they should be repaired."])
             .elements(Kind::Dict)
             .contains(&[
                 Ret::new(
@@ -50,49 +50,54 @@ const TABLE: Spec = Spec {
                        V(removed), V(not-reloaded), V(half-member), V(authkey-differs), V(older-configuration), V(service-down), V(cut-off) or \
                        V(incomplete-member)."],
                 ),
-                Ret::new("node", Kind::Str, &["The node; empty for the cluster as a whole."]),
-                Ret::new("finding", Kind::Str, &["What is wrong."]),
-                Ret::new("remedy", Kind::Str, &["What to do about it."]),
+                Ret::new("node", Kind::Str, &["The affected node. Empty if the problem concerns the whole cluster."]),
+                Ret::new("finding", Kind::Str, &["A description of the problem."]),
+                Ret::new("remedy", Kind::Str, &["How to fix the problem."]),
                 Ret::new(
                     "action",
                     Kind::Str,
-                    &["What does it: V(settle), V(adopt), V(reload), V(start) and V(restart) this module on the node, V(mend) \
-                       M(sddc.pve.pve_cluster_trust) on the node, V(withdraw) M(sddc.pve.pve_cluster_member) on a member, \
-                       V(person) nothing: somebody must decide."],
+                    &["How the remedy is applied. This module applies V(settle), V(adopt), V(reload), V(start) and \
+                         V(restart) on the affected node. M(sddc.pve.pve_cluster_trust) applies V(mend) on the \
+                         affected node, and M(sddc.pve.pve_cluster_member) applies V(withdraw) on a member. V(person) \
+                         requires a decision by the administrator."],
                 ),
             ]),
-        Ret::new("report", Kind::List, &["The same as a table: who sees whom, what is wrong, what to do."])
+        Ret::new("report", Kind::List, &["The diagnosis as lines of text: a table of the members that each node is connected to, followed by each \
+             problem and its remedy."])
             .elements(Kind::Str),
-        Ret::new("apply_on", Kind::List, &["Nodes on which O(apply) has anything to do."]).elements(Kind::Str),
-        Ret::new("withdraw", Kind::List, &["Nodes that never came up and are to be removed."]).elements(Kind::Str),
-        Ret::new("mend", Kind::List, &["Members without a certificate."]).elements(Kind::Str),
-        Ret::new("member", Kind::Str, &["The member whose configuration counts; C(null) without one."]),
-        Ret::new("applied", Kind::List, &["What was done on this node."]).elements(Kind::Str),
+        Ret::new("apply_on", Kind::List, &["The nodes on which O(apply) has remedies to apply."]).elements(Kind::Str),
+        Ret::new("withdraw", Kind::List, &["The nodes that never came online and should be removed."]).elements(Kind::Str),
+        Ret::new("mend", Kind::List, &["The members that have no certificate."]).elements(Kind::Str),
+        Ret::new("member", Kind::Str, &["The member whose configuration is authoritative, or C(null) if there is none."]),
+        Ret::new("applied", Kind::List, &["The remedies that were applied on this node."]).elements(Kind::Str),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A quorate member's configuration is authoritative. Where none is quorate, a newer corosync.conf is distributed only \
-         when every node that it lists was asked: else the silent ones may be the cluster, and the others cut off.",
-        "Nothing here lowers the votes that are expected, and no member is removed: M(sddc.pve.pve_cluster_quorum) does that on your word.",
-        "A failed join with a duplicate node id that has cost quorum is taken out of corosync.conf, if every listed node was asked and \
-         high availability is active on none.",
+        "The configuration of a quorate member is authoritative. If no member is quorate, a newer corosync.conf is \
+         only distributed if every node in it has responded. Otherwise the unreachable nodes may be the working \
+         cluster, and the reachable ones an isolated partition.",
+        "This module never lowers the expected votes and never removes a member. M(sddc.pve.pve_cluster_quorum) does \
+         that on explicit request.",
+        "If a failed join with a duplicate node ID has cost the cluster its quorum, that node is removed from \
+         corosync.conf, provided that every configured node has responded and HA is not active on any of them.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers what O(nodes[].info) takes."),
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Proves that the cluster is healthy again."),
+        SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers the facts for O(nodes[].info)."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Verifies that the cluster is healthy again."),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_recover",
-        "Diagnose a broken Proxmox VE cluster, and apply safe remedies",
+        "Diagnose a broken Proxmox VE cluster and apply safe remedies",
         &[
-            "Says from the facts of all nodes what is wrong with a cluster: who sees whom, configurations that differ, \
-             missing quorum, joins that hang, half members, operations that were interrupted, services that are down.",
-            "With O(apply=true) it finishes or undoes operations that were interrupted, gives nodes with an older \
-             corosync.conf the cluster's, makes corosync read it again where it did not, and starts services. Whatever looks \
-             the same as a partition is left to a person, with the commands.",
+            "Diagnoses a cluster from the facts of all nodes. It reports partitions, differing configurations, loss \
+             of quorum, stuck or partial joins, interrupted operations and stopped services.",
+            "With O(apply=true), the module resumes or rolls back interrupted operations, replaces an outdated \
+             corosync.conf with the cluster's, reloads corosync if it missed a change, and starts services. Any \
+             problem that cannot be distinguished from a network partition is left to the administrator, with the \
+             commands to run.",
         ],
     )
 };

@@ -1,4 +1,4 @@
-//! Diagnosing and applying over a fake node that was given an older corosync.conf than its cluster has.
+//! Tests diagnosis and repair on a fake node whose corosync.conf is older than the cluster's.
 
 use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::{assert_unchanged, with_check_mode, killed_at, state};
@@ -9,12 +9,12 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
-const THREE: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
+const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 const LOCAL: &str = "/etc/corosync/corosync.conf";
 
-/// pve3 sees nobody; pve1 and pve2 have the next config version.
+/// Returns an isolated pve3, and the newer corosync.conf that pve1 and pve2 have.
 fn stuck() -> (Fake, String) {
-    let mut conf = CorosyncConf::parse(&golden::file_in(THREE)).unwrap();
+    let mut conf = CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
     let fake = Fake::member("pve3", "10.88.0.13", &conf.render());
     fake.machine().online = Some([].into());
     conf.increase_version();
@@ -36,8 +36,8 @@ fn call(fake: &Fake, newest: &str, apply: bool) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &invocation(&MODULE, args(fake, newest, apply))))
 }
 
-/// Once it starts with the cluster's configuration, corosync finds the others.
-fn finds_the_others(fake: &Fake) {
+/// Makes corosync connect to the other members once it starts with the cluster's configuration.
+fn reconnect_on_start(fake: &Fake) {
     fake.on(|machine, cmd| {
         let conf = machine.read(LOCAL);
         if cmd.line().starts_with("systemctl start corosync") && conf.contains("config_version: 4") {
@@ -49,9 +49,9 @@ fn finds_the_others(fake: &Fake) {
 }
 
 #[test]
-fn without_apply_it_only_reports_and_check_mode_foretells() {
+fn nothing_is_changed_without_apply_or_in_check_mode() {
     let (fake, newest) = stuck();
-    let asked = args(&fake, &newest, true);
+    let apply_args = args(&fake, &newest, true);
     let before = state(&fake);
     let result = call(&fake, &newest, false);
     assert_eq!((&result["changed"], &result["applied"]), (&json!(false), &json!([])), "{result:?}");
@@ -61,24 +61,24 @@ fn without_apply_it_only_reports_and_check_mode_foretells() {
     assert_eq!(report[1], "pve1             member       4       2/3       pve1 pve2");
     assert!(
         report[4].starts_with(
-            "pve3 [older-configuration] its corosync.conf is out of date (version 3, the cluster has 4)"
+            "pve3 [older-configuration] the node's corosync.conf is outdated (version 3, but the cluster has 4)"
         ),
         "{report:?}"
     );
-    let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, asked), true)).unwrap();
+    let outcome = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, apply_args), true)).unwrap();
     assert!(outcome.changed);
     assert_unchanged(&fake, &before);
 }
 
 #[test]
-fn the_clusters_configuration_is_taken_and_a_second_run_finds_nothing() {
+fn cluster_configuration_is_adopted_and_a_second_run_finds_no_problems() {
     let (fake, newest) = stuck();
-    finds_the_others(&fake);
+    reconnect_on_start(&fake);
     let first = call(&fake, &newest, true);
     assert_eq!(first["changed"], true, "{first:?}");
     assert_eq!(
         first["applied"][0],
-        "pve3 [older-configuration]: corosync runs with config version 4, quorate"
+        "pve3 [older-configuration]: corosync is running with config version 4, quorate"
     );
     assert_eq!(fake.machine().read(LOCAL), newest);
     let second = call(&fake, &newest, true);
@@ -86,14 +86,14 @@ fn the_clusters_configuration_is_taken_and_a_second_run_finds_nothing() {
 }
 
 #[test]
-fn a_remedy_that_the_audit_trail_lacks_is_applied_with_a_warning() {
+fn remedy_that_cannot_be_audited_is_applied_with_a_warning() {
     let (fake, newest) = stuck();
-    finds_the_others(&fake);
-    // The trail takes lines when the remedy begins, and no longer when it ends.
+    reconnect_on_start(&fake);
+    // The audit log is writable when the remedy starts, but not when it finishes.
     fake.on(|machine, cmd| {
         let log = machine.path(operation::audit::LOG);
-        let is_time = cmd.line().starts_with("systemctl start corosync") && log.is_file();
-        is_time.then(|| std::fs::remove_file(&log).and_then(|()| std::fs::create_dir(&log)).unwrap());
+        let should_break_log = cmd.line().starts_with("systemctl start corosync") && log.is_file();
+        should_break_log.then(|| std::fs::remove_file(&log).and_then(|()| std::fs::create_dir(&log)).unwrap());
         None
     });
     let result = call(&fake, &newest, true);
@@ -102,59 +102,59 @@ fn a_remedy_that_the_audit_trail_lacks_is_applied_with_a_warning() {
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_repairs_it() {
+fn rerun_repairs_the_node_after_a_kill_at_any_command() {
     for number in 1.. {
         let (fake, newest) = stuck();
-        finds_the_others(&fake);
+        reconnect_on_start(&fake);
         let module = |node: &Node| run_module(run, node, &invocation(&MODULE, args(&fake, &newest, true)));
-        let is_over = killed_at(&fake, number, module).is_some();
+        let has_completed = killed_at(&fake, number, module).is_some();
         call(&fake, &newest, true);
-        assert!(fake.machine().is_active("corosync.service"), "killed at program {number}");
-        assert_eq!(fake.machine().read(LOCAL), newest, "killed at program {number}");
-        if is_over {
-            assert!(number > 2, "only {number} programs were killed");
+        assert!(fake.machine().is_active("corosync.service"), "killed at command {number}");
+        assert_eq!(fake.machine().read(LOCAL), newest, "killed at command {number}");
+        if has_completed {
+            assert!(number > 2, "the run was killed at only {number} commands");
             break;
         }
     }
 }
 
 #[test]
-fn a_newer_or_foreign_configuration_is_never_overwritten() {
+fn newer_or_foreign_configuration_is_never_overwritten() {
     let (fake, newest) = stuck();
-    let asked = args(&fake, &newest, true);
+    let apply_args = args(&fake, &newest, true);
     let newer = newest.replace("config_version: 4", "config_version: 9");
     fake.write(LOCAL, &newer);
     fake.write("/etc/pve/corosync.conf", &newer);
-    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, asked)));
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, apply_args)));
     assert!(result["msg"].as_str().unwrap().contains("belongs to another cluster or is newer"), "{result:?}");
     assert_eq!(fake.machine().read(LOCAL), newer);
 }
 
 #[test]
-fn a_corosync_that_did_not_read_the_file_reads_it_again() {
-    let text = golden::file_in(THREE);
+fn corosync_that_missed_a_reload_is_reloaded() {
+    let text = golden::file_in(THREE_NODE_CONF);
     let fake = Fake::member("pve2", "10.88.0.12", &text);
     fake.machine().stale_config_versions.insert(2, 2);
     let own = json!({"name": "pve2", "address": "10.88.0.12", "info": gather(&fake.node(), Duration::from_secs(1))});
-    let asked = json!({"cluster_name": "oracle", "nodes": [own], "apply": true});
-    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, asked)));
-    let message = "pve2 [not-reloaded]: corosync of every member runs with config version 3";
+    let apply_args = json!({"cluster_name": "oracle", "nodes": [own], "apply": true});
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, apply_args)));
+    let message = "pve2 [not-reloaded]: corosync is running with config version 3 on every member";
     assert_eq!((&result["changed"], &result["applied"]), (&json!(true), &json!([message])), "{result:?}");
     assert!(fake.machine().stale_config_versions.is_empty());
 }
 
-/// pveproxy runs `pvecm updatecerts` before it starts, which waits for quorum.
+/// Before pveproxy starts, it runs `pvecm updatecerts`, which waits for quorum.
 #[test]
-fn services_that_start_with_the_node_are_waited_for() {
+fn services_that_are_still_starting_are_waited_for() {
     let (fake, newest) = stuck();
-    finds_the_others(&fake);
-    let mut looks = 0;
+    reconnect_on_start(&fake);
+    let mut polls = 0;
     fake.on(move |machine, cmd| {
         if cmd.line().starts_with("systemctl start corosync") {
             machine.units.get_mut("pveproxy.service").unwrap().active = "activating".to_owned();
         } else if cmd.line().starts_with("systemctl show") && !machine.is_active("pveproxy.service") {
-            looks += 1;
-            if looks == 4 {
+            polls += 1;
+            if polls == 4 {
                 machine.start("pveproxy.service");
             }
         }
@@ -163,14 +163,14 @@ fn services_that_start_with_the_node_are_waited_for() {
     let first = call(&fake, &newest, true);
     assert_eq!(
         first["applied"][0],
-        "pve3 [older-configuration]: corosync runs with config version 4, quorate"
+        "pve3 [older-configuration]: corosync is running with config version 4, quorate"
     );
-    assert!(fake.machine().is_active("pveproxy.service"), "it was not waited for");
+    assert!(fake.machine().is_active("pveproxy.service"), "the module did not wait for pveproxy");
 }
 
 #[test]
-fn a_failed_join_with_a_duplicate_node_id_is_taken_out_of_both_files() {
-    let broken = golden::file_in(THREE).replace("nodeid: 3", "nodeid: 1");
+fn failed_join_with_a_duplicate_node_id_is_removed_from_both_files() {
+    let broken = golden::file_in(THREE_NODE_CONF).replace("nodeid: 3", "nodeid: 1");
     let fakes =
         [1, 2, 3].map(|number| Fake::member(&format!("pve{number}"), &format!("10.88.0.1{number}"), &broken));
     let nodes = fakes.each_ref().map(|fake| {
@@ -187,7 +187,7 @@ fn a_failed_join_with_a_duplicate_node_id_is_taken_out_of_both_files() {
     });
     let args = json!({"cluster_name": "oracle", "nodes": nodes, "apply": true});
     let result = fields(run_module(run, &member.node(), &invocation(&MODULE, args)));
-    let applied = ["pve2 [duplicate-nodeid]: corosync runs with config version 4, quorate"];
+    let applied = ["pve2 [duplicate-nodeid]: corosync is running with config version 4, quorate"];
     assert_eq!(result["applied"], json!(applied), "{result:?}");
     let local = member.machine().read(LOCAL);
     assert!(local.contains("pve1") && !local.contains("pve3"), "{local}");

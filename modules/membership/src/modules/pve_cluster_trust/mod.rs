@@ -1,5 +1,4 @@
-//! `pve_cluster_trust`: repairs by what a member is trusted: host keys in lists of known hosts, root's shared keys, the
-//! node's own certificate.
+//! `pve_cluster_trust`: repairs a member's known host keys, shared root keys and certificate.
 
 pub mod spec;
 
@@ -14,11 +13,11 @@ use tools::names;
 use crate::trust::{self, Facts, Plan, Request};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
@@ -38,7 +37,7 @@ fn check_and_repair(
 ) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     let facts = steps.attempt(node, "check host keys, root's keys and the certificate", || {
-        trust::look(node, request, deadline)
+        trust::inspect(node, request, deadline)
     })?;
     let mut plan = trust::plan(&facts)?;
     if plan.has_work() && !is_check {
@@ -47,7 +46,7 @@ fn check_and_repair(
         let entry = Entry {
             cluster: request.cluster_name.clone(),
             operation: "mend_trust".to_owned(),
-            subjects: vec![facts.own.clone()],
+            subjects: vec![facts.node_name.clone()],
             duration: steps.elapsed(node),
             ..Entry::default()
         };
@@ -56,8 +55,8 @@ fn check_and_repair(
     let lines = plan.lines();
     let changed = plan.has_work();
     let msg = match (changed, is_check) {
-        (false, _) => format!("keys and certificate of node {:?} are correct", facts.own),
-        (true, true) => format!("to be repaired: {}", lines.join("; ")),
+        (false, _) => format!("the keys and the certificate of node {:?} are correct", facts.node_name),
+        (true, true) => format!("would be repaired: {}", lines.join("; ")),
         (true, false) => format!("repaired: {}", lines.join("; ")),
     };
     let outcome = Outcome::new(changed, msg)
@@ -75,22 +74,22 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
         diffs.push(Diff::text(&edit.path, before, after));
     }
     if !plan.keys.is_empty() {
-        diffs.push(Diff::text("root's keys", plan.keys.join("\n") + "\n", "as PVE sets them up\n"));
+        diffs.push(Diff::text("root's keys", plan.keys.join("\n") + "\n", "as set up by Proxmox VE\n"));
     }
-    if !plan.refusals.is_empty() {
-        let keys: String = plan.refusals.iter().map(|refusal| format!("{} refused\n", refusal.key)).collect();
+    if !plan.cloud_init_blocks.is_empty() {
+        let keys: String = plan.cloud_init_blocks.iter().map(|block| format!("{} blocked\n", block.key)).collect();
         diffs.push(Diff::text("/etc/pve/priv/authorized_keys", keys, ""));
     }
-    if let Some(fault) = &plan.certificate {
-        let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.own);
+    if let Some(problem) = &plan.certificate {
+        let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.node_name);
         diffs.push(Diff::text(
             &path,
-            format!("{}\n", fault.finding),
-            "a new certificate of the cluster's authority\n",
+            format!("{}\n", problem.finding),
+            "a new certificate signed by the cluster CA\n",
         ));
     }
-    if let Some(shown) = &plan.api {
-        diffs.push(Diff::text("pveproxy", format!("{shown}\n"), "the API shows the node's certificate\n"));
+    if let Some(problem_text) = &plan.api {
+        diffs.push(Diff::text("pveproxy", format!("{problem_text}\n"), "the API serves the node's certificate\n"));
     }
     diffs
 }

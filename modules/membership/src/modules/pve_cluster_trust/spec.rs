@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_trust`.
+//! The options, return values and documentation of `pve_cluster_trust`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -11,21 +11,22 @@ use serde::Deserialize;
 
 use crate::trust::Request;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The nodes of the cluster, with their facts: their host keys come over the connection to each node, which is
-    /// trusted already. Nothing is changed about a member whose facts are not given.
+    /// The nodes of the cluster, with their facts. The host keys in these facts are obtained over the already trusted
+    /// connection to each node. Entries for a member whose facts are not given are left unchanged.
     #[option(options = &NODE, most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// A certificate that expires within this many days is renewed. Proxmox VE makes it for 730 days.
+    /// A certificate that expires within this many days is renewed. Proxmox VE issues certificates that are valid for
+    /// 730 days.
     #[option(default = 30, range = 0..=700)]
     pub renew_days: u32,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for everything.
+    /// Timeout for the whole run, in seconds.
     #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -36,50 +37,51 @@ impl From<Args> for Request {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     supports_diff: true,
-    check_mode_details: &["Says what would be repaired and shows the diff. Takes no lock."],
+    check_mode_details: &["Reports what would be repaired and shows the diff. Does not take the lock."],
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("mended", Kind::List, &["What was wrong and is repaired now, or would be in check mode."])
+        Ret::new("mended", Kind::List, &["The problems that were repaired, or would be repaired in check mode."])
             .elements(Kind::Str)
-            .sample(r#"["/root/.ssh/known_hosts line 3: another ssh-ed25519 key of pve2"]"#),
+            .sample(r#"["/root/.ssh/known_hosts line 3: wrong ssh-ed25519 key for pve2"]"#),
         Ret::new(
             "notes",
             Kind::List,
-            &["What somebody should look at and this module does not change, such as keys of nodes that left. Each is a \
-               warning too."],
+            &["Problems that the module does not repair and that you should review, such as keys of nodes that \
+                 have left the cluster. Each is also reported as a warning."],
         )
         .elements(Kind::Str),
-        Ret::new("unverified", Kind::List, &["Members whose host keys were not given."]).elements(Kind::Str),
+        Ret::new("unverified", Kind::List, &["The members whose host keys were not given."]).elements(Kind::Str),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "B(Known hosts:) C(/etc/pve/priv/known_hosts), C(ssh_known_hosts) and C(ssh_known_hosts2) in C(/etc/ssh), \
-         C(known_hosts) and C(known_hosts2) in C(/root/.ssh), and C(/etc/pve/nodes/NODE/ssh_known_hosts). A key that is \
-         listed under a member's exact name or address, hashed ones included, and that the member does not have, is replaced \
-         by the one that it has. Patterns, markers, other ports, key types that the member has no key of, and all other \
-         lines stay as they are, byte for byte.",
-        "B(Root's keys:) C(/root/.ssh/authorized_keys) as a link into C(/etc/pve), root's key among the cluster's, \
-         the host key where the other nodes look for it, by C(pvecm updatecerts). Keys that only this node \
-         authorised stay valid here, and don't become the cluster's. Keys of nodes that left are reported, and never \
-         removed. A line of cloud-init (C(Please login as the user …)) is taken out of the shared keys where the \
-         same key lets root in by the node's own C(/root/.ssh/authorized_keys2): sshd takes the first line of a key. \
-         Other commands of such a key are reported.",
-        "B(Certificate:) C(pvecm updatecerts --force) where the node's own one is missing, unreadable, has expired \
-         or soon will, or has another key, name or authority; then pveproxy is reloaded, and must show it. A key \
-         that can't be read is removed before. Other nodes' certificates and C(pveproxy-ssl.pem) are never touched. \
-         Where the cluster's authority itself is missing or expires within two weeks, the module fails and says what \
-         to do.",
-        "Fails without quorum: C(/etc/pve) can't be written then.",
-        "Members are repaired one after the other, under a lock of the cluster.",
+        "B(Known hosts:) The module checks C(/etc/pve/priv/known_hosts), C(ssh_known_hosts) and C(ssh_known_hosts2) \
+         in C(/etc/ssh), C(known_hosts) and C(known_hosts2) in C(/root/.ssh), and \
+         C(/etc/pve/nodes/NODE/ssh_known_hosts). A wrong key under a member's exact name or address, including hashed \
+         entries, is replaced with the member's actual key. Patterns, markers, other ports, key types that the member \
+         does not use, and all other lines are preserved byte for byte.",
+        "B(Root's keys:) The module runs C(pvecm updatecerts) to ensure that C(/root/.ssh/authorized_keys) is a \
+         symlink into C(/etc/pve), that root's key is among the cluster's keys, and that the host key is published \
+         for the other nodes. Keys that were only authorised on this node remain valid here and are not shared with \
+         the cluster. Keys of nodes that have left are reported but never removed. A cloud-init line (C(Please login \
+         as the user …)) is removed from the shared keys if the node's own C(/root/.ssh/authorized_keys2) \
+         authorises the same key for root, because sshd uses the first line that matches a key. Other forced commands \
+         for such a key are reported.",
+        "B(Certificate:) The module runs C(pvecm updatecerts --force) if the node's certificate is missing, \
+         unreadable, expired or about to expire, or has the wrong key, name or CA. It then reloads pveproxy and \
+         verifies that the new certificate is served. An unreadable key is removed first. The certificates of other \
+         nodes and C(pveproxy-ssl.pem) are never touched. If the cluster CA itself is missing or expires within two \
+         weeks, the module fails and explains what to do.",
+        "The module fails if the cluster has no quorum, because C(/etc/pve) is then read-only.",
+        "Members are repaired one at a time, under a cluster-wide lock.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Gathers each node's host keys."),
@@ -91,9 +93,9 @@ const TABLE: Spec = Spec {
         "pve_cluster_trust",
         "Repair host keys, root's keys and the certificate of a member of a Proxmox VE cluster",
         &[
-            "Runs on each member of a quorate cluster. Finds what contradicts the members' real host keys, as after \
-             a reinstall, and repairs it by exact name and address.",
-            "Sets up root's shared keys as Proxmox VE does, and renews the node's own certificate where it is \
+            "Runs on each member of a quorate cluster. Finds entries that contradict the members' actual host keys, \
+             for example after a reinstallation, and repairs those that match a member's exact name or address.",
+            "Sets up root's shared keys in the same way as Proxmox VE, and renews the node's certificate if it is \
              unusable.",
         ],
     )
@@ -114,7 +116,7 @@ const EXAMPLES: &str = r#"- name: Gather the facts of the nodes
         address: 10.10.1.22
         info: "{{ hostvars['node2'].node.info }}"
 
-- name: Renew the certificate in its last three months
+- name: Renew the certificate if it expires within three months
   sddc.pve.pve_cluster_trust:
     cluster_name: sddc-cluster
     nodes: []

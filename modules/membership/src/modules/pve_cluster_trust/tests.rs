@@ -1,4 +1,5 @@
-//! Each conflict is found, repaired and not found again; nothing else is touched, in check mode nothing at all.
+//! Tests that each problem is detected and repaired once, that nothing else is changed, and that check mode changes
+//! nothing.
 
 mod cloud_init;
 
@@ -14,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
-/// A host key of pve2, pve3, and one of nobody.
+/// The host keys of pve2 and pve3, and a key that belongs to no node.
 const KEYS: [&str; 3] = [
     "AAAAC3NzaC1lZDI1NTE5AAAAILuifwWjZ6DD9Tp0VPU59ant5B6/8093zPofdoTfb+JR",
     "AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF",
@@ -28,12 +29,13 @@ fn pem(what: &str) -> String {
     format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64::encode(what.as_bytes()))
 }
 
-/// pve1 of three members, as PVE leaves it. openssl judges certificates and keys by what they say of themselves.
+/// Returns pve1 of a three-node cluster, as set up by Proxmox VE. The fake openssl bases its verdict on the label that
+/// a certificate or key contains.
 fn member() -> Fake {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     fake.on(|machine, cmd| {
-        let is = |what: &str| cmd.input().contains(&base64::encode(what.as_bytes()));
+        let has_label = |what: &str| cmd.input().contains(&base64::encode(what.as_bytes()));
         let line = cmd.line();
         let refused = |stdout: &str, stderr: &str| {
             Some(Ok(Output { code: Some(1), stdout: stdout.to_owned(), stderr: stderr.to_owned() }))
@@ -45,15 +47,15 @@ fn member() -> Fake {
                 machine.served_fingerprint = None;
                 None
             }
-            "openssl" if is("garbage") => refused("", "Could not find certificate"),
-            "openssl" if is("ended") && line.contains("-checkend") => {
+            "openssl" if has_label("garbage") => refused("", "Could not find certificate"),
+            "openssl" if has_label("ended") && line.contains("-checkend") => {
                 refused("notAfter=Jan  1 00:00:00 2026 GMT\n", "")
             }
-            "openssl" if is("soon") && line.contains("-checkend 2592000") => refused("", ""),
-            "openssl" if is("foreign") && line.contains("verify") => {
+            "openssl" if has_label("soon") && line.contains("-checkend 2592000") => refused("", ""),
+            "openssl" if has_label("foreign") && line.contains("verify") => {
                 refused("", "error 20 at 0 depth lookup")
             }
-            "openssl" if is("of another") && line.contains("-checkhost") => {
+            "openssl" if has_label("of another") && line.contains("-checkhost") => {
                 printed("notAfter=x\nHostname pve1 does NOT match certificate\n")
             }
             "openssl" if line == "openssl pkey -pubout" && cmd.input() == "broken" => refused("", "no key"),
@@ -73,7 +75,7 @@ fn member() -> Fake {
         fake.write(&format!("/etc/pve/nodes/{name}/pve-ssl.key"), "broken");
     }
     symlink("/etc/pve/priv/known_hosts", fake.path("/etc/ssh/ssh_known_hosts")).unwrap();
-    // The first program lets pmxcfs show what follows from the files.
+    // Running a first command makes the fake pmxcfs update its state from the files.
     let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
     fake
 }
@@ -103,11 +105,12 @@ fn call(fake: &Fake, is_check: bool) -> Map<String, Value> {
     fields
 }
 
-/// Check mode shows it and touches nothing; the run repairs exactly it; the next run has nothing to do.
-fn repairs(spoil: impl FnOnce(&Fake), expected: &[&str]) -> Fake {
+/// Breaks a healthy member, then asserts that check mode reports `expected` without changing anything, that a real run
+/// repairs exactly that, and that a further run has nothing to do.
+fn assert_repairs(break_node: impl FnOnce(&Fake), expected: &[&str]) -> Fake {
     let fake = member();
-    assert_eq!(call(&fake, false)["changed"], false, "a good member has nothing to be mended");
-    spoil(&fake);
+    assert_eq!(call(&fake, false)["changed"], false, "a healthy member needs no repairs");
+    break_node(&fake);
     let before = state(&fake);
     let planned = call(&fake, true);
     assert_eq!((&planned["changed"], &planned["mended"]), (&json!(true), &json!(expected)), "{planned:?}");
@@ -126,7 +129,7 @@ fn repairs(spoil: impl FnOnce(&Fake), expected: &[&str]) -> Fake {
 }
 
 #[test]
-fn wrong_host_keys_are_replaced_in_every_file_and_nothing_else() {
+fn wrong_host_keys_are_replaced_in_every_file_and_other_lines_are_kept() {
     let text = |key: &str| {
         format!(
             "# kept\npve9 ssh-ed25519 {0}\n10.88.0.12 ssh-ed25519 {key} x\npve? ssh-ed25519 {0}\n",
@@ -140,38 +143,38 @@ fn wrong_host_keys_are_replaced_in_every_file_and_nothing_else() {
         "/root/.ssh/known_hosts2",
         "/etc/pve/nodes/pve3/ssh_known_hosts",
     ] {
-        let line = format!("{path} line 3: another ssh-ed25519 key of pve2");
-        let fake = repairs(|fake| fake.write(path, text(KEYS[2])), &[&line]);
+        let line = format!("{path} line 3: wrong ssh-ed25519 key for pve2");
+        let fake = assert_repairs(|fake| fake.write(path, text(KEYS[2])), &[&line]);
         assert_eq!(fake.machine().read(path), text(KEYS[0]));
-        assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")), "PVE is not needed for it");
+        assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")), "this repair must not run pvecm");
     }
 }
 
 #[test]
-fn a_members_published_key_is_corrected_for_all() {
+fn published_host_key_of_another_member_is_corrected() {
     let path = "/etc/pve/nodes/pve2/ssh_known_hosts";
-    let line = format!("{path} line 1: another ssh-ed25519 key of pve2");
-    let fake = repairs(|fake| fake.write(path, format!("pve2 ssh-ed25519 {}", KEYS[2])), &[&line]);
+    let line = format!("{path} line 1: wrong ssh-ed25519 key for pve2");
+    let fake = assert_repairs(|fake| fake.write(path, format!("pve2 ssh-ed25519 {}", KEYS[2])), &[&line]);
     assert_eq!(fake.machine().read(path), format!("pve2 ssh-ed25519 {}", KEYS[0]));
 }
 
 #[test]
-fn the_own_certificate_is_renewed_for_each_fault_and_no_other() {
-    let authority = "the certificate is not signed by this cluster's authority: error 20 at 0 depth lookup";
+fn each_certificate_problem_renews_only_the_local_certificate() {
+    let foreign_ca = "the certificate is not signed by this cluster's CA: error 20 at 0 depth lookup";
     for (what, expected) in [
         ("garbage", "openssl can't read /etc/pve/nodes/pve1/pve-ssl.pem: Could not find certificate"),
         ("ended", "the certificate expired on Nov 22 15:00:00 2028 GMT"),
         ("soon", "the certificate expires on Nov 22 15:00:00 2028 GMT"),
-        ("foreign", authority),
-        ("of another", "the certificate does not name \"pve1\""),
+        ("foreign", foreign_ca),
+        ("of another", "the certificate is not issued for \"pve1\""),
     ] {
-        let fake = repairs(
+        let fake = assert_repairs(
             |fake| {
                 fake.write("/etc/pve/nodes/pve1/pveproxy-ssl.pem", pem("garbage"));
                 fake.machine().served_fingerprint =
                     Some(formats::certificate::fingerprint_of_pem(&pem("garbage")).unwrap());
                 fake.write(OWN_PEM, pem(what));
-                // What the API shows counts once the certificate is good.
+                // Once the certificate is valid, the one that the API serves is checked too.
                 fs::remove_file(fake.path("/etc/pve/nodes/pve1/pveproxy-ssl.pem")).unwrap();
             },
             &[expected],
@@ -188,20 +191,20 @@ fn the_own_certificate_is_renewed_for_each_fault_and_no_other() {
 }
 
 #[test]
-fn a_missing_certificate_and_a_key_of_no_use_are_repaired() {
-    let gone = |path: &'static str| move |fake: &Fake| fs::remove_file(fake.path(path)).unwrap();
-    repairs(gone(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
-    repairs(gone(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
+fn missing_certificate_and_unusable_key_are_repaired() {
+    let delete = |path: &'static str| move |fake: &Fake| fs::remove_file(fake.path(path)).unwrap();
+    assert_repairs(delete(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
+    assert_repairs(delete(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
     let broken = |fake: &Fake| fake.write(OWN_KEY, "broken");
-    let fake = repairs(broken, &["openssl can't read the certificate's key, pve-ssl.key"]);
+    let fake = assert_repairs(broken, &["openssl can't read the certificate's key, pve-ssl.key"]);
     assert_eq!(fake.machine().read(OWN_KEY), "key");
 }
 
 #[test]
-fn a_readable_key_of_another_certificate_stays_and_gets_one() {
+fn readable_key_that_does_not_match_is_kept_and_gets_a_new_certificate() {
     let fake = member();
     fake.write(OWN_KEY, "another");
-    // PVE signs the key that is there.
+    // Proxmox VE issues a certificate for the existing key.
     fake.on(|machine, cmd| {
         (cmd.line() == "pvecm updatecerts --force").then(|| machine.write("/signed", "yes"));
         let is_signed = machine.path("/signed").exists() && cmd.line().contains("-checkhost");
@@ -214,15 +217,15 @@ fn a_readable_key_of_another_certificate_stays_and_gets_one() {
 }
 
 #[test]
-fn an_api_that_shows_another_certificate_is_reloaded_and_no_certificate_made() {
-    let shown = formats::certificate::fingerprint_of_pem(&pem("before")).unwrap();
-    let message = format!("the API shows {shown}, which is not the node's certificate");
-    let fake = repairs(|fake| fake.machine().served_fingerprint = Some(shown.clone()), &[&message]);
+fn api_serving_another_certificate_is_reloaded_without_renewal() {
+    let served = formats::certificate::fingerprint_of_pem(&pem("before")).unwrap();
+    let message = format!("the API serves {served}, which is not the node's certificate");
+    let fake = assert_repairs(|fake| fake.machine().served_fingerprint = Some(served.clone()), &[&message]);
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 
 #[test]
-fn an_api_that_is_being_reloaded_is_not_waited_for() {
+fn api_that_is_reloading_is_not_waited_for() {
     let fake = member();
     fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
     fake.machine().units.get_mut("pveproxy.service").unwrap().active = "reloading".to_owned();
@@ -231,7 +234,7 @@ fn an_api_that_is_being_reloaded_is_not_waited_for() {
 }
 
 #[test]
-fn a_custom_certificate_is_never_touched() {
+fn custom_certificate_is_never_touched() {
     let fake = member();
     let custom = "/etc/pve/nodes/pve1/pveproxy-ssl.pem";
     fake.write(custom, pem("ended"));
@@ -241,11 +244,11 @@ fn a_custom_certificate_is_never_touched() {
 }
 
 #[test]
-fn roots_keys_become_what_pve_makes_them_and_nobody_is_locked_out() {
+fn root_keys_are_restored_to_the_proxmox_ve_setup_without_losing_access() {
     let link = "/root/.ssh/authorized_keys";
     let message =
-        "/root/.ssh/authorized_keys is a file of its own, not a link to /etc/pve/priv/authorized_keys";
-    let fake = repairs(
+        "/root/.ssh/authorized_keys is a regular file instead of a symlink to /etc/pve/priv/authorized_keys";
+    let fake = assert_repairs(
         |fake| {
             fs::remove_file(fake.path(link)).unwrap();
             fake.write(link, "ssh-ed25519 AAAAdesk me@desk\nssh-rsa AAAAtwo root@pve2\n");
@@ -254,20 +257,20 @@ fn roots_keys_become_what_pve_makes_them_and_nobody_is_locked_out() {
     );
     assert_eq!(fs::read_link(fake.path(link)).unwrap().to_str(), Some(SHARED_KEYS));
     assert!(fake.machine().read("/root/.ssh/authorized_keys.before-sddc-pve").contains("AAAAtwo"));
-    // Nor do its own become the cluster's, as PVE would have it.
-    assert!(!fake.machine().read(SHARED_KEYS).contains("AAAAdesk"), "a key of one node is root on all");
-    // The cluster's keys don't become this node's own: they would outlive the nodes that have them.
+    // The node's own keys are not added to the cluster's, although Proxmox VE would do that.
+    assert!(!fake.machine().read(SHARED_KEYS).contains("AAAAdesk"), "a node's own key must not grant root access on all nodes");
+    // The cluster's keys are not added to this node's own, where they would outlive the nodes that they belong to.
     assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), "ssh-ed25519 AAAAdesk me@desk\n");
-    let message = "root's key of pve1 is not in /etc/pve/priv/authorized_keys";
-    let fake = repairs(|fake| fake.write(SHARED_KEYS, "ssh-rsa AAAAtwo root@pve2\n"), &[message]);
+    let message = "the root key of pve1 is not in /etc/pve/priv/authorized_keys";
+    let fake = assert_repairs(|fake| fake.write(SHARED_KEYS, "ssh-rsa AAAAtwo root@pve2\n"), &[message]);
     assert_eq!(fake.machine().read(SHARED_KEYS), "ssh-rsa AAAAtwo root@pve2\nssh-rsa AAAAown root@pve1\n");
-    assert!(!fake.path("/root/.ssh/authorized_keys2").exists(), "a link has no keys of this node alone");
+    assert!(!fake.path("/root/.ssh/authorized_keys2").exists(), "a symlink has no node-specific keys to preserve");
     let path = "/etc/pve/nodes/pve1/ssh_known_hosts";
-    repairs(|fake| fs::remove_file(fake.path(path)).unwrap(), &[&format!("{path} is missing")]);
+    assert_repairs(|fake| fs::remove_file(fake.path(path)).unwrap(), &[&format!("{path} is missing")]);
 }
 
 #[test]
-fn keys_of_nodes_that_left_and_of_an_earlier_installation_are_reported_and_stay() {
+fn keys_of_former_nodes_and_earlier_installations_are_reported_and_kept() {
     let fake = member();
     let keys = "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAold root@pve1\nssh-rsa AAAAnine root@pve9\n";
     fake.write(SHARED_KEYS, keys);
@@ -276,15 +279,15 @@ fn keys_of_nodes_that_left_and_of_an_earlier_installation_are_reported_and_stay(
     assert_eq!(result["changed"], false);
     let notes: Vec<&str> = result["notes"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
     assert!(
-        notes[0].contains("another key of root@pve1, probably from an earlier installation"),
+        notes[0].contains("a different key for root@pve1, probably from an earlier installation"),
         "{notes:?}"
     );
-    assert!(notes[1].contains("a key of root@pve9, a node that the cluster does not list"), "{notes:?}");
+    assert!(notes[1].contains("a key for root@pve9, a node that is not in the cluster"), "{notes:?}");
     assert_eq!(fake.machine().read(SHARED_KEYS), keys);
 }
 
 #[test]
-fn without_quorum_or_with_facts_of_another_node_nothing_is_done() {
+fn nothing_is_changed_without_quorum_or_with_mismatched_facts() {
     let fake = member();
     fake.write(OWN_PEM, pem("ended"));
     fake.machine().online = Some(std::collections::BTreeSet::new());
@@ -292,7 +295,7 @@ fn without_quorum_or_with_facts_of_another_node_nothing_is_done() {
     let result = call(&fake, false);
     let msg = result["msg"].as_str().unwrap();
     assert!(
-        msg.contains("has no quorum on \"pve1\" (1 of 3 votes)") && msg.contains("bring its nodes up"),
+        msg.contains("has no quorum on \"pve1\" (1 of 3 votes)") && msg.contains("bring its nodes online"),
         "{msg}"
     );
     assert_unchanged(&fake, &before);
@@ -301,11 +304,11 @@ fn without_quorum_or_with_facts_of_another_node_nothing_is_done() {
     args["nodes"][1]["info"]["node"] = json!("pve3");
     let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert!(
-        result["msg"].as_str().unwrap().contains("given for node \"pve2\" are those of \"pve3\""),
+        result["msg"].as_str().unwrap().contains("given for node \"pve2\" belong to \"pve3\""),
         "{result:?}"
     );
-    let strange = json!({"cluster_name": "other", "nodes": []});
-    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, strange)));
+    let other_cluster = json!({"cluster_name": "other", "nodes": []});
+    let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, other_cluster)));
     assert!(
         result["msg"].as_str().unwrap().contains("is in cluster \"oracle\", not \"other\""),
         "{result:?}"
@@ -313,7 +316,7 @@ fn without_quorum_or_with_facts_of_another_node_nothing_is_done() {
 }
 
 #[test]
-fn a_member_whose_facts_are_not_given_is_left_as_it_is() {
+fn entries_for_a_member_without_facts_are_left_unchanged() {
     let fake = member();
     let wrong = format!("pve2 ssh-ed25519 {}\n", KEYS[2]);
     fake.write("/root/.ssh/known_hosts", &wrong);
@@ -324,51 +327,51 @@ fn a_member_whose_facts_are_not_given_is_left_as_it_is() {
 }
 
 #[test]
-fn what_pve_does_not_repair_is_a_failure_that_says_so() {
+fn problem_that_pvecm_does_not_repair_is_reported_as_a_failure() {
     let fake = member();
     fake.write(OWN_PEM, pem("ended"));
     fake.answer("pvecm updatecerts --force", 0, "(re)generate node files\n");
     let result = call(&fake, false);
     let msg = result["msg"].as_str().unwrap();
     assert!(
-        msg.starts_with("\"pvecm updatecerts --force\" did not repair it: the certificate expired"),
+        msg.starts_with("\"pvecm updatecerts --force\" did not fix these problems: the certificate expired"),
         "{msg}"
     );
     assert!(records(&fake).contains("\"result\":\"failed\""));
     fs::remove_file(fake.path("/etc/pve/pve-root-ca.pem")).unwrap();
     let result = call(&fake, false);
     assert!(
-        result["msg"].as_str().unwrap().contains("pve-root-ca.pem, is missing: a new authority invalidates"),
+        result["msg"].as_str().unwrap().contains("pve-root-ca.pem, is missing: a new CA invalidates"),
         "{result:?}"
     );
 }
 
 #[test]
-fn an_authority_that_ends_soon_makes_no_longer_certificates() {
-    let ends = |fake: &Fake, days: u32| {
+fn certificate_is_not_renewed_when_the_ca_expires_soon() {
+    let expire_ca_within = |fake: &Fake, days: u32| {
         let line = format!("openssl x509 -noout -enddate -checkend {}", days * 86400);
         fake.answer(&line, 1, "notAfter=Dec  1 00:00:00 2026 GMT\n");
     };
     let fake = member();
     fake.write(OWN_PEM, pem("soon"));
-    ends(&fake, 33);
+    expire_ca_within(&fake, 33);
     let result = call(&fake, false);
     assert_eq!(result["changed"], false, "{result:?}");
     let note = result["notes"][0].as_str().unwrap();
     assert!(
         note.contains("expires on Nov 22")
-            && note.contains("authority, /etc/pve/pve-root-ca.pem, expires on Dec  1"),
+            && note.contains("cluster CA, /etc/pve/pve-root-ca.pem, expires on Dec  1"),
         "{note}"
     );
     fake.write(OWN_PEM, pem("ended"));
-    ends(&fake, 14);
+    expire_ca_within(&fake, 14);
     let msg = call(&fake, false)["msg"].as_str().unwrap().to_owned();
-    assert!(msg.contains("expires on Dec  1 00:00:00 2026 GMT, and PVE makes no certificate"), "{msg}");
+    assert!(msg.contains("expires on Dec  1 00:00:00 2026 GMT, and Proxmox VE does not issue certificates"), "{msg}");
     assert!(!fake.calls().iter().any(|call| call.starts_with("pvecm")));
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_well() {
+fn rerun_succeeds_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
         fake.write(OWN_PEM, pem("ended"));
@@ -377,31 +380,31 @@ fn killed_at_any_program_the_next_run_ends_well() {
         fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap();
         fake.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAdesk me@desk\n");
         fake.machine().served_fingerprint = Some(formats::certificate::fingerprint_of_pem(&pem("before")).unwrap());
-        let ended = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args())));
-        // pmxcfs gives a dead process's lock back after 120 s.
+        let completed = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args())));
+        // pmxcfs releases the lock of a dead process after 120 s.
         let _ = fs::remove_dir(fake.path("/etc/pve/priv/lock/sddc-pve-trust"));
-        let result = ended.clone().unwrap_or_else(|| call(&fake, false));
-        assert_eq!(result.get("failed"), None, "killed before program {number}: {result:?}");
-        assert_eq!(call(&fake, false)["changed"], false, "killed before program {number}");
+        let result = completed.clone().unwrap_or_else(|| call(&fake, false));
+        assert_eq!(result.get("failed"), None, "killed before command {number}: {result:?}");
+        assert_eq!(call(&fake, false)["changed"], false, "killed before command {number}");
         assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), "ssh-ed25519 AAAAdesk me@desk\n");
-        if ended.is_some() {
-            assert!(number > 10, "nothing was killed");
+        if completed.is_some() {
+            assert!(number > 10, "the run was killed at too few commands");
             return;
         }
     }
 }
 
 #[test]
-fn a_line_that_could_not_be_written_is_reported() {
+fn failure_to_write_the_audit_log_is_reported() {
     for (audit, is_failed) in [("required", true), ("best_effort", false)] {
         let fake = member();
         fs::remove_file(fake.path(OWN_PEM)).unwrap();
         fake.write(operation::audit::LOG, "");
-        // The trail can be written when the repair begins, and no longer when it ends.
+        // The audit log is writable when the repair starts, but not when it finishes.
         fake.on(|machine, cmd| {
             let log = machine.path(operation::audit::LOG);
-            let is_time = cmd.program == "pvecm" && log.is_file();
-            is_time.then(|| fs::remove_file(&log).and_then(|()| fs::create_dir(&log)).unwrap());
+            let should_break_log = cmd.program == "pvecm" && log.is_file();
+            should_break_log.then(|| fs::remove_file(&log).and_then(|()| fs::create_dir(&log)).unwrap());
             None
         });
         let mut args = args();
@@ -414,11 +417,11 @@ fn a_line_that_could_not_be_written_is_reported() {
 }
 
 #[test]
-fn a_former_members_key_is_not_kept_as_an_administrators() {
+fn key_of_a_former_member_is_not_kept_as_an_administrator_key() {
     let link = "/root/.ssh/authorized_keys";
     let fake = member();
     fs::remove_file(fake.path(link)).unwrap();
-    // sddc.pve.remove has removed pve4; "pvecm delnode" has left the directory of pve5.
+    // sddc.pve.remove removed pve4, and "pvecm delnode" left the directory of pve5 behind.
     let removed = tools::ssh_keys::fingerprint_of("AAAAfour").unwrap();
     fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{removed} pve4\n"));
     fake.write("/etc/pve/nodes/pve5/pve-ssl.pem", "");

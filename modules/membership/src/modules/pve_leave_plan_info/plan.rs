@@ -147,7 +147,7 @@ fn device(args: &Args, cluster: &ClusterConfig, leavers: &[String]) -> anyhow::R
         unreachable.join(", ")
     );
     let after = if args.returns { cluster.nodes.iter().collect() } else { staying };
-    let helps = qdevice::helps(&Vec::from_iter(after.into_iter().map(ClusterNode::to_conf_node)));
+    let helps = qdevice::is_useful(&Vec::from_iter(after.into_iter().map(ClusterNode::to_conf_node)));
     Ok(Some(if helps { Device::Returns } else { Device::Goes }))
 }
 

@@ -16,30 +16,30 @@ use tools::names;
 use crate::qdevice::{self, Facts, Request, qnetd};
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What came of a run that was not refused.
-type Came = anyhow::Result<Outcome>;
+/// The result of handling one `state`.
+type StateResult = anyhow::Result<Outcome>;
 
-/// One run.
+/// The arguments and state of one module run.
 struct Run<'a> {
     node: &'a Node,
     state: State,
     request: Request,
-    /// What the QNetd host is to sign.
+    /// The certificate requests for the QNetd host to sign.
     requests: Map<String, Value>,
-    /// Who takes part.
+    /// The members on which the device is set up in this run.
     members: Option<Vec<String>>,
     is_check: bool,
     deadline: Deadline,
     audit: AuditPolicy,
     warnings: Vec<String>,
-    faults: Vec<Finding>,
+    refusals: Vec<Finding>,
 }
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut run = Run {
         node,
@@ -47,7 +47,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         request: Request {
             cluster_name: args.cluster_name,
             host: args.host.unwrap_or_default(),
-            authority: args.ca,
+            ca: args.ca,
             certificate: args.certificate,
         },
         requests: args.requests.unwrap_or_default(),
@@ -56,129 +56,129 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         deadline: Deadline::after(node, Duration::from_secs(args.timeout)),
         audit: args.audit,
         warnings: Vec::new(),
-        faults: Vec::new(),
+        refusals: Vec::new(),
     };
     let mut steps = Steps::start(node);
-    let came = steps.attempt(node, "quorum device", || {
+    let result = steps.attempt(node, "quorum device", || {
         names::ensure_root(node)?;
         match run.state {
             State::Serving => run.serve(),
             State::Forgotten => run.forget(),
-            State::Paused => run.take_down(),
+            State::Paused => run.remove(),
             State::Requested => run.set_up(),
-            State::Absent => run.take_down().and_then(|outcome| run.end_pause(outcome)),
+            State::Absent => run.remove().and_then(|outcome| run.end_pause(outcome)),
             State::Present => run.set_up().and_then(|outcome| run.end_pause(outcome)),
         }
     });
-    let came = came.or_else(|error| {
-        let refusals: Vec<&str> =
-            run.faults.iter().chain(error.downcast_ref()).map(|fault| fault.id.as_str()).collect();
-        if is_check && args.will_install && refusals == ["not-installed"] {
-            return Ok(outcome_of("", &["the package would be installed, and the device set up".to_owned()]));
+    let result = result.or_else(|error| {
+        let refusal_ids: Vec<&str> =
+            run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.as_str()).collect();
+        if is_check && args.will_install && refusal_ids == ["not-installed"] {
+            return Ok(build_outcome("", &["the package would be installed and the device would be set up".to_owned()]));
         }
-        Err(Failure::new(format!("{error:#}")).with("faults", run.texts()).with("refusals", refusals))
+        Err(Failure::new(format!("{error:#}")).with("faults", run.refusal_messages()).with("refusals", refusal_ids))
     });
     steps.warnings = run.warnings;
-    steps.finish(node, came)
+    steps.finish(node, result)
 }
 
 impl Run<'_> {
-    fn serve(&mut self) -> Came {
+    fn serve(&mut self) -> StateResult {
         let (node, deadline) = (self.node, self.deadline);
         let (cluster, requests) = (self.request.cluster_name.clone(), std::mem::take(&mut self.requests));
         let serve = |is_check: bool| qnetd::serve(node, &cluster, &requests, is_check, deadline);
         let mut service = serve(true)?;
         if !self.is_check {
-            let is_due = !service.done.is_empty();
-            service = if is_due { self.audited(|| serve(false))? } else { serve(false)? };
+            let has_changes = !service.done.is_empty();
+            service = if has_changes { self.audited(|| serve(false))? } else { serve(false)? };
         }
-        let outcome = outcome_of("this host serves as QNetd host", &service.done)
+        let outcome = build_outcome("QNetd is already running on this host", &service.done)
             .with("certificates", Value::Object(service.certificates));
-        Ok(match service.authority {
+        Ok(match service.ca {
             Some(pem) => outcome.with("ca", Value::String(pem)),
             None => outcome,
         })
     }
 
-    fn forget(&mut self) -> Came {
+    fn forget(&mut self) -> StateResult {
         let (node, cluster) = (self.node, self.request.cluster_name.clone());
-        let is_there = qnetd::forget(node, &cluster, true)?;
-        if is_there && !self.is_check {
+        let exists = qnetd::forget(node, &cluster, true)?;
+        if exists && !self.is_check {
             self.audited(|| qnetd::forget(node, &cluster, false))?;
         }
         let done = [format!("certificate of cluster {cluster:?} removed")];
-        Ok(outcome_of("this host has no certificate of the cluster", if is_there { &done } else { &[] }))
+        Ok(build_outcome("this host has no certificate for the cluster", if exists { &done } else { &[] }))
     }
 
-    fn set_up(&mut self) -> Came {
+    fn set_up(&mut self) -> StateResult {
         let (node, deadline) = (self.node, self.deadline);
         let request = self.request.clone();
-        let facts = qdevice::look(node, &request)?;
-        self.ensure_all_take_part(&facts)?;
+        let facts = qdevice::inspect(node, &request)?;
+        self.ensure_all_members_included(&facts)?;
         let is_request = self.state == State::Requested;
-        let is_certified = facts.is_certified(&request);
-        if is_request && is_certified && facts.conf.qdevice_host() == Some(&request.host) {
-            return Ok(outcome_of("this member has a certificate", &[]));
+        let can_authenticate = facts.can_authenticate(&request);
+        if is_request && can_authenticate && facts.conf.qdevice_host() == Some(&request.host) {
+            return Ok(build_outcome("this member already has a certificate", &[]));
         }
-        if facts.is_whole(&request) {
-            // Nothing is to be changed; whether it does what it is for is looked at all the same.
+        if facts.is_set_up(&request) {
+            // Nothing needs to change, but the device's vote is still verified.
             if !self.is_check {
                 qdevice::set_up(node, &request, &facts, deadline)?;
             }
-            return Ok(outcome_of("the quorum device is set up, and this member casts its vote", &[]));
+            return Ok(build_outcome("the quorum device is set up, and this member casts its vote", &[]));
         }
-        self.refuse(qdevice::against_setup(node, &facts, &request)?)?;
-        if is_request && is_certified {
-            return Ok(outcome_of("this member has a certificate", &[]));
+        self.refuse(qdevice::setup_refusals(node, &facts, &request)?)?;
+        if is_request && can_authenticate {
+            return Ok(build_outcome("this member already has a certificate", &[]));
         }
         let diff = diff(&facts, &request);
         match (is_request, self.is_check) {
-            (true, false) if request.authority.is_none() => {
-                return Ok(outcome_of("the quorum device can be set up", &[]));
+            (true, false) if request.ca.is_none() => {
+                return Ok(build_outcome("the quorum device can be set up", &[]));
             }
-            (true, true) => return Ok(outcome_of("", &["a certificate would be asked for".to_owned()])),
-            (false, true) => return Ok(outcome_of("", &["the device would be set up".to_owned()]).diff(diff)),
+            (true, true) => return Ok(build_outcome("", &["a certificate would be requested".to_owned()])),
+            (false, true) => return Ok(build_outcome("", &["the device would be set up".to_owned()]).diff(diff)),
             (_, false) => {}
         }
         if is_request {
-            let made = self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
-            return Ok(outcome_of("", &["key and request made".to_owned()]).with("request", made));
+            let signing_request = self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
+            return Ok(build_outcome("", &["key and certificate request created".to_owned()]).with("request", signing_request));
         }
         let done = self.audited(|| qdevice::set_up(node, &request, &facts, deadline))?;
-        Ok(outcome_of("", &done).diff(diff))
+        Ok(build_outcome("", &done).diff(diff))
     }
 
-    fn take_down(&mut self) -> Came {
+    fn remove(&mut self) -> StateResult {
         let (node, deadline) = (self.node, self.deadline);
-        // Whatever host it is at.
+        // The device is removed regardless of its host.
         let request = Request { cluster_name: self.request.cluster_name.clone(), ..Request::default() };
-        let facts = qdevice::look(node, &request)?;
-        if facts.is_clean(node) {
-            return Ok(outcome_of("there is no quorum device", &[]));
+        let facts = qdevice::inspect(node, &request)?;
+        if facts.is_absent(node) {
+            return Ok(build_outcome("there is no quorum device", &[]));
         }
-        self.refuse(qdevice::against_removal(&facts))?;
+        self.refuse(qdevice::removal_refusals(&facts))?;
         let diff = diff(&facts, &request);
         if self.is_check {
-            return Ok(outcome_of("", &["the device would be removed".to_owned()]).diff(diff));
+            return Ok(build_outcome("", &["the device would be removed".to_owned()]).diff(diff));
         }
         let paused = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
         let done = self.audited(|| {
-            paused.map_or(Ok(()), |host| qdevice::note_pause(node, host))?;
-            qdevice::take_down(node, &request, deadline)
+            paused.map_or(Ok(()), |host| qdevice::record_pause(node, host))?;
+            qdevice::remove(node, &request, deadline)
         })?;
-        let outcome = outcome_of("", &done).diff(diff);
-        let offline = qdevice::offline(&facts);
+        let outcome = build_outcome("", &done).diff(diff);
+        let offline = qdevice::offline_nodes(&facts);
         Ok(match offline.is_empty() {
             true => outcome,
             false => outcome.warn(format!(
-                "{} not online: with an older corosync.conf it will not come back by itself; sddc.pve.recover gives it the \
-                 new one",
+                "offline members ({}) have an outdated corosync.conf and will not rejoin automatically: run \
+                 sddc.pve.recover to update them",
                 offline.join(", ")
             )),
         })
     }
 
-    fn end_pause(&self, outcome: Outcome) -> Came {
+    fn end_pause(&self, outcome: Outcome) -> StateResult {
         if !self.node.exists(QDEVICE_PAUSED) {
             return Ok(outcome);
         }
@@ -188,64 +188,64 @@ impl Run<'_> {
         Ok(Outcome { changed: true, ..outcome })
     }
 
-    fn ensure_all_take_part(&self, facts: &Facts) -> anyhow::Result<()> {
+    fn ensure_all_members_included(&self, facts: &Facts) -> anyhow::Result<()> {
         let Some(members) = &self.members else { return Ok(()) };
         let listed = facts.conf.nodes().into_iter().map(|node| node.name);
         let missing: Vec<String> = listed.filter(|name| !members.contains(name)).collect();
         anyhow::ensure!(
             missing.is_empty(),
-            "{} of the cluster can't be reached, is outside of --limit or not in the inventory: each member needs a certificate \
-             for the device",
+            "some members ({}) are unreachable, excluded by --limit or not in the inventory, but every member needs \
+             a certificate for the quorum device",
             missing.join(", ")
         );
         Ok(())
     }
 
-    fn texts(&self) -> Vec<String> {
-        self.faults.iter().map(Finding::to_string).collect()
+    fn refusal_messages(&self) -> Vec<String> {
+        self.refusals.iter().map(Finding::to_string).collect()
     }
 
-    fn refuse(&mut self, faults: Vec<Finding>) -> anyhow::Result<()> {
-        self.faults = faults;
-        if self.faults.is_empty() {
+    fn refuse(&mut self, findings: Vec<Finding>) -> anyhow::Result<()> {
+        self.refusals = findings;
+        if self.refusals.is_empty() {
             return Ok(());
         }
         if !self.is_check {
             let entry = Entry { result: "refused".to_owned(), ..self.entry() };
             audit::record_or_warn(self.node, entry, &mut self.warnings);
         }
-        anyhow::bail!("{}", self.texts().join("; "))
+        anyhow::bail!("{}", self.refusal_messages().join("; "))
     }
 
-    /// Does what changes this host, with a line in the audit trail.
+    /// Runs `work`, which changes this host, and records it in the audit log.
     fn audited<T>(&mut self, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         self.audit.ensure_writable(self.node)?;
-        let began = self.node.monotonic();
-        let ended = work();
-        let duration = self.node.monotonic().saturating_sub(began).as_secs_f64();
+        let started = self.node.monotonic();
+        let result = work();
+        let duration = self.node.monotonic().saturating_sub(started).as_secs_f64();
         let entry = Entry { duration, ..self.entry() };
-        self.audit.record_result(self.node, entry, ended, &mut self.warnings)
+        self.audit.record_result(self.node, entry, result, &mut self.warnings)
     }
 
     fn entry(&self) -> Entry {
         Entry {
             cluster: self.request.cluster_name.clone(),
             operation: "qdevice".to_owned(),
-            method: Some(self.state.word().to_owned()),
+            method: Some(self.state.as_str().to_owned()),
             subjects: names::own_name(self.node).into_iter().collect(),
             ..Entry::default()
         }
     }
 }
 
-/// `is_so` is said where nothing was done.
-fn outcome_of(is_so: &str, done: &[String]) -> Outcome {
-    let msg = if done.is_empty() { is_so.to_owned() } else { done.join("; ") };
+/// Builds the outcome from the actions taken, or with `unchanged_msg` if there were none.
+fn build_outcome(unchanged_msg: &str, done: &[String]) -> Outcome {
+    let msg = if done.is_empty() { unchanged_msg.to_owned() } else { done.join("; ") };
     Outcome::new(!done.is_empty(), msg).with("done", done)
 }
 
 fn diff(facts: &Facts, request: &Request) -> Diff {
-    Diff::text("/etc/pve/corosync.conf", facts.conf.render(), facts.wanted(request).render())
+    Diff::text("/etc/pve/corosync.conf", facts.conf.render(), facts.desired_conf(request).render())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-//! The table of `pve_qdevice`.
+//! The options, return values and documentation of `pve_qdevice`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Relations, RequiredIf, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -8,50 +8,54 @@ use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, TIM
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(serving), on the QNetd host: its authority is there, its service runs and answers on port 5403, and it has
-    /// signed O(requests).
+    /// V(serving), on the QNetd host, creates the CA, starts the service on port 5403 and signs O(requests).
     ///
-    /// V(requested), on a member: it has a certificate for this QNetd host, or else a key and a request of its own.
+    /// V(requested), on a member, creates a key and a certificate request, unless the member already has a certificate
+    /// for this QNetd host.
     ///
-    /// V(present), on a member: it has its certificate, the device is in corosync.conf, corosync-qdevice runs, and this
-    /// member casts the device's vote.
+    /// V(present), on a member, imports the certificate, adds the device to corosync.conf, starts corosync-qdevice and
+    /// waits until the member casts the device's vote.
     ///
-    /// V(absent), on a member: corosync-qdevice is stopped and its certificates are gone. The last member that does so
-    /// takes the device out of corosync.conf.
+    /// V(absent), on a member, stops corosync-qdevice and deletes its certificates. The last member to do so removes
+    /// the device from corosync.conf.
     ///
-    /// V(paused), on a member: as V(absent), and the cluster notes that the device is to come back, which V(present) or
-    /// V(absent) ends. For the time in which nodes join or leave.
+    /// V(paused), on a member, acts like V(absent), and also records in the cluster that the device must be set up
+    /// again. Use it while nodes join or leave. V(present) or V(absent) ends the pause.
     ///
-    /// V(forgotten), on the QNetd host: nothing is left there of the cluster. It keeps serving others.
+    /// V(forgotten), on the QNetd host, removes the cluster's certificate. The host continues to serve other clusters.
     #[option(default = "present")]
     pub state: State,
-    /// IP address at which every member reaches the QNetd host. Needed for V(requested) and V(present).
+    /// The IP address at which every member reaches the QNetd host. Required for V(requested) and V(present).
     pub host: Option<String>,
-    /// Certificate of the authority of the QNetd host, which V(serving) returns as RV(ca). Without it V(requested)
-    /// creates nothing and only reports what prevents the device.
+    /// The CA certificate of the QNetd host, which V(serving) returns as RV(ca). Without it, V(requested) creates
+    /// nothing and only reports any problems that prevent the setup.
     pub ca: Option<String>,
-    /// What the QNetd host signed for this member, one of RV(certificates). Not needed where it has one.
+    /// The certificate that the QNetd host signed for this member, taken from RV(certificates). Not needed if the
+    /// member already has one.
     pub certificate: Option<String>,
-    /// RV(request) of members by their names, for V(serving). Each is signed for O(cluster_name).
+    /// The RV(request) of each member, keyed by member name, for V(serving). Each request is signed for
+    /// O(cluster_name).
     pub requests: Option<Map<String, Value>>,
-    /// The nodes on which the device is set up in this run. Fails if the cluster has any other: each needs a certificate.
+    /// The nodes on which the device is set up in this run. The module fails if the cluster has any other member,
+    /// because each member needs a certificate.
     pub members: Option<Vec<String>>,
-    /// In check mode, count a missing package as a change instead of refusing: you install it afterwards.
+    /// In check mode, report a missing package as a change instead of refusing. Use this if you install the package
+    /// afterwards.
     #[option(default = false)]
     pub will_install: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for everything. corosync-qdevice alone takes ten to connect.
+    /// Timeout for the whole run, in seconds. corosync-qdevice alone takes ten seconds to connect.
     #[option(default = 180, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// Wanted state.
+/// The desired state.
 #[derive(Clone, Copy, Deserialize, Choices, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -64,8 +68,8 @@ pub enum State {
 }
 
 impl State {
-    /// As the option and the audit trail have it.
-    pub(super) fn word(self) -> &'static str {
+    /// Returns the value used in the `state` option and in the audit log.
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Serving => "serving",
             Self::Requested => "requested",
@@ -77,7 +81,7 @@ impl State {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -92,29 +96,29 @@ const TABLE: Spec = Spec {
     },
     supports_check_mode: true,
     check_mode_details: &[
-        "Runs all checks, and shows corosync.conf before and after. Asks for no certificate.",
+        "Runs all checks and shows corosync.conf before and after the change. Does not request a certificate.",
     ],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("ca", Kind::Str, &["Certificate of the QNetd host's authority, PEM."])
-            .returned("with O(state=serving); not in check mode on a host that has none yet"),
+        Ret::new("ca", Kind::Str, &["The CA certificate of the QNetd host, in PEM format."])
+            .returned("with O(state=serving), except in check mode on a host that has no CA yet"),
         Ret::new(
             "request",
             Kind::Str,
-            &["What the QNetd host should sign. Its key never leaves this member."],
+            &["The certificate request for the QNetd host to sign. The private key never leaves this member."],
         )
-        .returned("with O(state=requested), where this member has no certificate"),
-        Ret::new("certificates", Kind::Dict, &["What was signed, by the names of O(requests)."])
+        .returned("with O(state=requested), if this member has no certificate"),
+        Ret::new("certificates", Kind::Dict, &["The signed certificates, with the same keys as O(requests)."])
             .returned("with O(state=serving)"),
-        Ret::new("done", Kind::List, &["What was done, or would be."])
+        Ret::new("done", Kind::List, &["The actions that were taken, or would be taken in check mode."])
             .elements(Kind::Str)
-            .sample(r#"["device at 10.10.1.30 in corosync.conf", "corosync-qdevice enabled and started"]"#),
-        Ret::new("faults", Kind::List, &["What prevents it, each with its id."])
+            .sample(r#"["device at 10.10.1.30 added to corosync.conf", "corosync-qdevice enabled and started"]"#),
+        Ret::new("faults", Kind::List, &["The reasons for the refusal, each with its ID."])
             .elements(Kind::Str)
             .returned("when refused"),
-        Ret::new("refusals", Kind::List, &["Ids of the reasons for which it refused."])
+        Ret::new("refusals", Kind::List, &["The IDs of the reasons for the refusal."])
             .elements(Kind::Str)
             .returned("when refused")
             .sample(r#"["not-installed"]"#),
@@ -122,52 +126,57 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "A member refuses, and nothing has changed then: V(odd-votes), as with a single node; V(nodes-offline); V(no-quorum); \
-         V(other-device), the cluster has one at another host; V(host-is-member); V(qnetd-unreachable); V(not-installed); V(corosync-conf), a line of corosync.conf with \
-         which corosync would not start beside a device. None can be ignored.",
-        "C(two_node: 1) and C(expected_votes) in C(quorum { }) are taken out in the change that adds the device, since corosync \
-         takes neither beside one.",
-        "V(absent) refuses: V(quorum-forecast), what is online has no quorum without the device; V(ha-active), high availability \
-         is active on this member.",
-        "Every member has a key of its own, so no private key travels. C(pvecm qdevice setup) copies one to all members by ssh; \
-         what it set up is taken as it is, and can be removed by this module.",
-        "The device has one vote and the algorithm C(ffsplit), as C(pvecm) writes it for an even number of nodes.",
-        "While a device is configured, the modules let no node join or leave. The playbooks pause it, and set it up again.",
+        "On a member, the module refuses the setup without changing anything for these reasons: V(odd-votes), which \
+         includes a single node; V(nodes-offline); V(no-quorum); V(other-device), if the cluster has a device on \
+         another host; V(host-is-member); V(qnetd-unreachable); V(not-installed); and V(corosync-conf), if a line in \
+         corosync.conf would prevent corosync from starting with a device. None of these can be ignored.",
+        "C(two_node: 1) and C(expected_votes) are removed from C(quorum { }) in the same change that adds the \
+         device, because corosync accepts neither together with a device.",
+        "V(absent) is refused with V(quorum-forecast) if the online members would have no quorum without the device, \
+         and with V(ha-active) if HA is active on this member.",
+        "Every member has its own key, so no private key is transferred. C(pvecm qdevice setup), in contrast, copies \
+         one key to all members over SSH. A device that was set up in that way is accepted as it is, and this module \
+         can remove it.",
+        "The device has one vote and uses the C(ffsplit) algorithm, which is what C(pvecm) configures for an even \
+         number of nodes.",
+        "While a device is configured, the modules do not allow nodes to join or leave. The playbooks pause the \
+         device and set it up again afterwards.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports a missing vote of the device."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports when the device's vote is missing."),
         SeeAlso::Link(
             "Corosync External Vote Support",
             "https://pve.proxmox.com/pve-docs/pve-admin-guide.html#_corosync_external_vote_support",
-            "When a quorum device helps.",
+            "Explains when a quorum device is useful.",
         ),
     ],
     requirements: &[
-        "Runs as root (C(become: true)); needs no Python there.",
-        "On the QNetd host the package corosync-qnetd, on any Debian; on every member the package corosync-qdevice.",
-        "TCP port 5403 of the QNetd host open to every member.",
+        "Must run as root (C(become: true)). Python is not needed on the host.",
+        "The package corosync-qnetd on the QNetd host, which can be any Debian system, and the package \
+         corosync-qdevice on every member.",
+        "Every member must be able to reach TCP port 5403 on the QNetd host.",
     ],
     author: AUTHOR,
     ..Spec::new(
         "pve_qdevice",
-        "Set up or remove a quorum device of a Proxmox VE cluster",
+        "Set up or remove the quorum device of a Proxmox VE cluster",
         &[
-            "Gives a cluster with an even number of nodes an additional vote by a host outside of it, so that one of two \
-             nodes, or half of four, keeps quorum.",
-            "Runs on every member and on the QNetd host, which need not reach each other by ssh: the role \
-             P(sddc.pve.qdevice#role) runs the steps in their order.",
+            "Gives a cluster with an even number of nodes an additional vote from an external host, so that one of \
+             two nodes, or two of four, can keep quorum.",
+            "Runs on every member and on the QNetd host, which do not need SSH access to each other. The role \
+             P(sddc.pve.qdevice#role) runs the steps in the right order.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"# The role sddc.pve.qdevice runs these in their order.
-- name: Set up the QNetd host (there, or with delegate_to)
+const EXAMPLES: &str = r#"# The role sddc.pve.qdevice runs these tasks in this order.
+- name: Set up the QNetd host (run on that host, or use delegate_to)
   sddc.pve.pve_qdevice:
     state: serving
     cluster_name: sddc-cluster
   register: qnetd
 
-- name: Ask for a certificate on a member
+- name: Request a certificate on a member
   sddc.pve.pve_qdevice:
     state: requested
     cluster_name: sddc-cluster

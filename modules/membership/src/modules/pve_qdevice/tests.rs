@@ -1,4 +1,5 @@
-//! The quorum device over fake machines: two members and a QNetd host, the promises of a changing module, its refusals.
+//! Tests the quorum device with a fake two-node cluster and a fake QNetd host: idempotence, check mode, recovery after
+//! a kill, rollback and refusals.
 
 use std::net::SocketAddr;
 
@@ -22,31 +23,31 @@ fn with_cluster(mut args: Value) -> Value {
     args
 }
 
-fn open(fake: &Fake, host: &str) {
+fn open_port(fake: &Fake, host: &str) {
     let address: SocketAddr = format!("{host}:5403").parse().unwrap();
     fake.machine().ports.insert(address, Port::Open);
 }
 
-/// pve1 of two, which reaches the QNetd host.
+/// Returns pve1 of a two-node cluster, which can reach the QNetd host.
 fn member() -> Fake {
     let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.machine().install_qdevice();
-    open(&fake, HOST);
+    open_port(&fake, HOST);
     fake
 }
 
-/// A machine of its own that is no Proxmox VE node.
+/// Returns a separate host without Proxmox VE.
 fn qnetd() -> Fake {
     let fake = Fake::standalone("witness", HOST);
     fake.machine().install_qdevice();
-    open(&fake, "127.0.0.1");
+    open_port(&fake, "127.0.0.1");
     fake.write("/var/lib/dpkg/status", "");
     fake.machine().units.remove("pve-cluster.service");
     std::fs::remove_dir_all(fake.path("/etc/pve")).unwrap();
     fake
 }
 
-/// What the role does, on one member: serving, requested, signed, present.
+/// Runs the role's steps for one member: set up the host, request a certificate, sign it and add the device.
 fn set_up(fake: &Fake, host: &Fake) -> Vec<Map<String, Value>> {
     let serving = call(host, json!({"state": "serving"}));
     let requested = call(fake, json!({"state": "requested", "host": HOST, "ca": serving["ca"]}));
@@ -63,7 +64,7 @@ fn conf(fake: &Fake) -> CorosyncConf {
 }
 
 #[test]
-fn the_first_run_sets_up_and_the_second_finds_nothing_to_do() {
+fn first_run_sets_up_the_device_and_second_run_changes_nothing() {
     let (fake, host) = (member(), qnetd());
     let version = conf(&fake).config_version().unwrap();
     let first = set_up(&fake, &host);
@@ -73,7 +74,7 @@ fn the_first_run_sets_up_and_the_second_finds_nothing_to_do() {
     assert_eq!((quorumtool.quorum.expected_votes, quorumtool.qdevice_votes), (3, Some(1)));
     assert_eq!(fake.machine().units["corosync-qdevice.service"].enabled, "enabled");
     assert_eq!(host.machine().units["corosync-qnetd.service"].active, "active");
-    // The copy of the key that the tool makes for other members.
+    // The key export that the tool creates for other members must be deleted.
     assert!(!fake.node().exists("/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12"));
     let audit = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
     assert!(audit.contains("\"method\":\"present\"") && audit.contains("\"succeeded\""), "{audit}");
@@ -85,7 +86,7 @@ fn the_first_run_sets_up_and_the_second_finds_nothing_to_do() {
 }
 
 #[test]
-fn check_mode_shows_the_configuration_and_touches_nothing() {
+fn check_mode_shows_the_configuration_and_changes_nothing() {
     let (fake, host) = (member(), qnetd());
     let before = (read_tree(&fake.path("/")), read_tree(&host.path("/")));
     let check = |fake: &Fake, args: Value| {
@@ -96,11 +97,11 @@ fn check_mode_shows_the_configuration_and_touches_nothing() {
     let outcome = check(&fake, json!({"state": "present", "host": HOST}));
     let after = outcome.diff[0].after.as_ref().unwrap().as_str().unwrap();
     assert!(outcome.changed && after.contains("host: 10.88.0.30"), "{after}");
-    assert!((read_tree(&fake.path("/")), read_tree(&host.path("/"))) == before, "check mode wrote something");
+    assert!((read_tree(&fake.path("/")), read_tree(&host.path("/"))) == before, "check mode changed a file");
 }
 
-/// A member of two, each of which may go on alone.
-fn with_quorum(lines: &str) -> Fake {
+/// Returns a member of a two-node cluster with these extra lines in its `quorum { }` section.
+fn with_quorum_options(lines: &str) -> Fake {
     let fake = member();
     for path in [CONF, "/etc/corosync/corosync.conf"] {
         let text = fake.machine().read(path).replace("quorum {\n", &format!("quorum {{\n{lines}"));
@@ -110,31 +111,31 @@ fn with_quorum(lines: &str) -> Fake {
 }
 
 #[test]
-fn two_node_goes_with_the_change_that_adds_the_device_and_comes_back_where_it_fails() {
-    let (fake, host) = (with_quorum("  two_node: 1\n  wait_for_all: 0\n"), qnetd());
+fn two_node_is_removed_when_the_device_is_added_and_restored_on_failure() {
+    let (fake, host) = (with_quorum_options("  two_node: 1\n  wait_for_all: 0\n"), qnetd());
     let before = conf(&fake);
     let done = set_up(&fake, &host).pop().unwrap();
-    assert!(done["done"].to_string().contains(r#"\"two_node: 1\" taken out of it"#), "{done:?}");
+    assert!(done["done"].to_string().contains(r#"\"two_node: 1\" removed from corosync.conf"#), "{done:?}");
     let after = conf(&fake);
     assert!(!after.quorum_options().two_node && after.problems().is_empty());
     assert_eq!(after.config_version(), before.config_version().map(|version| version + 1));
 
-    let silent = with_quorum("  two_node: 1\n  wait_for_all: 0\n");
+    let silent = with_quorum_options("  two_node: 1\n  wait_for_all: 0\n");
     silent.machine().qnetd_votes = false;
     let failed = set_up(&silent, &host).pop().unwrap();
-    assert!(failed["msg"].as_str().unwrap().contains("it was undone"), "{failed:?}");
+    assert!(failed["msg"].as_str().unwrap().contains("the change was rolled back"), "{failed:?}");
     assert_eq!(conf(&silent).quorum_options(), before.quorum_options());
 }
 
 #[test]
-fn what_corosync_reads_at_its_start_only_is_refused_beside_a_device() {
-    let fake = with_quorum("  last_man_standing: 1\n");
+fn quorum_option_that_corosync_reads_only_at_startup_is_refused_with_a_device() {
+    let fake = with_quorum_options("  last_man_standing: 1\n");
     let before = state(&fake);
     let refused = call(&fake, json!({"state": "requested", "host": HOST}));
     assert!(
         refused["msg"].as_str().unwrap().contains(
-            "[corosync-conf] quorum has \"last_man_standing: 1\" with 2 nodes: corosync does not start with it beside a quorum \
-             device: take that line out"
+            "[corosync-conf] the quorum section has \"last_man_standing: 1\" with 2 nodes: corosync does not start \
+             if this is combined with a quorum device: remove that line"
         ),
         "{refused:?}"
     );
@@ -142,22 +143,22 @@ fn what_corosync_reads_at_its_start_only_is_refused_beside_a_device() {
 }
 
 #[test]
-fn removal_leaves_what_was_before() {
+fn removal_restores_the_previous_state() {
     let (fake, host) = (member(), qnetd());
     let before = state(&fake);
     set_up(&fake, &host);
-    let shown = run_module(
+    let preview = run_module(
         run,
         &fake.node(),
         &with_check_mode(invocation(&MODULE, with_cluster(json!({"state": "absent"}))), true),
     );
-    assert!(shown.unwrap().changed && conf(&fake).qdevice_votes() == 1);
+    assert!(preview.unwrap().changed && conf(&fake).qdevice_votes() == 1);
     let removed = call(&fake, json!({"state": "absent"}));
     assert_eq!(removed["changed"], true, "{removed:?}");
     assert_eq!((conf(&fake).qdevice_votes(), conf(&fake).expected_votes()), (0, 2));
     assert_eq!(fake.machine().units["corosync-qdevice.service"].active, "inactive");
     let mut after = state(&fake);
-    // The configuration has another version by now, and nothing else.
+    // Only the config version differs from the original configuration.
     for path in [CONF, "/etc/corosync/corosync.conf"] {
         let version = |text: &String| text.replace("config_version: 4", "config_version: 2");
         let path = fake.path(path);
@@ -171,49 +172,49 @@ fn removal_leaves_what_was_before() {
 }
 
 #[test]
-fn killed_at_any_program_a_rerun_sets_up() {
+fn rerun_sets_up_the_device_after_a_kill_at_any_command() {
     for number in 1.. {
         let (fake, host) = (member(), qnetd());
-        let is_over = killed_while(&fake, number, || _ = set_up_quietly(&fake, &host));
+        let has_completed = finishes_before_kill(&fake, number, || _ = try_set_up(&fake, &host));
         let rerun = set_up(&fake, &host);
-        assert!(!rerun.iter().any(|result| result.contains_key("failed")), "program {number}: {rerun:?}");
-        assert_eq!(conf(&fake).qdevice_votes(), 1, "program {number}");
-        assert!(set_up(&fake, &host).iter().all(|result| result["changed"] == false), "program {number}");
-        if is_over {
-            assert!(number > 8, "only {number} programs were killed");
+        assert!(!rerun.iter().any(|result| result.contains_key("failed")), "command {number}: {rerun:?}");
+        assert_eq!(conf(&fake).qdevice_votes(), 1, "command {number}");
+        assert!(set_up(&fake, &host).iter().all(|result| result["changed"] == false), "command {number}");
+        if has_completed {
+            assert!(number > 8, "the run was killed at only {number} commands");
             break;
         }
     }
 }
 
 #[test]
-fn killed_at_any_program_a_rerun_removes() {
+fn rerun_removes_the_device_after_a_kill_at_any_command() {
     for number in 1.. {
         let (fake, host) = (member(), qnetd());
         set_up(&fake, &host);
         let args = || invocation(&MODULE, with_cluster(json!({"state": "absent"})));
-        let is_over = killed_at(&fake, number, |node| run_module(run, node, &args())).is_some();
+        let has_completed = killed_at(&fake, number, |node| run_module(run, node, &args())).is_some();
         let rerun = call(&fake, json!({"state": "absent"}));
-        assert!(!rerun.contains_key("failed"), "program {number}: {rerun:?}");
+        assert!(!rerun.contains_key("failed"), "command {number}: {rerun:?}");
         assert_eq!(
             (conf(&fake).qdevice_votes(), call(&fake, json!({"state": "absent"}))["changed"].clone()),
             (0, false.into())
         );
-        if is_over {
-            assert!(number > 1, "only {number} programs were killed");
+        if has_completed {
+            assert!(number > 1, "the run was killed at only {number} commands");
             break;
         }
     }
 }
 
 #[test]
-fn a_host_that_was_killed_while_it_made_its_authority_makes_it_again() {
+fn host_recreates_its_ca_after_an_interrupted_creation() {
     for number in 1.. {
         let host = qnetd();
         let args = || invocation(&MODULE, with_cluster(json!({"state": "serving"})));
-        let is_over = killed_at(&host, number, |node| run_module(run, node, &args())).is_some();
+        let has_completed = killed_at(&host, number, |node| run_module(run, node, &args())).is_some();
         if number == 2 {
-            // The tool itself was cut off.
+            // Simulate an interruption of the tool itself.
             std::fs::remove_file(host.path("/etc/corosync/qnetd/nssdb/QNetd Cert")).unwrap();
         }
         let rerun = call(&host, json!({"state": "serving"}));
@@ -222,21 +223,21 @@ fn a_host_that_was_killed_while_it_made_its_authority_makes_it_again() {
             "{number}: {rerun:?}"
         );
         assert_eq!(call(&host, json!({"state": "serving"}))["changed"], false);
-        if is_over {
+        if has_completed {
             break;
         }
     }
 }
 
 #[test]
-fn a_device_that_gives_no_vote_is_undone() {
+fn setup_is_rolled_back_when_the_device_does_not_vote() {
     let (fake, host) = (member(), qnetd());
     let before = conf(&fake);
     fake.machine().qnetd_votes = false;
     let failed = set_up(&fake, &host).pop().unwrap();
     let msg = failed["msg"].as_str().unwrap();
     assert!(
-        msg.contains("this node gets no vote from the quorum device") && msg.contains("it was undone"),
+        msg.contains("this node gets no vote from the quorum device") && msg.contains("the change was rolled back"),
         "{msg}"
     );
     assert_eq!((conf(&fake).qdevice_votes(), conf(&fake).nodes()), (0, before.nodes()));
@@ -244,13 +245,13 @@ fn a_device_that_gives_no_vote_is_undone() {
 }
 
 #[test]
-fn the_device_stays_in_corosync_conf_while_another_member_uses_it() {
+fn device_stays_in_corosync_conf_while_another_member_uses_it() {
     let (fake, host) = (member(), qnetd());
     set_up(&fake, &host);
     fake.machine().qdevice_members.insert("pve2".to_owned());
     let first = call(&fake, json!({"state": "absent"}));
     assert!(
-        first["msg"].as_str().unwrap().contains("until corosync-qdevice of pve2 is stopped too"),
+        first["msg"].as_str().unwrap().contains("until corosync-qdevice is also stopped on pve2"),
         "{first:?}"
     );
     assert_eq!(conf(&fake).qdevice_votes(), 1);
@@ -260,7 +261,7 @@ fn the_device_stays_in_corosync_conf_while_another_member_uses_it() {
 }
 
 #[test]
-fn a_host_with_another_authority_gets_new_certificates() {
+fn member_gets_a_new_certificate_when_the_host_has_another_ca() {
     let (fake, old) = (member(), qnetd());
     set_up(&fake, &old);
     let new = qnetd();
@@ -272,7 +273,7 @@ fn a_host_with_another_authority_gets_new_certificates() {
 }
 
 #[test]
-fn every_reason_against_it_is_reported_before_anything_changes() {
+fn every_refusal_is_reported_before_anything_changes() {
     let refused = |change: &dyn Fn(&Fake), args: Value, id: &str| {
         let fake = member();
         change(&fake);
@@ -285,32 +286,32 @@ fn every_reason_against_it_is_reported_before_anything_changes() {
         let audit = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
         assert!(audit.contains("refused"), "{audit}");
     };
-    let asked = || json!({"state": "requested", "host": HOST});
+    let request_args = || json!({"state": "requested", "host": HOST});
     let rewrite = |fake: &Fake, change: &dyn Fn(&mut CorosyncConf)| {
         let mut changed = conf(fake);
         change(&mut changed);
         fake.machine().write(CONF, changed.render());
         fake.machine().write("/etc/corosync/corosync.conf", changed.render());
     };
-    refused(&|fake| rewrite(fake, &|conf| _ = conf.remove_node("pve2")), asked(), "odd-votes");
-    let heavier = |conf: &mut CorosyncConf| {
+    refused(&|fake| rewrite(fake, &|conf| _ = conf.remove_node("pve2")), request_args(), "odd-votes");
+    let with_extra_vote = |conf: &mut CorosyncConf| {
         let node = conf.node("pve2").unwrap();
         conf.put_node(&formats::corosync_conf::ConfNode { votes: 2, ..node });
     };
-    refused(&|fake| rewrite(fake, &heavier), asked(), "odd-votes");
+    refused(&|fake| rewrite(fake, &with_extra_vote), request_args(), "odd-votes");
     let alone = |fake: &Fake| fake.machine().online = Some(std::collections::BTreeSet::new());
-    refused(&alone, asked(), "nodes-offline");
-    refused(&alone, asked(), "no-quorum");
-    refused(&|fake| rewrite(fake, &|conf| conf.put_qdevice("10.88.0.31")), asked(), "other-device");
+    refused(&alone, request_args(), "nodes-offline");
+    refused(&alone, request_args(), "no-quorum");
+    refused(&|fake| rewrite(fake, &|conf| conf.put_qdevice("10.88.0.31")), request_args(), "other-device");
     refused(&|_| {}, json!({"state": "requested", "host": "10.88.0.12"}), "host-is-member");
     let silent =
         |fake: &Fake| _ = fake.machine().ports.insert(format!("{HOST}:5403").parse().unwrap(), Port::Silent);
-    refused(&silent, asked(), "qnetd-unreachable");
-    // Once QNetd serves, a refused connection is one too.
-    let authority = call(&qnetd(), json!({"state": "serving"}))["ca"].clone();
+    refused(&silent, request_args(), "qnetd-unreachable");
+    // Once QNetd is set up, a refused connection also counts as unreachable.
+    let ca = call(&qnetd(), json!({"state": "serving"}))["ca"].clone();
     let closed = |fake: &Fake| fake.machine().ports.clear();
-    refused(&closed, json!({"state": "requested", "host": HOST, "ca": authority}), "qnetd-unreachable");
-    refused(&|fake| _ = fake.machine().units.remove("corosync-qdevice.service"), asked(), "not-installed");
+    refused(&closed, json!({"state": "requested", "host": HOST, "ca": ca}), "qnetd-unreachable");
+    refused(&|fake| _ = fake.machine().units.remove("corosync-qdevice.service"), request_args(), "not-installed");
     let configured = |fake: &Fake| rewrite(fake, &|conf| conf.put_qdevice(HOST));
     let halved = |fake: &Fake| {
         configured(fake);
@@ -325,26 +326,26 @@ fn every_reason_against_it_is_reported_before_anything_changes() {
 }
 
 #[test]
-fn where_the_audit_trail_takes_no_line_nothing_is_done_or_it_is_reported() {
-    let without_trail = |fake: Fake| {
+fn unwritable_audit_log_prevents_changes_or_causes_a_warning() {
+    let with_unwritable_log = |fake: Fake| {
         std::fs::create_dir_all(fake.path(operation::audit::LOG)).unwrap();
         fake
     };
-    let host = without_trail(qnetd());
+    let host = with_unwritable_log(qnetd());
     let before = state(&host);
     let refused = call(&host, json!({"state": "serving"}));
     assert!(refused["msg"].as_str().unwrap().contains("so nothing was done"), "{refused:?}");
     assert_unchanged(&host, &before);
     let done = call(&host, json!({"state": "serving", "audit": "best_effort"}));
     assert_eq!((&done["changed"], done["warnings"].as_array().unwrap().len()), (&json!(true), 1), "{done:?}");
-    // A refusal is one all the same.
-    let refused = call(&without_trail(member()), json!({"state": "requested", "host": "10.88.0.12"}));
+    // A refusal is still reported, even if it cannot be audited.
+    let refused = call(&with_unwritable_log(member()), json!({"state": "requested", "host": "10.88.0.12"}));
     assert_eq!(refused["refusals"], json!(["host-is-member"]), "{refused:?}");
     assert!(refused["warnings"][0].as_str().unwrap().starts_with("not audited"), "{refused:?}");
 }
 
 #[test]
-fn before_qnetd_serves_a_host_that_is_there_is_enough() {
+fn reachable_host_is_enough_before_qnetd_is_set_up() {
     let fake = member();
     fake.machine().ports.clear();
     let result = call(&fake, json!({"state": "requested", "host": HOST}));
@@ -352,7 +353,7 @@ fn before_qnetd_serves_a_host_that_is_there_is_enough() {
 }
 
 #[test]
-fn another_cluster_and_a_name_for_the_host_are_mistakes() {
+fn host_name_and_wrong_cluster_are_rejected() {
     let fake = member();
     let result = call(&fake, json!({"state": "present", "host": "qnetd.example.com"}));
     assert!(result["msg"].as_str().unwrap().contains("is not an IP address"), "{result:?}");
@@ -361,21 +362,22 @@ fn another_cluster_and_a_name_for_the_host_are_mistakes() {
     assert!(result["msg"].as_str().unwrap().contains("this node is in cluster \"prod\""), "{result:?}");
 }
 
-/// The whole of it, whose calls may be killed.
-fn set_up_quietly(fake: &Fake, host: &Fake) -> Option<()> {
-    let ask = |fake: &Fake, args: Value| {
+/// Runs the same steps as `set_up`, but stops at the first call that fails or is killed.
+fn try_set_up(fake: &Fake, host: &Fake) -> Option<()> {
+    let try_call = |fake: &Fake, args: Value| {
         run_module(run, &fake.node(), &invocation(&MODULE, with_cluster(args))).ok().map(|outcome| outcome.data)
     };
-    let serving = ask(host, json!({"state": "serving"}))?;
-    let requested = ask(fake, json!({"state": "requested", "host": HOST, "ca": serving["ca"]}))?;
-    let signed = ask(host, json!({"state": "serving", "requests": {"pve1": requested["request"]}}))?;
+    let serving = try_call(host, json!({"state": "serving"}))?;
+    let requested = try_call(fake, json!({"state": "requested", "host": HOST, "ca": serving["ca"]}))?;
+    let signed = try_call(host, json!({"state": "serving", "requests": {"pve1": requested["request"]}}))?;
     let certificate = &signed["certificates"]["pve1"];
-    ask(fake, json!({"state": "present", "host": HOST, "ca": serving["ca"], "certificate": certificate}))
+    try_call(fake, json!({"state": "present", "host": HOST, "ca": serving["ca"], "certificate": certificate}))
         .map(drop)
 }
 
-/// Kills the process of the member at its `number`th program; returns whether it got that far not.
-fn killed_while(fake: &Fake, number: usize, work: impl FnOnce()) -> bool {
+/// Runs `work` and kills the member's process at its `number`th command. Returns whether `work` finished before that
+/// command.
+fn finishes_before_kill(fake: &Fake, number: usize, work: impl FnOnce()) -> bool {
     killed_at(fake, number, |_| {
         work();
         Ok(Outcome::new(false, ""))
@@ -384,45 +386,45 @@ fn killed_while(fake: &Fake, number: usize, work: impl FnOnce()) -> bool {
 }
 
 #[test]
-fn every_member_must_take_part() {
+fn every_member_must_be_included_in_the_run() {
     let fake = member();
     let with = |members: Value| call(&fake, json!({"state": "requested", "host": HOST, "members": members}));
     assert!(
-        with(json!(["pve1"]))["msg"].as_str().unwrap().starts_with("pve2 of the cluster can't be reached")
+        with(json!(["pve1"]))["msg"].as_str().unwrap().starts_with("some members (pve2) are unreachable")
     );
     assert_eq!(with(json!(["pve2", "pve1"]))["msg"], "the quorum device can be set up");
 }
 
 #[test]
-fn a_package_that_will_be_installed_is_a_change_and_excuses_nothing_else() {
+fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else() {
     let fake = member();
     fake.machine().units.remove("corosync-qdevice.service");
-    let look = |host: &str, will_install: bool, is_check: bool| {
+    let call_with = |host: &str, will_install: bool, is_check: bool| {
         let args = with_cluster(json!({"host": host, "will_install": will_install}));
         let mut call = invocation(&MODULE, args);
         call.check_mode = is_check;
         fields(run_module(run, &fake.node(), &call))
     };
-    assert_eq!(look(HOST, true, true)["changed"], true);
-    for refused in [look(HOST, false, true), look(HOST, true, false), look("10.88.0.11", true, true)] {
+    assert_eq!(call_with(HOST, true, true)["changed"], true);
+    for refused in [call_with(HOST, false, true), call_with(HOST, true, false), call_with("10.88.0.11", true, true)] {
         assert_eq!(refused["failed"], true, "{refused:?}");
     }
 }
 
 #[test]
-fn a_pause_is_noted_until_the_device_is_back_or_given_up() {
+fn pause_is_recorded_until_the_device_is_restored_or_removed() {
     let (fake, host) = (member(), qnetd());
     let paused =
         || observe::gather::gather(&fake.node(), Duration::from_secs(1)).cluster.unwrap().qdevice_paused;
     set_up(&fake, &host);
-    for is_back in [true, false] {
+    for is_restored in [true, false] {
         assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], true);
         assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], false);
         assert_eq!((paused().as_deref(), fake.machine().read(CONF).contains("device")), (Some(HOST), false));
-        match is_back {
+        match is_restored {
             true => _ = set_up(&fake, &host),
             false => assert_eq!(call(&fake, json!({"state": "absent"}))["changed"], true),
         }
-        assert_eq!((paused(), fake.machine().read(CONF).contains("device")), (None, is_back));
+        assert_eq!((paused(), fake.machine().read(CONF).contains("device")), (None, is_restored));
     }
 }

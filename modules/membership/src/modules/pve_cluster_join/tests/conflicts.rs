@@ -469,6 +469,6 @@ fn raw_and_pending_network_devices_need_their_vnet() {
 #[test]
 fn storage_with_a_password_has_no_digest_in_the_plan() {
     let (fake, _) = prepared(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: d\n\tpath /d\n")]);
-    let settings = crate::belongings::settings(&fake.node()).unwrap();
+    let settings = crate::local_config::settings(&fake.node()).unwrap();
     assert!(settings["storage san"].is_none() && settings["storage d"].is_some());
 }

@@ -1,4 +1,4 @@
-//! What a member is trusted by at present. Reads only.
+//! Inspects the host keys, root keys and certificate of this member. Changes nothing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,50 +15,52 @@ use observe::node_certificate::{self, EXPIRING};
 use tools::sshd::{AUTHORIZED_KEYS, OWN_KEYS};
 use tools::{api, names, packages, quorumtool, services, ssh_keys};
 
-use super::{Api, Facts, KnownHosts, Request};
+use super::{ApiCertificate, Facts, KnownHosts, Request};
 use crate::credential::authorized_keys;
 use crate::revoked_keys;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-/// For some seconds after a reload, workers from before it go on with the old certificate.
-const API_PATIENCE: Duration = Duration::from_secs(15);
+/// How long to wait for the API to serve the right certificate. After a reload, old workers keep using the previous one
+/// for a few seconds.
+const API_TIMEOUT: Duration = Duration::from_secs(15);
 const ROOT_KEY: &str = "/root/.ssh/id_rsa.pub";
 
-/// Looks at this node. An error where it is no quorate member of that cluster: nothing in /etc/pve could be repaired.
-pub fn look(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Facts> {
-    let mut facts = look_at_files(node, request)?;
+/// Inspects this node. Fails unless it is a quorate member of the requested cluster, because nothing in /etc/pve could
+/// be repaired otherwise.
+pub fn inspect(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Facts> {
+    let mut facts = inspect_files(node, request)?;
     match &facts.certificate.problem {
-        Some(fault) => {
-            let days = if fault.id == EXPIRING { request.renew_days } else { 0 };
-            facts.authority_fault = node_certificate::ca_problem(node, days, TOOL_TIMEOUT)?;
+        Some(problem) => {
+            let days = if problem.id == EXPIRING { request.renew_days } else { 0 };
+            facts.ca_problem = node_certificate::ca_problem(node, days, TOOL_TIMEOUT)?;
         }
-        None => facts.api = served(node, deadline),
+        None => facts.api = check_api_certificate(node, deadline),
     }
     Ok(facts)
 }
 
-/// The same without the authority and the API.
-pub(super) fn look_at_files(node: &Node, request: &Request) -> anyhow::Result<Facts> {
-    let own = names::own_name(node)?;
-    let members = members(node, &own, &request.cluster_name)?;
-    let (identities, unverified) = identities(node, request, &own, &members)?;
-    let (key_faults, mut key_notes) = root_keys(node, &own, &members, &identities)?;
+/// Like [`inspect`], but does not check the CA or the API.
+pub(super) fn inspect_files(node: &Node, request: &Request) -> anyhow::Result<Facts> {
+    let node_name = names::own_name(node)?;
+    let members = members(node, &node_name, &request.cluster_name)?;
+    let (identities, unverified) = identities(node, request, &node_name, &members)?;
+    let (key_problems, mut key_notes) = check_root_keys(node, &node_name, &members, &identities)?;
     let (former_keys, relink_notes) = keys_in_own_file(node, &members)?;
     key_notes.extend(relink_notes);
-    let certificate = node_certificate::inspect(node, &own, request.renew_days, TOOL_TIMEOUT)?;
+    let certificate = node_certificate::inspect(node, &node_name, request.renew_days, TOOL_TIMEOUT)?;
     let files = known_hosts_files(node, &members)?;
     Ok(Facts {
-        own,
+        node_name,
         identities,
         unverified,
         files,
-        key_faults,
+        key_problems,
         key_notes,
         former_keys,
         shadows: authorized_keys::shadows(node)?,
         certificate,
-        authority_fault: None,
-        api: Api::Right,
+        ca_problem: None,
+        api: ApiCertificate::Expected,
     })
 }
 
@@ -69,20 +71,21 @@ fn members(node: &Node, own: &str, cluster: &str) -> anyhow::Result<Vec<ConfNode
     let name = conf.cluster_name().unwrap_or_default();
     ensure!(
         name == cluster,
-        "node {own:?} is in cluster {name:?}, not {cluster:?}: run this on members of that one"
+        "node {own:?} is in cluster {name:?}, not {cluster:?}: run this on the members of the requested cluster"
     );
     let votes = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
     ensure!(
         votes.quorate && observe::is_pmxcfs_quorate(node)?,
         "cluster {cluster:?} has no quorum on {own:?} ({} of {} votes), so nothing in /etc/pve can be repaired: \
-         bring its nodes up first",
+         bring its nodes online first",
         votes.total_votes,
         votes.expected_votes
     );
     Ok(conf.nodes())
 }
 
-/// The members by name, address and host keys: this one as it is, others as the caller knows them.
+/// Returns the names, addresses and host keys of the members, and the members whose host keys are unknown. This node's
+/// keys are read locally, and those of other members come from the request.
 fn identities(
     node: &Node,
     request: &Request,
@@ -100,7 +103,7 @@ fn identities(
         };
         ensure!(
             member.name == own || facts.node == member.name,
-            "the facts given for node {:?} are those of {:?}: pass each node its own",
+            "the facts given for node {:?} belong to {:?}: pass each node its own facts",
             member.name,
             facts.node
         );
@@ -128,22 +131,22 @@ fn own_facts(node: &Node) -> anyhow::Result<NodeFacts> {
 }
 
 fn known_hosts_files(node: &Node, members: &[ConfNode]) -> anyhow::Result<Vec<KnownHosts>> {
-    let published = members.iter().map(|member| published(&member.name));
+    let published = members.iter().map(|member| published_key_path(&member.name));
     let mut files = Vec::new();
     for path in known_hosts::FILES.map(str::to_owned).into_iter().chain(published) {
-        let link = link_target(node, &path);
-        if link.as_deref() == Some(known_hosts::CLUSTER_FILE) {
+        let symlink_target = link_target(node, &path);
+        if symlink_target.as_deref() == Some(known_hosts::CLUSTER_FILE) {
             continue;
         }
         if let Some(content) = node.read_bytes(&path)? {
-            files.push(KnownHosts { path, content, link });
+            files.push(KnownHosts { path, content, link_target: symlink_target });
         }
     }
     Ok(files)
 }
 
-/// Where PVE keeps a node's host key for the other nodes.
-fn published(name: &str) -> String {
+/// Returns the path at which Proxmox VE publishes a node's host key for the other nodes.
+fn published_key_path(name: &str) -> String {
     format!("/etc/pve/nodes/{name}/ssh_known_hosts")
 }
 
@@ -151,56 +154,58 @@ fn link_target(node: &Node, path: &str) -> Option<String> {
     std::fs::read_link(node.path(path)).ok().map(|target| target.to_string_lossy().into_owned())
 }
 
-/// What PVE's own set-up (PVE/Cluster/Setup.pm, `updatecerts_and_ssh`) would repair, and what nobody should repair unasked.
-fn root_keys(
+/// Checks root's keys. Returns the problems that the Proxmox VE setup repairs (PVE/Cluster/Setup.pm,
+/// `updatecerts_and_ssh`), and notes on those that must not be repaired automatically.
+fn check_root_keys(
     node: &Node,
     own: &str,
     members: &[ConfNode],
     identities: &[Identity],
 ) -> anyhow::Result<(Vec<String>, Vec<String>)> {
-    let (mut faults, mut notes) = (Vec::new(), Vec::new());
+    let (mut problems, mut notes) = (Vec::new(), Vec::new());
     let shared = root_keys::SHARED;
     match link_target(node, AUTHORIZED_KEYS) {
         Some(target) if target == shared => {}
         Some(target) => notes.push(format!(
-            "{AUTHORIZED_KEYS} is a link to {target}, not to {shared}: other nodes' keys are not accepted here; remove it and \
-             run this again"
+            "{AUTHORIZED_KEYS} is a symlink to {target} instead of {shared}, so the keys of other nodes are not \
+             accepted on this node: remove the symlink and run this again"
         )),
         None if node.exists(AUTHORIZED_KEYS) => {
-            faults.push(format!("{AUTHORIZED_KEYS} is a file of its own, not a link to {shared}"));
+            problems.push(format!("{AUTHORIZED_KEYS} is a regular file instead of a symlink to {shared}"));
         }
-        None => faults.push(format!("{AUTHORIZED_KEYS} is missing, a link to {shared}")),
+        None => problems.push(format!("{AUTHORIZED_KEYS} is missing and should be a symlink to {shared}")),
     }
     let authorized = node.read(shared)?.unwrap_or_default();
     let key_of =
         |line: &str| line.split_whitespace().find(|word| word.starts_with("AAAA")).map(str::to_owned);
     match node.read(ROOT_KEY)?.as_deref().and_then(key_of) {
-        None => faults.push(format!("root has no key {ROOT_KEY} for the other nodes")),
+        None => problems.push(format!("root's key {ROOT_KEY}, which is needed to log in to the other nodes, is missing")),
         Some(key) => {
             let mut lines = authorized.lines().filter(|line| !line.starts_with('#'));
             if !lines.clone().any(|line| key_of(line).as_ref() == Some(&key)) {
-                faults.push(format!("root's key of {own} is not in {shared}"));
+                problems.push(format!("the root key of {own} is not in {shared}"));
             }
             let comment = format!("root@{own}");
             let is_own = |line: &str| line.split_whitespace().last() == Some(&comment);
             if lines.any(|line| is_own(line) && key_of(line).as_ref() != Some(&key)) {
                 notes.push(format!(
-                    "{shared} has another key of {comment}, probably from an earlier installation: whoever has it is root on \
-                     every member; remove it"
+                    "{shared} has a different key for {comment}, probably from an earlier installation, which grants \
+                     root access on every member: remove it"
                 ));
             }
         }
     }
     let names = members.iter().map(|member| member.name.as_str()).collect();
-    let ever = observe::known_node_names(node)?;
-    notes.extend(keys_of_former_nodes(&authorized, &names, &ever).into_iter().map(|comment| {
-        format!("{shared} has a key of {comment}, a node that the cluster does not list: remove it")
+    let historical_nodes = observe::known_node_names(node)?;
+    notes.extend(keys_of_former_nodes(&authorized, &names, &historical_nodes).into_iter().map(|comment| {
+        format!("{shared} has a key for {comment}, a node that is not in the cluster: remove it")
     }));
-    faults.extend(unpublished(node, own, identities)?);
-    Ok((faults, notes))
+    problems.extend(published_key_problem(node, own, identities)?);
+    Ok((problems, notes))
 }
 
-/// Where root's file is not a link: the keys of former members in it, and notes on which keys are dropped and which are kept.
+/// If root's `authorized_keys` is not a symlink, returns the keys of former members in it, and notes on which keys are
+/// dropped and which are kept.
 fn keys_in_own_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<String>, Vec<String>)> {
     if link_target(node, AUTHORIZED_KEYS).is_some() {
         return Ok((Vec::new(), Vec::new()));
@@ -225,23 +230,25 @@ fn keys_in_own_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<St
     let mut notes = Vec::new();
     if !moved.is_empty() {
         notes.push(format!(
-            "the keys {} move from {AUTHORIZED_KEYS} to {OWN_KEYS}: delete any there that should not have root access",
+            "the keys {} are moved from {AUTHORIZED_KEYS} to {OWN_KEYS}: delete any of them that should not have \
+             root access",
             moved.join(", ")
         ));
     }
     if !former.is_empty() {
         let names = BTreeSet::from_iter(former.iter().map(|found| found.node.as_str()));
         notes.push(format!(
-            "{AUTHORIZED_KEYS} has keys of the former members {}, which are not kept",
+            "{AUTHORIZED_KEYS} has keys of the former members {}, which are dropped",
             Vec::from_iter(names).join(", ")
         ));
     }
     Ok((dropped, notes))
 }
 
-/// The own host key is not where the other nodes look for it. Before PVE 9 the file may be unknown to the node.
-fn unpublished(node: &Node, own: &str, identities: &[Identity]) -> anyhow::Result<Option<String>> {
-    let path = published(own);
+/// Returns a problem if this node's host key is not published for the other nodes. Before Proxmox VE 9, a missing file
+/// is accepted, because the node may not use it.
+fn published_key_problem(node: &Node, own: &str, identities: &[Identity]) -> anyhow::Result<Option<String>> {
+    let path = published_key_path(own);
     let Some(identity) = identities.iter().find(|identity| identity.node == own) else { return Ok(None) };
     let Some(content) = node.read(&path)? else {
         let version =
@@ -249,28 +256,30 @@ fn unpublished(node: &Node, own: &str, identities: &[Identity]) -> anyhow::Resul
         let major = version.split('.').next().and_then(|number| number.parse::<u32>().ok());
         return Ok((major >= Some(9)).then(|| format!("{path} is missing")));
     };
-    // A wrong key is replaced where it stands.
-    let is_there = content.split_whitespace().next() == Some(own)
+    // A wrong key is not reported here, because it is replaced in place like any other `known_hosts` entry.
+    let is_published = content.split_whitespace().next() == Some(own)
         && identity.keys.iter().any(|key| content.split_whitespace().nth(1) == Some(&key.algorithm));
-    Ok((!is_there).then(|| format!("{path} has no host key of this node")))
+    Ok((!is_published).then(|| format!("{path} has no host key for this node")))
 }
 
-/// What the API shows, once a reload shortly before is over. While one goes on it is not waited for: another reload would do nothing
-/// more, and validation proves what comes of this one.
-fn served(node: &Node, deadline: Deadline) -> Api {
-    let shown = || -> anyhow::Result<Api> {
+/// Checks which certificate the API serves, allowing time for a recent reload to take effect.
+///
+/// A reload that is still in progress is not waited for. Another reload would achieve nothing, and validation verifies
+/// the result.
+fn check_api_certificate(node: &Node, deadline: Deadline) -> ApiCertificate {
+    let served = || -> anyhow::Result<ApiCertificate> {
         let address = names::own_address(node)?;
-        let is_right =
-            |patience| observe::wait_for_api(node, address, deadline.within(node, patience)).is_ok();
+        let serves_expected =
+            |timeout| observe::wait_for_api(node, address, deadline.within(node, timeout)).is_ok();
         let is_reloading = || -> anyhow::Result<bool> {
             Ok(services::query(node, &["pveproxy"], TOOL_TIMEOUT)?.values().any(Service::is_reloading))
         };
-        if is_right(Duration::ZERO) || is_reloading()? || is_right(API_PATIENCE) {
-            return Ok(Api::Right);
+        if serves_expected(Duration::ZERO) || is_reloading()? || serves_expected(API_TIMEOUT) {
+            return Ok(ApiCertificate::Expected);
         }
         let expected = observe::own_certificate(node)?.context("this node has no certificate in /etc/pve")?;
-        let shown = api::served_certificate(node, address, TOOL_TIMEOUT)?;
-        Ok(if shown == expected { Api::Right } else { Api::Other(shown.to_string()) })
+        let served = api::served_certificate(node, address, TOOL_TIMEOUT)?;
+        Ok(if served == expected { ApiCertificate::Expected } else { ApiCertificate::Different(served.to_string()) })
     };
-    shown().unwrap_or_else(|error| Api::Silent(format!("the API's certificate can't be checked: {error:#}")))
+    served().unwrap_or_else(|error| ApiCertificate::Unknown(format!("the API certificate cannot be checked: {error:#}")))
 }

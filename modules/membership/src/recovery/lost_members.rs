@@ -1,0 +1,173 @@
+//! Restores quorum for the surviving members after so many members are permanently lost that the rest have no quorum.
+//!
+//! Each survivor starts corosync with a node list that omits the lost members. A survivor that then has quorum writes
+//! that list to /etc/pve. Expected votes are never lowered manually, because corosync recounts them on every ring
+//! change and would lose quorum between two removals. All survivors derive the same list from the same facts, so the
+//! next run completes an interrupted one.
+
+use std::time::Duration;
+
+use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
+use formats::facts::NodeFacts;
+use formats::inventory::DesiredNode;
+use host::{Deadline, Node, Progress};
+use tools::{quorumtool, services};
+
+use super::apply::{adopt_conf, is_quorate, write_shared_conf};
+use crate::leave::removal;
+use crate::{qdevice, reload};
+
+const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for corosync to form a new ring. With 32 nodes, the token and consensus timeouts add up to 50 seconds
+/// (corosync.conf(5)).
+const NEW_RING_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The change to corosync.conf that removes the lost members.
+#[derive(Debug)]
+pub struct Plan {
+    /// The newest configuration among the survivors.
+    pub before: CorosyncConf,
+    /// The desired configuration. It equals `before` if the lost members have already been removed.
+    pub after: CorosyncConf,
+}
+
+/// Gathers this node's facts after giving corosync time to notice members that were lost only a moment ago.
+pub fn gather_stable_facts(node: &Node, lost: &[String]) -> anyhow::Result<NodeFacts> {
+    let deadline = Deadline::after(node, NEW_RING_TIMEOUT);
+    deadline.wait(node, "corosync to notice that the lost members are offline", Duration::from_secs(1), || {
+        let own = observe::gather::gather(node, TOOL_TIMEOUT);
+        let is_done = lost.contains(&own.node) || still_online(&own, lost).next().is_none() || deadline.is_expired(node);
+        Ok(if is_done { Progress::Done(own) } else { Progress::Pending(String::new()) })
+    })
+}
+
+fn still_online<'a>(own: &'a NodeFacts, lost: &'a [String]) -> impl Iterator<Item = &'a String> {
+    let members = own.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    members
+        .filter(|member| member.online == Some(true))
+        .map(|member| &member.name)
+        .filter(|name| lost.contains(name))
+}
+
+/// Plans the removal of the lost members, or returns every reason for refusing it. Each survivor decides based on its
+/// `own` view of corosync.
+pub fn plan(
+    cluster: &str,
+    own: &NodeFacts,
+    nodes: &[DesiredNode],
+    lost: &[String],
+) -> Result<Plan, Vec<String>> {
+    let known = || nodes.iter().filter_map(DesiredNode::facts);
+    let survivors: Vec<(&NodeFacts, CorosyncConf)> = known()
+        .filter(|facts| !lost.contains(&facts.node))
+        .filter_map(|facts| Some((facts, CorosyncConf::parse(&facts.cluster.as_ref()?.text).ok()?)))
+        .filter(|(_, conf)| conf.cluster_name() == Some(cluster))
+        .collect();
+    let newest = survivors.iter().map(|(_, conf)| conf).max_by_key(|conf| conf.config_version());
+    let Some(before) = newest.cloned() else {
+        return Err(vec![format!(
+            "no member of {cluster:?} is left: run sddc.pve.restore to rebuild the cluster from an archive"
+        )]);
+    };
+    let listed = Vec::from_iter(lost.iter().filter(|name| before.node(name).is_some()).cloned());
+    if listed.is_empty() {
+        return Ok(Plan { after: before.clone(), before });
+    }
+    let mut problems = Vec::new();
+    for facts in known().filter(|facts| listed.contains(&facts.node)) {
+        problems
+            .push(format!("{} is reachable, so it is not lost: run sddc.pve.recover to diagnose it", facts.node));
+    }
+    for member in before.nodes().iter().filter(|member| !lost.contains(&member.name)) {
+        if !survivors.iter().any(|(facts, _)| facts.node == member.name) {
+            problems.push(format!(
+                "{} is not specified as lost, but does not respond as a cluster member: bring it online",
+                member.name
+            ));
+        }
+    }
+    problems.extend(still_online(own, &listed).map(|name| format!("corosync on {} reports {name} as online", own.node)));
+    // If fewer votes are expected than configured, the quorum is the result of an earlier, interrupted run.
+    let has_quorum = own
+        .quorum
+        .as_ref()
+        .is_some_and(|votes| votes.quorate && votes.expected_votes >= before.expected_votes());
+    if problems.is_empty() && has_quorum {
+        problems
+            .push(format!("the cluster has quorum: run sddc.pve.remove -e pve_remove={} instead", listed.join(",")));
+    }
+    let mut after = before.clone();
+    remove_members(&mut after, &listed);
+    if after.expected_votes() == 0 {
+        problems.push("none of the surviving members has a vote".to_owned());
+    }
+    let known = before.problems();
+    problems.extend(after.problems().into_iter().filter(|found| !known.contains(found)));
+    if problems.is_empty() { Ok(Plan { before, after }) } else { Err(problems) }
+}
+
+/// Removes these nodes from `conf`, along with the quorum device and the options that depend on their votes, and
+/// increases the config version.
+pub fn remove_members(conf: &mut CorosyncConf, lost: &[String]) {
+    for name in lost {
+        conf.remove_node(name);
+    }
+    if !lost.is_empty() {
+        conf.remove_quorum_options(&["expected_votes", "two_node"]);
+    }
+    conf.remove_qdevice();
+    conf.increase_version();
+}
+
+impl Plan {
+    /// Returns a message for each supposedly lost member that this node can still reach.
+    pub fn still_reachable(&self, node: &Node, nodes: &[DesiredNode]) -> Vec<String> {
+        let mut found = Vec::new();
+        for member in self.before.nodes().into_iter().filter(|member| self.after.node(&member.name).is_none())
+        {
+            let inventory_addresses = nodes.iter().filter(|entry| entry.name == member.name).map(|entry| entry.address.clone());
+            let addresses = std::collections::BTreeSet::from_iter(member.links.into_values().chain(inventory_addresses));
+            let endpoints = removal::responding_addresses(node, &Vec::from_iter(addresses));
+            found.extend(
+                endpoints.first().map(|endpoint| format!("{} still responds at {endpoint}: power it off", member.name)),
+            );
+        }
+        found
+    }
+
+    /// Returns whether this node has changes to apply.
+    pub fn has_changes(&self, node: &Node) -> anyhow::Result<bool> {
+        let shared = observe::shared_conf_if_mounted(node)?.and_then(|conf| conf.config_version());
+        Ok(shared < self.after.config_version() || !self.is_loaded(node)?)
+    }
+
+    fn is_loaded(&self, node: &Node) -> anyhow::Result<bool> {
+        let local = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
+        Ok(local.and_then(|conf| conf.config_version()) == self.after.config_version()
+            && quorumtool::query(node, TOOL_TIMEOUT)?.is_some())
+    }
+
+    /// Applies the plan on this node. Returns whether the node has quorum, which may require other survivors to apply
+    /// it too.
+    pub fn apply(&self, node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
+        let text = self.after.render();
+        let has_daemon = || {
+            anyhow::Ok(services::query(node, &[qdevice::UNIT], TOOL_TIMEOUT)?[qdevice::UNIT].is_installed())
+        };
+        if self.before.has_qdevice() && !self.after.has_qdevice() && has_daemon()? {
+            services::systemctl(node, &["disable", "--now", qdevice::UNIT], TOOL_TIMEOUT)?;
+        }
+        // A faster survivor may restore this node's quorum at any moment.
+        if !self.is_loaded(node)?
+            && let Err(error) = adopt_conf(node, &text, deadline)
+            && !is_quorate(node)?
+        {
+            return Err(error);
+        }
+        if !is_quorate(node)? {
+            return Ok(false);
+        }
+        write_shared_conf(node, &text, deadline)?;
+        reload::wait_until_loaded(node, deadline).map(|_| true)
+    }
+}

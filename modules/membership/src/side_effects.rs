@@ -1,0 +1,86 @@
+//! The side effects of creating or joining a cluster with the Proxmox VE tools (`PVE/Cluster/Setup.pm`), apart from
+//! corosync.conf.
+//!
+//! They are listed for the diff, and an sshd setting that the tools relax is tightened again.
+
+use operation::Run;
+use operation::snapshot::Snapshot;
+use tools::sshd;
+
+/// The side effects on the node that creates a cluster, one line for each group of paths.
+pub const ON_CREATE: &[&str] = &[
+    "/etc/corosync/: gets a copy of corosync.conf and a new key\n",
+    "/etc/pve/priv/authorized_keys: holds this node's root keys, which grant root access on every node that joins\n",
+    "/etc/pve/priv/known_hosts, /etc/ssh/ssh_known_hosts: hold the cluster's host keys\n",
+    "/etc/pve/nodes/, /etc/pve/priv/pve-root-ca.srl: each node gets a directory and a certificate\n",
+    "/etc/pve/priv/lock/, /etc/pve/priv/sddc-pve-seen/: hold locks and the files that members write for each other \
+     during checks\n",
+    "/root/.ssh/: authorized_keys links to the cluster's keys, and the node's own keys stay in authorized_keys2; a \
+     key pair and config are created if missing\n",
+    "/etc/cron.d/vzdump: links to the cluster's backup jobs\n",
+    "/etc/ssh/sshd_config: only \"PermitRootLogin no\" is changed, to prohibit-password, because members log in to \
+     each other\n",
+    "/etc/ssh/sshd_config.d/00-sddc-pve.conf: is created only if sshd does not read authorized_keys2\n",
+];
+/// The side effects on a node that joins a cluster, one line for each group of paths.
+pub const ON_JOIN: &[&str] = &[
+    "/etc/pve/: is replaced by the cluster's, with a new pve-ssl.pem; the node keeps its custom certificate, host.fw \
+     and config\n",
+    "/etc/pve/user.cfg, /etc/pve/priv/authorized_keys: the cluster's files get this node's key, and a temporary \
+     group or key if the join needs one\n",
+    "/etc/corosync/: gets the cluster's corosync.conf and key\n",
+    "/root/.ssh/: the cluster's keys also grant root access on this node, and its own keys stay in authorized_keys2; \
+     a key pair and config are created if missing\n",
+    "/etc/network/interfaces.d/sdn: only if the cluster uses SDN, gets the applied SDN networks, which a network \
+     reload on this node activates\n",
+    "/etc/ssh/ssh_known_hosts: becomes a regular file if it was a symlink\n",
+    "/etc/cron.d/vzdump: links to the cluster's backup jobs\n",
+    "/etc/ssh/sshd_config: only \"PermitRootLogin no\" may be changed, to prohibit-password, because members log in \
+     to each other\n",
+    "/etc/ssh/sshd_config.d/00-sddc-pve.conf: is created only if sshd does not read authorized_keys2\n",
+];
+
+const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
+const SETTING: &str = "PermitRootLogin";
+
+/// Restores the previous `PermitRootLogin` setting as far as the cluster allows.
+///
+/// `pvecm create` and `pvecm add` enable password login for root (`setup_sshd_config`), although members only need
+/// key-based login.
+pub(super) fn restore_root_login_setting(run: &mut Run<'_>) -> anyhow::Result<()> {
+    let Some(snapshot) = Snapshot::open(run.node, run.id())? else { return Ok(()) };
+    let (Some(before), Some(current)) = (snapshot.content(SSHD_CONFIG)?, run.node.read_bytes(SSHD_CONFIG)?)
+    else {
+        return Ok(());
+    };
+    let (before, current) = (String::from_utf8_lossy(&before), String::from_utf8_lossy(&current));
+    let other_lines = |text: &str| {
+        let others = text.lines().filter(|line| !line.trim().is_empty() && !line.contains(SETTING));
+        others.map(str::to_owned).collect::<Vec<_>>()
+    };
+    // After a crash, the administrator may have edited the file. It is then left alone.
+    if before == current || other_lines(&before) != other_lines(&current) {
+        return Ok(());
+    }
+    run.step("keep sshd as strict as it was", |run| {
+        let node = run.node;
+        let is_root_denied = || {
+            let own = sshd::own_address(node);
+            let login = sshd::settings(node, &own, &own)?.unwrap_or_default().root_login;
+            anyhow::Ok(["no", "forced-commands-only"].contains(&login.as_str()))
+        };
+        // If an included file takes precedence, the line written by Proxmox VE has had no effect.
+        let is_root_allowed = !is_root_denied()?;
+        snapshot.restore(&[SSHD_CONFIG])?;
+        if is_root_allowed && is_root_denied()? {
+            let keys_only = format!("{SETTING} prohibit-password");
+            node.rewrite(SSHD_CONFIG, current.replace(&format!("{SETTING} yes"), &keys_only).as_bytes())?;
+            run.warn(format!(
+                "{SSHD_CONFIG} did not allow root to log in and was changed to {keys_only:?}, because members must \
+                 log in to each other"
+            ));
+        }
+        sshd::reload(node)?;
+        Ok(((), String::new()))
+    })
+}
