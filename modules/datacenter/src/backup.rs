@@ -1,5 +1,5 @@
-//! The job that backs up all guests, in jobs.cfg. Other jobs stay, and so does what somebody has added to this one, such as guests that
-//! it leaves out.
+//! Manages the job in jobs.cfg that backs up all guests. Other jobs are preserved, as are options that an administrator
+//! has added to this job, such as excluded guests.
 
 use std::collections::BTreeMap;
 
@@ -12,43 +12,44 @@ use tools::pvesh::{self, Change};
 
 use super::Setting;
 
-/// All jobs of the cluster.
+/// The file that defines all scheduled jobs of the cluster.
 pub const JOBS: &str = "/etc/pve/jobs.cfg";
-/// Without an id of its own, each run would add another job.
-const ID: &str = "sddc-nightly";
-/// What a new job keeps where nothing is named, and the storage does not decide.
-const KEPT: &str = "keep-daily=7,keep-weekly=4";
+/// The ID of the managed job. Without a fixed ID, each run would add another job.
+const JOB_ID: &str = "sddc-nightly";
+/// The retention of a new job if none is specified and the storage does not control retention itself.
+const DEFAULT_RETENTION: &str = "keep-daily=7,keep-weekly=4";
 const PERIODS: [&str; 7] = ["all", "last", "hourly", "daily", "weekly", "monthly", "yearly"];
 
-/// The job as it is wanted.
+/// The desired backup job.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// Where backups go.
+    /// The ID of the target storage.
     pub storage: String,
-    /// When, as a calendar event of Proxmox VE.
+    /// The schedule, as a Proxmox VE calendar event.
     pub schedule: String,
-    /// What is kept, as [`retention`] writes it. Without it, a job that exists keeps what it kept.
+    /// The retention, as returned by [`normalise_retention`]. If `None`, an existing job keeps its current retention.
     pub keep: Option<String>,
 }
 
-/// `keep-daily=7,keep-weekly=4` in the order in which Proxmox VE stores it; `keep-` may be left out.
-pub fn retention(written: &str) -> anyhow::Result<String> {
-    let wrong =
-        || format!("{written:?} does not say which backups are kept: write it as {KEPT}, or as keep-all=1");
+/// Validates a retention such as `keep-daily=7,keep-weekly=4` and sorts it into the order in which Proxmox VE stores
+/// it. The `keep-` prefix is optional in the input.
+pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
+    let invalid =
+        || format!("{input:?} is not a valid backup retention: use the form {DEFAULT_RETENTION} or keep-all=1");
     let mut counts = BTreeMap::new();
-    for part in written.split(',') {
-        let (period, count) = part.split_once('=').with_context(wrong)?;
+    for part in input.split(',') {
+        let (period, count) = part.split_once('=').with_context(invalid)?;
         let period = period.trim().trim_start_matches("keep-");
         let count: u32 =
-            count.trim().parse().ok().filter(|_| PERIODS.contains(&period)).with_context(wrong)?;
-        ensure!(counts.insert(period, count).is_none(), wrong());
+            count.trim().parse().ok().filter(|_| PERIODS.contains(&period)).with_context(invalid)?;
+        ensure!(counts.insert(period, count).is_none(), invalid());
     }
     counts.retain(|_, count| *count > 0);
-    ensure!(counts.get("all").map_or(!counts.is_empty(), |all| *all == 1 && counts.len() == 1), wrong());
+    ensure!(counts.get("all").map_or(!counts.is_empty(), |all| *all == 1 && counts.len() == 1), invalid());
     Ok(Vec::from_iter(counts.iter().map(|(period, count)| format!("keep-{period}={count}"))).join(","))
 }
 
-/// All backup jobs.
+/// Reads all backup jobs of the cluster.
 pub(super) fn jobs(node: &Node) -> anyhow::Result<Vec<Section>> {
     let sections = ha_config::parse(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default());
     Ok(sections.into_iter().filter(|section| section.kind == "vzdump").collect())
@@ -57,76 +58,76 @@ pub(super) fn jobs(node: &Node) -> anyhow::Result<Vec<Section>> {
 /// A backup on a storage.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub(super) struct Backup {
-    /// Of which guest; none for a file that somebody has named otherwise.
+    /// The guest ID, or `None` for a file that does not have a standard backup name.
     pub(super) vmid: Option<u32>,
-    /// When it began.
+    /// The time at which the backup started.
     pub(super) ctime: Option<u64>,
 }
 
-/// The backups on a storage as a node sees it.
-pub(super) fn stored(node: &Node, on: &str, storage: &str) -> anyhow::Result<Vec<Backup>> {
+/// Lists the backups on a storage, as seen from the node `node_name`.
+pub(super) fn list_backups(node: &Node, node_name: &str, storage: &str) -> anyhow::Result<Vec<Backup>> {
     let listed =
-        pvesh::get(node, &format!("/nodes/{on}/storage/{storage}/content"), &["--content", "backup"]);
-    listed.with_context(|| format!("{on} can't read the storage {storage}"))
+        pvesh::get(node, &format!("/nodes/{node_name}/storage/{storage}/content"), &["--content", "backup"]);
+    listed.with_context(|| format!("{node_name} cannot read storage {storage}"))
 }
 
-/// Our job as the cluster has it.
+/// The current state of the managed job.
 #[derive(Clone, Debug)]
 pub(super) struct Config {
     job: Option<Section>,
-    /// `storage.cfg`.
+    /// The content of `storage.cfg`.
     storages: String,
 }
 
 impl Config {
     pub(super) fn read(node: &Node) -> anyhow::Result<Self> {
         Ok(Self {
-            job: jobs(node)?.into_iter().find(|job| job.id == ID),
+            job: jobs(node)?.into_iter().find(|job| job.id == JOB_ID),
             storages: observe::storage_list(node)?,
         })
     }
 
-    /// Whether the job would have a retention of its own.
+    /// Returns whether the job would have its own retention setting after the change.
     pub(super) fn has_retention(&self, job: &Job) -> bool {
-        self.wanted(job).contains_key("prune-backups")
+        self.desired_settings(job).contains_key("prune-backups")
     }
 
-    /// Whether the job writes to this storage already.
+    /// Returns whether the job already writes to this storage.
     pub(super) fn uses(&self, storage: &str) -> bool {
         self.value("storage") == Some(storage)
     }
 
-    pub(super) fn plan(&self, wanted: &Setting<Job>) -> Option<Change> {
-        let path = format!("/cluster/backup/{ID}");
-        let job = match wanted {
+    pub(super) fn plan(&self, desired: &Setting<Job>) -> Option<Change> {
+        let path = format!("/cluster/backup/{JOB_ID}");
+        let job = match desired {
             Setting::Absent if self.job.is_some() => {
-                return Some(Change::new(format!("remove the backup job {ID}"), "delete", path));
+                return Some(Change::new(format!("remove the backup job {JOB_ID}"), "delete", path));
             }
-            Setting::Is(job) if self.settings() != self.wanted(job) => job,
+            Setting::Present(job) if self.settings() != self.desired_settings(job) => job,
             _ => return None,
         };
         let line = format!("back up all guests to {} at {}", job.storage, job.schedule);
         let change = match self.job {
             Some(_) => Change::new(line, "set", path),
             None => Change::new(line, "create", "/cluster/backup")
-                .with("id", ID)
+                .with("id", JOB_ID)
                 .with("mode", "snapshot")
                 .with("compress", "zstd")
                 .with("notes-template", "{{guestname}}")
                 .with("notification-mode", "notification-system")
                 .with("repeat-missed", "1"),
         };
-        Some(self.wanted(job).into_iter().fold(change, |change, (key, value)| change.with(key, value)))
+        Some(self.desired_settings(job).into_iter().fold(change, |change, (key, value)| change.with(key, value)))
     }
 
-    pub(super) fn compared(&self, wanted: &Setting<Job>) -> (String, String) {
+    pub(super) fn diff(&self, desired: &Setting<Job>) -> (String, String) {
         let text = |all: BTreeMap<&str, String>| {
             all.iter().map(|(key, value)| format!("backup {key}: {value}\n")).collect()
         };
-        let after = match wanted {
-            Setting::Kept => self.settings(),
+        let after = match desired {
+            Setting::Unchanged => self.settings(),
             Setting::Absent => BTreeMap::new(),
-            Setting::Is(job) => self.wanted(job),
+            Setting::Present(job) => self.desired_settings(job),
         };
         (text(self.settings()), text(after))
     }
@@ -135,18 +136,18 @@ impl Config {
         self.job.as_ref()?.value(key)
     }
 
-    /// Those that a [`Job`] decides.
+    /// Returns the current values of the settings that a [`Job`] controls.
     fn settings(&self) -> BTreeMap<&'static str, String> {
         let keys = ["all", "enabled", "prune-backups", "schedule", "storage"];
         keys.into_iter().filter_map(|key| Some((key, self.value(key)?.to_owned()))).collect()
     }
 
-    fn wanted(&self, job: &Job) -> BTreeMap<&'static str, String> {
-        let usual = (!storages::controls_retention(&self.storages, &job.storage)).then_some(KEPT);
-        let kept = if self.job.is_some() { self.value("prune-backups") } else { usual };
-        let kept = job.keep.as_deref().or(kept).map(|kept| ("prune-backups", kept));
+    fn desired_settings(&self, job: &Job) -> BTreeMap<&'static str, String> {
+        let default_retention = (!storages::controls_retention(&self.storages, &job.storage)).then_some(DEFAULT_RETENTION);
+        let retention = if self.job.is_some() { self.value("prune-backups") } else { default_retention };
+        let retention = job.keep.as_deref().or(retention).map(|retention| ("prune-backups", retention));
         let all = [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
-        all.into_iter().chain(kept).map(|(key, value)| (key, value.to_owned())).collect()
+        all.into_iter().chain(retention).map(|(key, value)| (key, value.to_owned())).collect()
     }
 }
 
@@ -155,11 +156,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_written_in_one_way() {
-        assert_eq!(retention("weekly=4, keep-daily = 7,last=0").unwrap(), "keep-daily=7,keep-weekly=4");
-        assert_eq!(retention("keep-all=1").unwrap(), "keep-all=1");
-        for wrong in ["7", "", "days=7", "daily=-1", "daily=0", "daily=1,daily=2", "all=1,daily=7", "all=7"] {
-            assert!(retention(wrong).unwrap_err().to_string().contains("write it as"), "{wrong}");
+    fn retention_is_validated_and_normalised() {
+        assert_eq!(normalise_retention("weekly=4, keep-daily = 7,last=0").unwrap(), "keep-daily=7,keep-weekly=4");
+        assert_eq!(normalise_retention("keep-all=1").unwrap(), "keep-all=1");
+        for invalid in ["7", "", "days=7", "daily=-1", "daily=0", "daily=1,daily=2", "all=1,daily=7", "all=7"] {
+            assert!(normalise_retention(invalid).unwrap_err().to_string().contains("use the form"), "{invalid}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Whether the settings that are wanted would work on this node. Proxmox VE accepts a network that no node has and a storage that is not
-//! there, and fails only when they are needed.
+//! Checks whether the desired settings would work on this node. Proxmox VE accepts a network that no node is connected
+//! to and a storage that does not exist, and only fails when they are used.
 
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
@@ -13,30 +13,30 @@ use host::Node;
 use observe::storage_list;
 use tools::{calendar, names, network};
 
-use super::{Config, Wanted, backup};
+use super::{Config, DesiredSettings, backup};
 
-/// For each small program and connection. Proxmox VE gives a mail server as long.
-const LIMIT: Duration = Duration::from_secs(5);
-const NOT_WANTED: &str = "not asked for";
+/// Timeout for each command and connection attempt. Proxmox VE uses the same timeout for a mail server.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const NOT_REQUESTED: &str = "not requested";
 
-/// What a check has to look at.
+/// The input of the checks.
 pub struct Subject<'a> {
     /// This node.
     pub node: &'a Node,
-    /// Its name.
+    /// The name of this node.
     pub name: &'a str,
-    /// What is known of the other members.
+    /// The facts of the other members.
     pub others: &'a [NodeFacts],
-    /// What the cluster has.
-    pub there: &'a Config,
-    /// What it is to have.
-    pub wanted: &'a Wanted,
+    /// The current settings.
+    pub current: &'a Config,
+    /// The desired settings.
+    pub desired: &'a DesiredSettings,
 }
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// All checks.
-pub const CHECKS: &[Check<Look>] = &[
+/// The checks that run before the settings are changed.
+pub const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "migration-network",
         "The node has exactly one address in the migration network, and can reach the other nodes there over \
@@ -78,38 +78,39 @@ pub const CHECKS: &[Check<Look>] = &[
     ),
 ];
 
-fn migration_network(&Subject { node, name, others, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(network) = wanted.migration.value() else { return Finding::skipped(NOT_WANTED) };
-    let addresses = network::possible_addresses(node, LIMIT)?;
-    match within(network, &addresses)[..] {
+fn migration_network(&Subject { node, name, others, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(network) = desired.migration.value() else { return Finding::skipped(NOT_REQUESTED) };
+    let addresses = network::possible_addresses(node, TIMEOUT)?;
+    match addresses_within(network, &addresses)[..] {
         [_] => {}
         [] => {
             return Finding::failed(
                 format!("{name} has no address in {network}"),
-                "give it one, or name another network",
+                "assign it an address in that network, or choose another network",
             );
         }
         ref several => {
             let text = format!("{name} has several addresses in {network}: {}", several.join(", "));
-            return Finding::failed(text, "Proxmox VE needs exactly one: name a smaller network");
+            return Finding::failed(text, "Proxmox VE requires exactly one: specify a smaller network");
         }
     }
     let mut problems = Vec::new();
     for other in others {
-        if let [address] = within(network, &other.addresses)[..]
-            && let Err(error) = node.connect(SocketAddr::new(address.parse()?, 22), LIMIT)
+        if let [address] = addresses_within(network, &other.addresses)[..]
+            && let Err(error) = node.connect(SocketAddr::new(address.parse()?, 22), TIMEOUT)
         {
-            problems.push(format!("{name} can't reach ssh of {} at {address}: {error}", other.node));
+            problems.push(format!("{name} cannot reach the SSH port of {} at {address}: {error}", other.node));
         }
     }
     Finding::failed_if_any(
         &problems,
-        "connect the nodes in that network, and let their firewalls pass TCP port 22",
+        "connect the nodes to that network, and allow TCP port 22 in their firewalls",
     )
 }
 
-/// Each once, as Proxmox VE counts them (PVE/Network.pm, `get_local_ip_from_cidr`).
-fn within<'a>(network: &Network, addresses: &'a [Address]) -> Vec<&'a str> {
+/// Returns the distinct addresses within `network`. Proxmox VE also ignores duplicates (PVE/Network.pm,
+/// `get_local_ip_from_cidr`).
+fn addresses_within<'a>(network: &Network, addresses: &'a [Address]) -> Vec<&'a str> {
     let mut found: Vec<&str> =
         addresses.iter().map(|one| one.address.as_str()).filter(|one| network.contains(one)).collect();
     found.sort_unstable();
@@ -117,90 +118,92 @@ fn within<'a>(network: &Network, addresses: &'a [Address]) -> Vec<&'a str> {
     found
 }
 
-fn mail_server(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(route) = wanted.mail.value() else { return Finding::skipped(NOT_WANTED) };
+fn mail_server(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(route) = desired.mail.value() else { return Finding::skipped(NOT_REQUESTED) };
     let (server, port) = (&route.server, route.port);
     let addresses = match server.parse::<std::net::IpAddr>() {
         Ok(_) => vec![server.clone()],
-        Err(_) => names::resolve(node, server, LIMIT)?,
+        Err(_) => names::resolve(node, server, TIMEOUT)?,
     };
-    let mut reason = "its name does not resolve".to_owned();
+    let mut reason = "the host name does not resolve".to_owned();
     for address in addresses {
-        match node.connect(SocketAddr::new(address.parse()?, port), LIMIT) {
-            Ok(_) => return Finding::passed(format!("{server} answers at port {port}")),
+        match node.connect(SocketAddr::new(address.parse()?, port), TIMEOUT) {
+            Ok(_) => return Finding::passed(format!("{server} accepts connections on port {port}")),
             Err(error) => reason = error.to_string(),
         }
     }
-    let text = format!("{name} can't reach the mail server {server} at port {port}: {reason}");
-    Finding::failed(text, "set pve_monitoring_smarthost to a server that every node reaches")
+    let text = format!("{name} cannot reach the mail server {server} on port {port}: {reason}");
+    Finding::failed(text, "set pve_monitoring_smarthost to a server that every node can reach")
 }
 
-fn backup_schedule(&Subject { node, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
-    let hint = "write it as 02:00, or as sat 21:30";
+fn backup_schedule(&Subject { node, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
+    let hint = "use a schedule such as 02:00 or sat 21:30";
     match calendar::nth_event_after(node, &job.schedule, 1, &[node.now().duration_since(UNIX_EPOCH)?.as_secs()]) {
         Ok(times) if times == [None] => {
-            Finding::failed(format!("the schedule {:?} has no next time", job.schedule), hint)
+            Finding::failed(format!("the schedule {:?} has no next run", job.schedule), hint)
         }
         Ok(_) => Finding::passed(""),
-        Err(error) => Finding::failed(format!("the schedule {:?} is refused: {error:#}", job.schedule), hint),
+        Err(error) => Finding::failed(format!("the schedule {:?} was rejected: {error:#}", job.schedule), hint),
     }
 }
 
-fn backup_storage(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
+fn backup_storage(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     let (list, id) = (storage_list(node)?, job.storage.as_str());
     let usable = storages::used_by(&list, name).into_iter().map(|(id, _)| id);
     let usable: Vec<String> = usable.filter(|id| storages::accepts_content(&list, id, "backup")).collect();
     let text = match id {
         _ if usable.iter().any(|one| one == id) => return Finding::passed(""),
-        _ if !storages::is_defined(&list, id) => format!("there is no storage {id:?}"),
-        _ if !storages::accepts_content(&list, id, "backup") => format!("the storage {id} does not take backups"),
-        _ => format!("the storage {id} is not enabled on {name}"),
+        _ if !storages::is_defined(&list, id) => format!("storage {id:?} does not exist"),
+        _ if !storages::accepts_content(&list, id, "backup") => format!("storage {id} does not allow backups"),
+        _ => format!("storage {id} is not enabled on {name}"),
     };
     let others =
-        if usable.is_empty() { String::new() } else { format!(", or name one of: {}", usable.join(", ")) };
-    Finding::failed(text, format!("set it up for backups on all nodes{others}"))
+        if usable.is_empty() { String::new() } else { format!(", or choose one of: {}", usable.join(", ")) };
+    Finding::failed(text, format!("configure it for backups on all nodes{others}"))
 }
 
-fn backup_shared(&Subject { node, name, wanted, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
+fn backup_shared(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     if storages::used_by(&storage_list(node)?, name).contains(&(job.storage.clone(), false)) {
         let text = format!(
-            "the storage {} is not shared: a node that is lost may take its guests' backups with it",
+            "storage {} is not shared, so if a node is lost, the backups of its guests may be lost too",
             job.storage
         );
-        return Finding::failed(text, "prefer NFS, SMB or a Proxmox Backup Server");
+        return Finding::failed(text, "use NFS, SMB or a Proxmox Backup Server if possible");
     }
     Finding::passed("")
 }
 
 fn backup_kept(
-    subject @ &Subject { node, name, there, wanted, .. }: &Subject<'_>,
+    subject @ &Subject { node, name, current, desired, .. }: &Subject<'_>,
 ) -> anyhow::Result<Finding> {
-    let Some(job) = wanted.backup.value() else { return Finding::skipped(NOT_WANTED) };
-    if there.backup.uses(&job.storage) || backup_storage(subject)?.is_unmet() {
-        return Finding::skipped("the job does not begin to use a storage");
+    let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
+    if current.backup.uses(&job.storage) || backup_storage(subject)?.is_unmet() {
+        return Finding::skipped("the job does not start using a new storage");
     }
-    let (id, has_backups) = (&job.storage, !backup::stored(node, name, &job.storage)?.is_empty());
+    let (id, has_backups) = (&job.storage, !backup::list_backups(node, name, &job.storage)?.is_empty());
     if job.keep.is_some() {
         return Finding::passed("");
     }
-    // Proxmox VE prunes by guest, whichever job made the backup, and a job's own retention goes before the storage's.
+    // Proxmox VE prunes per guest, regardless of which job created a backup, and a job's retention takes precedence
+    // over the storage's.
     let other = backup::jobs(node)?.into_iter().find(|other| other.value("storage").unwrap_or("local") == id);
-    let has_own = there.backup.has_retention(job);
+    let has_own_retention = current.backup.has_retention(job);
     let reason = match (other, storages::retention(&storage_list(node)?, id)) {
-        (Some(other), kept) if has_own || kept.is_some() => {
-            format!("gets the backups of the job {}", other.id)
+        (Some(other), kept) if has_own_retention || kept.is_some() => {
+            format!("is also used by backup job {}", other.id)
         }
-        _ if !has_own => return Finding::passed("the storage decides what is kept"),
-        _ if has_backups => "has backups already".to_owned(),
-        (_, Some(kept)) => format!("is set to {kept}"),
+        _ if !has_own_retention => return Finding::passed("the storage controls the retention"),
+        _ if has_backups => "already contains backups".to_owned(),
+        (_, Some(kept)) => format!("has the retention {kept}"),
         _ => return Finding::passed(""),
     };
-    let text = format!("the storage {id} {reason}, and the job would delete the older ones");
+    let text = format!("storage {id} {reason}, and this job would delete older backups");
     Finding::failed(
         text,
-        "name what is kept, as in pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1",
+        "specify a retention, for example pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1 to keep every \
+         backup",
     )
 }

@@ -1,5 +1,5 @@
-//! Settings of a whole cluster: logins for tools, the network for migrations, who gets Proxmox VE's own mail, the nightly backup, and one address for
-//! the API.
+//! Cluster-wide settings: API tokens for tools, the migration network, email notifications, the nightly backup job, and
+//! a virtual IP address for the API.
 
 pub mod access;
 pub mod address;
@@ -14,37 +14,37 @@ use formats::network::Network;
 use host::Node;
 use tools::pvesh::Change;
 
-/// What is wanted of one setting.
+/// The desired state of one setting.
 #[derive(Clone, Debug, Default)]
 pub enum Setting<T> {
-    /// It stays as it is.
+    /// Leave the setting unchanged.
     #[default]
-    Kept,
-    /// It is removed.
+    Unchanged,
+    /// Remove the setting.
     Absent,
-    /// It is this.
-    Is(T),
+    /// Set it to this value.
+    Present(T),
 }
 
 impl<T> Setting<T> {
-    /// The value that it is to have, if any.
+    /// Returns the desired value, or `None` if the setting is to be left unchanged or removed.
     pub fn value(&self) -> Option<&T> {
-        if let Self::Is(value) = self { Some(value) } else { None }
+        if let Self::Present(value) = self { Some(value) } else { None }
     }
 }
 
-/// What is wanted. Nothing else is touched.
+/// The desired settings. No other settings are changed.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    /// Where guests move.
+pub struct DesiredSettings {
+    /// The network used for guest migrations.
     pub migration: Setting<Network>,
-    /// Who gets mail.
+    /// The recipients and the mail server for notifications.
     pub mail: Setting<mail::Route>,
-    /// The nightly backup.
+    /// The nightly backup job.
     pub backup: Setting<backup::Job>,
 }
 
-/// What the cluster has.
+/// The current settings of the cluster.
 #[derive(Clone, Debug)]
 pub struct Config {
     migration: migration::Config,
@@ -53,7 +53,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Reads it.
+    /// Reads the settings from `/etc/pve`.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         Ok(Self {
             migration: migration::Config::read(node)?,
@@ -62,22 +62,23 @@ impl Config {
         })
     }
 
-    /// The changes that make it as wanted.
-    pub fn plan(&self, wanted: &Wanted) -> Vec<Change> {
-        let migration = self.migration.plan(&wanted.migration);
+    /// Returns the changes needed to reach the desired settings.
+    pub fn plan(&self, desired: &DesiredSettings) -> Vec<Change> {
+        let migration = self.migration.plan(&desired.migration);
         migration
             .into_iter()
-            .chain(self.mail.plan(&wanted.mail))
-            .chain(self.backup.plan(&wanted.backup))
+            .chain(self.mail.plan(&desired.mail))
+            .chain(self.backup.plan(&desired.backup))
             .collect()
     }
 
-    /// For each of the files: the settings as they are and as they will be, one a line, without the password.
-    pub fn compared(&self, wanted: &Wanted) -> [(String, (String, String)); 3] {
+    /// Returns the name of each configuration file with its settings before and after the change, one per line. The
+    /// password is omitted.
+    pub fn diff(&self, desired: &DesiredSettings) -> [(String, (String, String)); 3] {
         [
-            ("/etc/pve/datacenter.cfg".to_owned(), self.migration.compared(&wanted.migration)),
-            (format!("{}, {}", mail::TARGETS, mail::PASSWORDS), self.mail.compared(&wanted.mail)),
-            (backup::JOBS.to_owned(), self.backup.compared(&wanted.backup)),
+            ("/etc/pve/datacenter.cfg".to_owned(), self.migration.diff(&desired.migration)),
+            (format!("{}, {}", mail::NOTIFICATIONS, mail::PASSWORDS), self.mail.diff(&desired.mail)),
+            (backup::JOBS.to_owned(), self.backup.diff(&desired.backup)),
         ]
     }
 }

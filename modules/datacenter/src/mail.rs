@@ -1,5 +1,6 @@
-//! Proxmox VE's own mail, as of backups, replication and fencing: one target of its notification system, and a matcher that sends
-//! everything there. Other targets and matchers stay.
+//! Manages the email notifications of Proxmox VE, such as those about backups, replication and fencing. The
+//! configuration consists of one notification target and a matcher that routes all notifications to it. Other targets
+//! and matchers are preserved.
 
 use anyhow::{Context, ensure};
 use formats::certificate::digest;
@@ -11,55 +12,57 @@ use tools::pvesh::{self, Change};
 
 use super::Setting;
 
-/// Targets and matchers.
-pub const TARGETS: &str = "/etc/pve/notifications.cfg";
-/// Their passwords, which the API never returns.
+/// The file that defines the notification targets and matchers.
+pub const NOTIFICATIONS: &str = "/etc/pve/notifications.cfg";
+/// The file that holds the passwords of the targets, which the API never returns.
 pub const PASSWORDS: &str = "/etc/pve/priv/notifications.cfg";
-/// The digest of the settings with which this node has sent a test message.
-const TESTED: &str = "/var/lib/sddc-pve/mail-tested";
-/// Targets and matchers share their names, so the two differ.
+/// The file that holds a digest of the settings with which this node last sent a test message successfully.
+const TESTED_DIGEST: &str = "/var/lib/sddc-pve/mail-tested";
+/// The name of the managed target. It must differ from the matcher's name, because targets and matchers share a
+/// namespace.
 const TARGET: &str = "sddc-mail";
 const MATCHER: &str = "sddc-all";
 const ENDPOINTS: &str = "/cluster/notifications/endpoints/smtp";
 const MATCHERS: &str = "/cluster/notifications/matchers";
 
-/// Who gets the mail, and by which server.
+/// The recipients of notifications, and the mail server that delivers them.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Route {
-    /// Addresses.
+    /// The recipient addresses.
     pub to: Vec<String>,
-    /// The address that it comes from.
+    /// The sender address.
     pub sender: String,
-    /// Name or address.
+    /// The host name or IP address of the mail server.
     pub server: String,
-    /// Its port.
+    /// The port of the mail server.
     pub port: u16,
-    /// `insecure`, `starttls` or `tls`.
+    /// The encryption mode: `insecure`, `starttls` or `tls`.
     pub mode: String,
-    /// Who logs in.
+    /// The user name for the mail server.
     pub login: Option<String>,
-    /// With what.
+    /// The password for the mail server.
     pub password: Option<SecretString>,
 }
 
 impl Route {
-    /// What is wrong with it as it is written.
-    pub fn check(&self) -> anyhow::Result<()> {
-        ensure!(!self.to.is_empty(), "nobody is named who gets the mail");
+    /// Validates the settings without contacting the server.
+    pub fn validate(&self) -> anyhow::Result<()> {
+        ensure!(!self.to.is_empty(), "no mail recipient is specified");
         ensure!(
             self.login.is_some() == self.password.is_some(),
-            "a login at the mail server and its password go together"
+            "the login and the password for the mail server must be specified together"
         );
-        // Proxmox VE keeps it as the rest of a line.
+        // Proxmox VE stores the password unquoted, as the remainder of a line.
         let password = self.password.as_ref().map_or("", ExposeSecret::expose_secret);
         ensure!(
             password == password.trim() && !password.contains(char::is_control),
-            "Proxmox VE can't keep a password with a line break, or with a blank at either end: choose another"
+            "Proxmox VE cannot store a password that contains a line break or begins or ends with a space: choose \
+             another password"
         );
         Ok(())
     }
 
-    /// As the target's section has it.
+    /// Returns the settings as they appear in the target's section of the configuration file.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let mut all = vec![
             ("from-address", self.sender.clone()),
@@ -74,7 +77,7 @@ impl Route {
     }
 }
 
-/// Our target and matcher as the cluster has them.
+/// The current state of the managed target and matcher.
 #[derive(Clone, Debug)]
 pub(super) struct Config {
     target: Option<Section>,
@@ -90,68 +93,69 @@ impl Config {
         };
         let private = find(PASSWORDS, "smtp", TARGET)?;
         Ok(Self {
-            target: find(TARGETS, "smtp", TARGET)?,
-            matcher: find(TARGETS, "matcher", MATCHER)?,
+            target: find(NOTIFICATIONS, "smtp", TARGET)?,
+            matcher: find(NOTIFICATIONS, "matcher", MATCHER)?,
             password: private
                 .and_then(|mut section| section.values.remove("password"))
                 .map(SecretString::from),
         })
     }
 
-    pub(super) fn plan(&self, wanted: &Setting<Route>) -> Vec<Change> {
-        match wanted {
-            Setting::Kept => Vec::new(),
-            Setting::Is(route) => self.target(route).into_iter().chain(self.matcher()).collect(),
-            // A target that is in use can't be removed.
+    pub(super) fn plan(&self, desired: &Setting<Route>) -> Vec<Change> {
+        match desired {
+            Setting::Unchanged => Vec::new(),
+            Setting::Present(route) => self.target(route).into_iter().chain(self.matcher()).collect(),
+            // The matcher is removed first, because a target that is in use cannot be removed.
             Setting::Absent => {
-                let ours = [(&self.matcher, "matcher", MATCHERS), (&self.target, "target", ENDPOINTS)];
-                let remove = |(section, word, path): (&Option<Section>, &str, &str)| {
+                let managed = [(&self.matcher, "matcher", MATCHERS), (&self.target, "target", ENDPOINTS)];
+                let remove = |(section, kind, path): (&Option<Section>, &str, &str)| {
                     let id = &section.as_ref()?.id;
                     Some(Change::new(
-                        format!("remove the notification {word} {id}"),
+                        format!("remove the notification {kind} {id}"),
                         "delete",
                         format!("{path}/{id}"),
                     ))
                 };
-                ours.into_iter().filter_map(remove).collect()
+                managed.into_iter().filter_map(remove).collect()
             }
         }
     }
 
-    pub(super) fn compared(&self, wanted: &Setting<Route>) -> (String, String) {
+    pub(super) fn diff(&self, desired: &Setting<Route>) -> (String, String) {
         let text = |all: Vec<(&str, String)>| {
             all.iter().map(|(key, value)| format!("mail {key}: {value}\n")).collect()
         };
-        let after = match wanted {
-            Setting::Kept => self.settings(),
+        let after = match desired {
+            Setting::Unchanged => self.settings(),
             Setting::Absent => Vec::new(),
-            Setting::Is(route) => route.settings(),
+            Setting::Present(route) => route.settings(),
         };
         (text(self.settings()), text(after))
     }
 
-    /// Those that a [`Route`] decides. A target that is disabled passes its test, and drops everything else.
+    /// Returns the current values of the settings that a [`Route`] controls. They include `disable`, because a disabled
+    /// target passes its test but drops all other messages.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let Some(target) = &self.target else { return Vec::new() };
-        let of = |key: &'static str| {
+        let values_of = |key: &'static str| {
             target.value(key).unwrap_or_default().lines().map(move |value| (key, value.to_owned()))
         };
         let mut all: Vec<_> = ["from-address", "mailto", "mode", "port", "server", "username"]
             .into_iter()
-            .flat_map(of)
+            .flat_map(values_of)
             .collect();
-        all.extend(of("disable").filter(|_| is_disabled(target)));
+        all.extend(values_of("disable").filter(|_| is_disabled(target)));
         all.sort();
         all
     }
 
     fn target(&self, route: &Route) -> Option<Change> {
-        let [has, wants] =
+        let [current_password, desired_password] =
             [&self.password, &route.password].map(|one| one.as_ref().map(ExposeSecret::expose_secret));
-        if self.settings() == route.settings() && has == wants {
+        if self.settings() == route.settings() && current_password == desired_password {
             return None;
         }
-        let line = format!("send Proxmox VE's mail to {} by {}", route.to.join(", "), route.server);
+        let line = format!("send Proxmox VE notifications to {} via {}", route.to.join(", "), route.server);
         let mut change = match self.target {
             None => Change::new(line, "create", ENDPOINTS).with("name", TARGET),
             Some(_) => Change::new(line, "set", format!("{ENDPOINTS}/{TARGET}")).with("delete", "disable"),
@@ -168,7 +172,7 @@ impl Config {
         )
     }
 
-    /// Conditions and further targets that somebody has added stay.
+    /// Plans the creation or update of the matcher. Conditions and targets added by an administrator are preserved.
     fn matcher(&self) -> Option<Change> {
         let line = format!("route notifications to the target {TARGET}");
         let Some(matcher) = &self.matcher else {
@@ -188,25 +192,27 @@ fn is_disabled(section: &Section) -> bool {
     matches!(section.value("disable"), Some("1" | "true" | "yes" | "on"))
 }
 
-/// Sends Proxmox VE's test message from this node, unless it has done so with the same settings; returns whether it did. Each node
-/// sends its own mail, and a server may take that of one and refuse that of another.
+/// Sends the Proxmox VE test message from this node, unless the node has already sent one with the same settings.
+/// Returns whether a message was sent. Each node sends its own mail, and a server may accept mail from one node but
+/// reject it from another.
 pub fn test_once(node: &Node) -> anyhow::Result<bool> {
     let config = Config::read(node)?;
-    ensure!(config.target.is_some(), "there is no notification target {TARGET} to test");
+    ensure!(config.target.is_some(), "cannot send a test message: the notification target {TARGET} does not exist");
     let password = config.password.as_ref().map_or("", ExposeSecret::expose_secret);
     let settings = zeroize::Zeroizing::new(format!("{:?}{password}", config.settings()));
     let tested = digest(settings.as_bytes());
-    if node.read(TESTED)?.is_some_and(|text| text == tested) {
+    if node.read(TESTED_DIGEST)?.is_some_and(|text| text == tested) {
         return Ok(false);
     }
     let output =
         Change::new("", "create", format!("/cluster/notifications/targets/{TARGET}/test")).run(node)?;
     ensure!(
         output.is_success(),
-        "the mail server did not take the test message: {}: correct the server, its login or the addresses, and run this again",
+        "the mail server did not accept the test message: {}. Correct the server, the credentials or the addresses, \
+         and run this again",
         pvesh::reason(&output)
     );
     node.create_private_dir(host::paths::STATE_DIR)?;
-    node.write(TESTED, tested.as_bytes(), FileMode::Private).context("the test message was sent")?;
+    node.write(TESTED_DIGEST, tested.as_bytes(), FileMode::Private).context("the test message was sent, but this could not be recorded")?;
     Ok(true)
 }

@@ -1,4 +1,5 @@
-//! The network for migrations, in datacenter.cfg. Replication uses it too, unless it has its own.
+//! Manages the migration network in datacenter.cfg. Replication also uses this network, unless it has a network of its
+//! own.
 
 use formats::network::Network;
 use formats::pmxcfs::DATACENTER;
@@ -7,15 +8,16 @@ use tools::pvesh::Change;
 
 use super::Setting;
 
-/// The network over which guests move, where one is set.
+/// Returns the migration network, if one is configured.
 pub fn network(node: &Node) -> anyhow::Result<Option<Network>> {
     Config::read(node)?.network.map(|network| network.parse()).transpose()
 }
 
-/// The line `migration` (PVE/DataCenterConfig.pm).
+/// The `migration` line of datacenter.cfg (PVE/DataCenterConfig.pm).
 #[derive(Clone, Debug)]
 pub(super) struct Config {
-    /// `secure` or `insecure`. A call replaces the whole line, so it is written again as it was.
+    /// The migration type, `secure` or `insecure`. The API replaces the whole line, so the type must be written back
+    /// unchanged.
     kind: String,
     network: Option<String>,
 }
@@ -38,9 +40,9 @@ impl Config {
         Ok(config)
     }
 
-    pub(super) fn plan(&self, wanted: &Setting<Network>) -> Option<Change> {
-        let (line, value) = match wanted {
-            Setting::Is(network)
+    pub(super) fn plan(&self, desired: &Setting<Network>) -> Option<Change> {
+        let (line, value) = match desired {
+            Setting::Present(network)
                 if self.network.as_ref().and_then(|own| own.parse().ok()) != Some(*network) =>
             {
                 (format!("migrate guests over {network}"), format!("type={},network={network}", self.kind))
@@ -53,12 +55,12 @@ impl Config {
         Some(Change::new(line, "set", "/cluster/options").with("migration", value))
     }
 
-    pub(super) fn compared(&self, wanted: &Setting<Network>) -> (String, String) {
+    pub(super) fn diff(&self, desired: &Setting<Network>) -> (String, String) {
         let text = |network: Option<String>| {
             network.map(|one| format!("migration network: {one}\n")).unwrap_or_default()
         };
-        let after = if self.plan(wanted).is_some() {
-            wanted.value().map(Network::to_string)
+        let after = if self.plan(desired).is_some() {
+            desired.value().map(Network::to_string)
         } else {
             self.network.clone()
         };

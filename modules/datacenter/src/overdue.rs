@@ -1,5 +1,5 @@
-//! Which guests of a node lack the backup that their job should have made by now. Proxmox VE's own list of guests without a backup knows
-//! only jobs, also those that fail each night.
+//! Finds the guests of a node for which a scheduled backup is overdue. Proxmox VE's own list of guests without a backup
+//! only considers whether a job covers the guest, even if that job fails every night.
 
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -17,10 +17,10 @@ use tools::{calendar, tasks};
 use super::backup::{self, Backup};
 use crate::access;
 
-/// Seconds until a job that is due runs: the scheduler looks once a minute.
-const START: u64 = 120;
+/// The seconds allowed for a due job to start. The scheduler polls once a minute.
+const START_GRACE_SECS: u64 = 120;
 
-/// The check.
+/// The description of the check that [`check_guests`] performs.
 pub const CHECK: Check = Check::warning(
     "backups-recent",
     "Each guest in an enabled backup job has a backup on the job's storage from the last scheduled run, or \
@@ -30,28 +30,30 @@ pub const CHECK: Check = Check::warning(
     (),
 );
 
-/// Looks at the guests of this node; nothing where none of them has a job.
-pub fn look(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
-    let jobs = match covered(node, facts) {
+/// Checks the backups of the guests on this node. Returns `None` if no backup job covers any of them.
+pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
+    let jobs = match jobs_with_guests(node, facts) {
         Ok(jobs) if jobs.is_empty() => return None,
         Ok(jobs) => jobs,
         Err(error) => return Some(Err(error)),
     };
     let mut problems = Vec::new();
     for (job, guests) in &jobs {
-        let problem = problem(node, facts, job, guests);
+        let problem = describe_missed_backups(node, facts, job, guests);
         problems.extend(
             problem.unwrap_or_else(|error| {
-                Some(format!("the backups of job {} are not known: {error:#}", job.id))
+                Some(format!("cannot list the backups of job {}: {error:#}", job.id))
             }),
         );
     }
-    let hint = "the node's task history says why a backup failed; to make one now, choose Run now under Datacenter, Backup";
+    let hint = "the node's task history shows why a backup failed. To create one now, select Run now under Datacenter > \
+         Backup";
     Some(Finding::failed_if_any(&problems, hint))
 }
 
-/// The enabled jobs, each with its guests on this node (PVE/VZDump.pm, `get_included_guests`).
-fn covered(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u32>)>> {
+/// Returns the enabled jobs that cover guests on this node, each with those guests (PVE/VZDump.pm,
+/// `get_included_guests`).
+fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u32>)>> {
     let mut found = Vec::new();
     for job in backup::jobs(node)? {
         let is_here = job.value("node").is_none_or(|name| name == facts.node);
@@ -86,36 +88,36 @@ fn covered(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u
     Ok(found)
 }
 
-/// The guests that one job has missed, in a sentence.
-fn problem(node: &Node, facts: &NodeFacts, job: &Section, guests: &[u32]) -> anyhow::Result<Option<String>> {
+/// Describes the guests for which the job has missed a backup. Returns `None` if there are none.
+fn describe_missed_backups(node: &Node, facts: &NodeFacts, job: &Section, guests: &[u32]) -> anyhow::Result<Option<String>> {
     let [storage, schedule] = ["storage", "schedule"].map(|key| job.value(key).unwrap_or_default());
-    let mut backups = backup::stored(node, &facts.node, storage)?;
-    let mut late = overdue(node, schedule, guests, &backups)?;
-    // A guest that has moved has left its backups on the disk of another node.
+    let mut backups = backup::list_backups(node, &facts.node, storage)?;
+    let mut late = overdue_guests(node, schedule, guests, &backups)?;
+    // If the storage is not shared, the backups of a migrated guest remain on the node where it ran before.
     let list = storage_list(node)?;
     for other in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
-        let has_own = storages::used_by(&list, other).contains(&(storage.to_owned(), false));
-        if !late.is_empty() && has_own {
-            backups.extend(backup::stored(node, other, storage)?);
-            late = overdue(node, schedule, guests, &backups)?;
+        let has_local_storage = storages::used_by(&list, other).contains(&(storage.to_owned(), false));
+        if !late.is_empty() && has_local_storage {
+            backups.extend(backup::list_backups(node, other, storage)?);
+            late = overdue_guests(node, schedule, guests, &backups)?;
         }
     }
-    let word = |(vmid, last): (&u32, &Option<u64>)| match last {
+    let describe = |(vmid, last): (&u32, &Option<u64>)| match last {
         Some(last) => format!("{vmid} (last {})", dates::format_utc(*last)),
         None => format!("{vmid} (none yet)"),
     };
-    let named: Vec<String> = late.iter().map(word).collect();
-    Ok((!named.is_empty()).then(|| {
+    let descriptions: Vec<String> = late.iter().map(describe).collect();
+    Ok((!descriptions.is_empty()).then(|| {
         format!(
             "guests without a recent backup on {storage} (job {}, at {schedule}): {}",
             job.id,
-            named.join(", ")
+            descriptions.join(", ")
         )
     }))
 }
 
-/// The guests whose newest backup is too old, with its time.
-fn overdue(
+/// Returns the guests whose backup is overdue, each with the time of its newest backup, if any.
+fn overdue_guests(
     node: &Node,
     schedule: &str,
     guests: &[u32],
@@ -127,9 +129,9 @@ fn overdue(
     let mut late: BTreeMap<u32, Option<u64>> = guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
     let is_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
-    let made: Vec<u64> = late.values().flatten().copied().collect();
+    let backup_times: Vec<u64> = late.values().flatten().copied().collect();
     let due: BTreeMap<_, _> =
-        made.iter().zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &made)?).collect();
-    late.retain(|_, last| last.is_none_or(|last| due[&last].is_some_and(|due| due + START <= now)));
+        backup_times.iter().zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &backup_times)?).collect();
+    late.retain(|_, last| last.is_none_or(|last| due[&last].is_some_and(|due| due + START_GRACE_SECS <= now)));
     Ok(late)
 }

@@ -1,54 +1,55 @@
-//! Makes the changes that were planned. Each is whole in itself, and counts when the configuration shows it: a run that is cut off is
-//! taken up by the next.
+//! Applies the planned changes. Each change is self-contained and only counts as done once the configuration shows it,
+//! so the next run can resume an interrupted one.
 
 use anyhow::{bail, ensure};
 use host::{Cmd, Deadline, Node, Output};
 
-use super::{Config, Plan, Step, TOOL, Wanted, plan};
+use super::{Config, Plan, Step, HA_MANAGER_TIMEOUT, DesiredConfig, plan};
 
-/// Has high availability as wanted; returns what was done.
-pub fn apply(node: &Node, wanted: &Wanted, deadline: Deadline) -> anyhow::Result<Plan> {
+/// Brings the HA configuration into the desired state, and returns the plan that was applied.
+pub fn apply(node: &Node, desired: &DesiredConfig, deadline: Deadline) -> anyhow::Result<Plan> {
     ensure!(
         observe::is_pmxcfs_quorate(node)?,
-        "the cluster has no quorum: sddc.pve.recover says what is wrong"
+        "the cluster has no quorum: run sddc.pve.recover to diagnose the problem"
     );
-    let done = plan(&Config::read(node)?, wanted);
-    let mut refused: Vec<(&Step, Output)> = Vec::new();
-    for step in &done.steps {
-        let output = carry_out(node, step, deadline)?;
-        if is_left(node, wanted, step)? {
-            refused.push((step, output));
+    let planned = plan(&Config::read(node)?, desired);
+    let mut rejected: Vec<(&Step, Output)> = Vec::new();
+    for step in &planned.steps {
+        let output = run_step(node, step, deadline)?;
+        if is_pending(node, desired, step)? {
+            rejected.push((step, output));
         }
     }
-    // A rule may fit only once another one has changed.
-    for (step, before) in refused {
-        ensure!(step.command.iter().any(|word| word == "rules"), "{}", why(step, &before));
-        let output = carry_out(node, step, deadline)?;
-        ensure!(!is_left(node, wanted, step)?, "{}", why(step, &output));
+    // Rejected rules are retried once, because a rule may only become valid after another rule has changed.
+    for (step, first_output) in rejected {
+        ensure!(step.command.iter().any(|word| word == "rules"), "{}", failure_message(step, &first_output));
+        let output = run_step(node, step, deadline)?;
+        ensure!(!is_pending(node, desired, step)?, "{}", failure_message(step, &output));
     }
-    let left = plan(&Config::read(node)?, wanted).steps;
-    if let Some(step) = left.first() {
+    let pending = plan(&Config::read(node)?, desired).steps;
+    if let Some(step) = pending.first() {
         bail!(
-            "somebody else is changing high availability at the same time: it remains to {}: run this again",
+            "the HA configuration is being changed concurrently, and the step to {} is still pending: run this again",
             step.line
         );
     }
-    Ok(done)
+    Ok(planned)
 }
 
-fn carry_out(node: &Node, step: &Step, deadline: Deadline) -> anyhow::Result<Output> {
-    ensure!(!deadline.is_expired(node), "there was no time left to {}: run this again to continue", step.line);
-    // Without a locale it would not read the letters of a comment (PVE/JSONSchema.pm, `get_options`).
+fn run_step(node: &Node, step: &Step, deadline: Deadline) -> anyhow::Result<Output> {
+    ensure!(!deadline.is_expired(node), "no time was left to {}: run this again to continue", step.line);
+    // Without a UTF-8 locale, the command would misread non-ASCII characters in a comment (PVE/JSONSchema.pm,
+    // `get_options`).
     let words = std::iter::once("LC_ALL=C.UTF-8").chain(step.command.iter().map(String::as_str));
-    Ok(node.run(&Cmd::new("env", words, TOOL))?)
+    Ok(node.run(&Cmd::new("env", words, HA_MANAGER_TIMEOUT))?)
 }
 
-/// Whether the same is still to be done.
-fn is_left(node: &Node, wanted: &Wanted, step: &Step) -> anyhow::Result<bool> {
-    Ok(plan(&Config::read(node)?, wanted).steps.iter().any(|left| left.line == step.line))
+/// Returns whether a fresh plan still contains this step.
+fn is_pending(node: &Node, desired: &DesiredConfig, step: &Step) -> anyhow::Result<bool> {
+    Ok(plan(&Config::read(node)?, desired).steps.iter().any(|pending| pending.line == step.line))
 }
 
-fn why(step: &Step, output: &Output) -> String {
+fn failure_message(step: &Step, output: &Output) -> String {
     let text = if output.stderr.trim().is_empty() { &output.stdout } else { &output.stderr };
     format!("Proxmox VE failed to {}: {}", step.line, text.trim().replace('\n', " | "))
 }

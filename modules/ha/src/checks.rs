@@ -1,4 +1,5 @@
-//! Whether high availability works where it is switched on, as one member sees it: asked before that, and of a cluster that has it.
+//! Checks whether HA works, from the perspective of one member. The checks run before HA is enabled, and when a cluster
+//! that uses HA is validated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,15 +18,15 @@ use tools::guests::{self, Kind};
 use tools::mail::{self, MailState};
 use tools::services;
 
-use super::places::{Resident, Supplies};
+use super::eligibility::{HostedGuest, NodeCapabilities};
 use super::rules::{self, Cluster};
 use super::{Config, RULES};
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
-type LookAtNames = fn(&[&str]) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type MembersCheckFn = fn(&[&str]) -> anyhow::Result<Finding>;
 
-/// All checks of one member, in the order of the report.
-pub const CHECKS: &[Check<Look>] = &[
+/// The checks that run on each member, in report order.
+pub const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "ha-votes",
         "The cluster has at least three votes, from nodes or a quorum device. With fewer, the remaining node \
@@ -89,50 +90,51 @@ pub const CHECKS: &[Check<Look>] = &[
     ),
 ];
 
-/// Each node checks its own services, links and mail program. The subject is the members that have not.
-pub const OF_ALL_NODES: &[Check<LookAtNames>] = &[Check::error(
+/// The check that no member was skipped, which matters because each node checks its own services, links and mail
+/// program. Its subject is the list of members that were not checked.
+pub const CLUSTER_CHECKS: &[Check<MembersCheckFn>] = &[Check::error(
     "ha-nodes",
     "Every member was checked, according to O(nodes).",
     "Bring all nodes online, and run the playbook without `--limit`.",
     nodes,
 )];
 
-/// A mail is taken within a moment.
-const MAIL: Duration = Duration::from_secs(5);
-/// Units without which nobody is fenced, and nothing is started elsewhere.
+/// Timeout for the mail program, which normally accepts a message immediately.
+const MAIL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The units required for fencing and for recovering guests on other nodes.
 const UNITS: [&str; 3] = ["watchdog-mux", "pve-ha-lrm", "pve-ha-crm"];
 
-/// What is looked at.
+/// The input of the checks.
 pub struct Subject<'a> {
     /// This member.
     pub node: &'a Node,
-    /// What is known of it.
+    /// The facts of this member.
     pub facts: &'a NodeFacts,
-    /// Its cluster.
+    /// The configuration of its cluster.
     pub cluster: &'a ClusterConfig,
-    /// High availability as it is, or as it is to be.
+    /// The current or the planned HA configuration.
     pub config: &'a Config,
-    /// What each node has for guests, as far as that is known.
-    pub rooms: BTreeMap<String, NodeCapacity>,
-    /// Time for each small program.
+    /// The capacity of each node that has reported it.
+    pub capacities: BTreeMap<String, NodeCapacity>,
+    /// Timeout for each command.
     pub timeout: Duration,
 }
 
 fn nodes(unchecked: &[&str]) -> anyhow::Result<Finding> {
     match unchecked.is_empty() {
-        true => Finding::passed("all of them"),
+        true => Finding::passed("all members were checked"),
         false => Finding::failed(
             format!("{} could not be checked", unchecked.join(", ")),
-            "bring them up, and run without --limit",
+            "bring these nodes online, and run the playbook without --limit",
         ),
     }
 }
 
 fn rules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
-        &rules::faults(subject.config, &cluster_of(subject)?),
-        "correct pve_ha_resources and pve_ha_rules; \"ha-manager remove vm:100\" and \"ha-manager rules \
-         remove NAME\" remove what somebody else has made",
+        &rules::problems(subject.config, &cluster_of(subject)?),
+        "correct pve_ha_resources and pve_ha_rules. To remove entries that were created elsewhere, use \"ha-manager \
+         remove vm:100\" or \"ha-manager rules remove NAME\"",
     )
 }
 
@@ -140,7 +142,7 @@ fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let nodes = conf.nodes();
     let (own, device) = (votequorum::votes(&nodes), conf.qdevice_votes());
-    let text = format!("{} votes: {own} of {} nodes, {device} of a quorum device", own + device, nodes.len());
+    let text = format!("{} votes: {own} from {} nodes, {device} from a quorum device", own + device, nodes.len());
     match own + device {
         3.. if nodes.len() > 1 => Finding::passed(text),
         _ => Finding::failed(text, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)"),
@@ -152,29 +154,29 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let name = |id: u32| {
         subject.cluster.nodes.iter().find(|node| node.nodeid == id).map_or("?", |node| node.name.as_str())
     };
-    let (mut cut, mut about) = (Vec::new(), BTreeSet::new());
+    let (mut disconnected, mut affected_nodes) = (Vec::new(), BTreeSet::new());
     for link in &subject.facts.links {
         let peers = || link.peers.iter().filter(|peer| !peer.connected);
-        about.extend(peers().map(|peer| name(peer.nodeid).to_owned()));
-        cut.extend(peers().map(|peer| format!("link {} to {}", link.number, name(peer.nodeid))));
+        affected_nodes.extend(peers().map(|peer| name(peer.nodeid).to_owned()));
+        disconnected.extend(peers().map(|peer| format!("link {} to {}", link.number, name(peer.nodeid))));
     }
     if subject.facts.links.is_empty() {
-        return Finding::failed("corosync reports no link", "see \"journalctl -u corosync\"");
+        return Finding::failed("corosync reports no links", "see \"journalctl -u corosync\"");
     }
-    if cut.is_empty() {
+    if disconnected.is_empty() {
         return Finding::passed(format!("{} links", subject.facts.links.len()));
     }
-    let hint = "bring the node up, or repair its network: \"corosync-cfgtool -n\" shows each link";
-    Finding::failed_by(format!("not connected: {}", cut.join(", ")), hint, about.into_iter().collect())
+    let hint = "bring the node online, or repair its network. \"corosync-cfgtool -n\" shows the state of each link";
+    Finding::failed_by(format!("not connected: {}", disconnected.join(", ")), hint, affected_nodes.into_iter().collect())
 }
 
 fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["links"])?;
     let links = &subject.facts.links;
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     if links.len() < 2 {
-        faults.push(
-            "corosync has one link: when its switch fails, all nodes with resources reset themselves"
+        problems.push(
+            "corosync has only one link: if its switch fails, all nodes with HA resources fence themselves"
                 .to_owned(),
         );
     }
@@ -185,38 +187,39 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         .as_deref()
         .and_then(ceph::parse_conf)
         .unwrap_or_default();
-    let of_ceph: Vec<Network> = [&conf.public_network, &conf.cluster_network]
+    let ceph_networks: Vec<Network> = [&conf.public_network, &conf.cluster_network]
         .into_iter()
         .flat_map(|list| list.split(','))
         .filter_map(|network| network.trim().parse().ok())
         .collect();
     if !links.is_empty()
-        && links.iter().all(|link| of_ceph.iter().any(|network| network.contains(&link.address)))
+        && links.iter().all(|link| ceph_networks.iter().any(|network| network.contains(&link.address)))
     {
-        faults.push(
-            "corosync has links only on the networks of Ceph, which fill up when it recovers".to_owned(),
+        problems.push(
+            "all corosync links are on Ceph networks, which can become saturated during Ceph recovery".to_owned(),
         );
     }
     Finding::failed_if_any(
-        &faults,
-        "give each node an address on a network of its own, and corosync a link there (sddc.pve.links)",
+        &problems,
+        "give each node an address on a dedicated network, and add a corosync link there (sddc.pve.links)",
     )
 }
 
 fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let units = services::query(subject.node, &UNITS, subject.timeout)?;
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     for (name, unit) in &units {
         match (unit.is_installed(), unit.is_active(), unit.is_enabled()) {
-            (false, ..) => faults.push(format!("{name} is not installed")),
-            (_, false, _) => faults.push(format!("{name} is {}", unit.active)),
-            (.., false) => faults.push(format!("{name} does not start at boot")),
+            (false, ..) => problems.push(format!("{name} is not installed")),
+            (_, false, _) => problems.push(format!("{name} is {}", unit.active)),
+            (.., false) => problems.push(format!("{name} does not start at boot")),
             _ => {}
         }
     }
     Finding::failed_if_any(
-        &faults,
-        "systemctl enable --now pve-ha-lrm pve-ha-crm; watchdog-mux starts with them, and once only after each boot",
+        &problems,
+        "run systemctl enable --now pve-ha-lrm pve-ha-crm; this also starts watchdog-mux, which can start only once \
+         per boot",
     )
 }
 
@@ -228,117 +231,118 @@ fn cluster_of(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
     Ok(Cluster { nodes: subject.cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
 }
 
-/// A resource that is taken to another node when its own fails.
-struct Placed<'a> {
+/// A resource that HA recovers on another node if its own node fails.
+struct RecoverableResource<'a> {
     resource: &'a Section,
     vmid: u32,
     kind: Kind,
     home: String,
     config: GuestConfig,
-    /// Other nodes that may run it.
-    places: Vec<String>,
+    /// The other nodes on which the rules allow it to run.
+    targets: Vec<String>,
 }
 
-fn placed<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Placed<'a>>> {
+fn recoverable_resources<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<RecoverableResource<'a>>> {
     let known = cluster_of(subject)?;
     let placement = subject.config.placement();
-    let (rules, mut placed) = (RuleIndex::new(&placement), Vec::new());
+    let (rules, mut resources) = (RuleIndex::new(&placement), Vec::new());
     for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
         let sid = resource.sid();
-        // One that does not exist is reported by the check of rules.
+        // A guest that does not exist is reported by the `ha-rules` check.
         let Some(home) = known.guests.get(&sid) else { continue };
         let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
         let vmid = resource.id.parse()?;
         let config = guests::config(subject.node, home, kind, vmid)?;
-        let places = known.nodes.iter().filter(|node| *node != home && rules.may_run(&sid, node));
-        placed.push(Placed {
+        let targets = known.nodes.iter().filter(|node| *node != home && rules.may_run(&sid, node));
+        resources.push(RecoverableResource {
             resource,
             vmid,
             kind,
             home: home.clone(),
             config,
-            places: places.cloned().collect(),
+            targets: targets.cloned().collect(),
         });
     }
-    Ok(placed)
+    Ok(resources)
 }
 
 fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let supplies = Supplies::read(subject.node, subject.rooms.clone())?;
-    let (mut faults, mut doubts) = (Vec::new(), Vec::new());
-    let all = placed(subject)?;
+    let capabilities = NodeCapabilities::read(subject.node, subject.capacities.clone())?;
+    let (mut problems, mut unknown_options) = (Vec::new(), Vec::new());
+    let all = recoverable_resources(subject)?;
     for one in &all {
-        let guest = Resident { vmid: one.vmid, kind: one.kind, config: &one.config, home: &one.home };
+        let guest = HostedGuest { vmid: one.vmid, kind: one.kind, config: &one.config, home: &one.home };
         let mut lacking: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
-        for node in &one.places {
-            lacking.entry(supplies.lacks_to_start(guest, node)).or_default().push(node);
+        for node in &one.targets {
+            lacking.entry(capabilities.missing_for_recovery(guest, node)).or_default().push(node);
         }
-        if !one.config.unknown_keys.is_empty() && !one.places.is_empty() {
-            doubts.push(format!("{} has {}", one.resource.sid(), one.config.unknown_keys.join(", ")));
+        if !one.config.unknown_keys.is_empty() && !one.targets.is_empty() {
+            unknown_options.push(format!("{} has {}", one.resource.sid(), one.config.unknown_keys.join(", ")));
         }
         for (missing, nodes) in lacking.iter().filter(|(missing, _)| !missing.is_empty()) {
             let (sid, nodes) = (one.resource.sid(), nodes.join(", "));
-            faults.push(format!("{sid} can't start on {nodes} without {}", missing.join(", ")));
+            problems.push(format!("{sid} cannot start on {nodes} without {}", missing.join(", ")));
         }
     }
-    if faults.is_empty() && doubts.is_empty() {
+    if problems.is_empty() && unknown_options.is_empty() {
         return Finding::passed(format!("{} resources", all.len()));
     }
-    if faults.is_empty() {
-        let text = format!("{}, which this version of the collection does not know", doubts.join("; "));
-        return Finding::warned(text, "make sure that such a guest starts on the other nodes");
+    if problems.is_empty() {
+        let text = format!("{}, which this version of the collection does not recognise", unknown_options.join("; "));
+        return Finding::warned(text, "verify that the affected guests can start on the other nodes");
     }
     let hint = format!(
-        "move disks and images to a storage that these nodes share, eject images, give each node the devices, bridges and \
-         snippets, repair replication, or keep the guest from these nodes by a strict rule ({RULES})"
+        "move disks and images to shared storage, eject images, provide the devices, bridges and snippets on each \
+         node, repair replication, or keep the guest off these nodes with a strict rule ({RULES})"
     );
-    Finding::failed(faults.join("; "), hint)
+    Finding::failed(problems.join("; "), hint)
 }
 
 fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let memory: BTreeMap<String, u64> =
-        subject.rooms.iter().filter_map(|(name, room)| Some((name.clone(), room.memory?))).collect();
+        subject.capacities.iter().filter_map(|(name, capacity)| Some((name.clone(), capacity.memory?))).collect();
     if memory.is_empty() {
-        return Finding::skipped("it is not known how much memory the nodes have left");
+        return Finding::skipped("the available memory of the nodes is unknown");
     }
-    let mut all = placed(subject)?;
+    let mut all = recoverable_resources(subject)?;
     all.retain(|one| one.resource.state() == "started");
-    // The largest first: it fits in the fewest places.
+    // Place the largest guests first, because they fit on the fewest nodes.
     all.sort_by_key(|one| std::cmp::Reverse(one.config.memory));
     let homes: BTreeSet<&String> = all.iter().map(|one| &one.home).collect();
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     for home in homes {
-        let mut left = memory.clone();
-        let mut homeless = Vec::new();
-        for one in all.iter().filter(|one| one.home == *home && !one.places.is_empty()) {
-            let places = one.places.iter().filter_map(|node| Some((*left.get(node)?, node)));
-            match places.max().filter(|(room, _)| *room >= one.config.memory) {
-                Some((room, node)) => drop(left.insert(node.clone(), room - one.config.memory)),
-                None => homeless.push(format!("{} ({} MiB)", one.resource.sid(), one.config.memory)),
+        let mut available = memory.clone();
+        let mut unplaced = Vec::new();
+        for one in all.iter().filter(|one| one.home == *home && !one.targets.is_empty()) {
+            let targets = one.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
+            match targets.max().filter(|(capacity, _)| *capacity >= one.config.memory) {
+                Some((capacity, node)) => drop(available.insert(node.clone(), capacity - one.config.memory)),
+                None => unplaced.push(format!("{} ({} MiB)", one.resource.sid(), one.config.memory)),
             }
         }
-        if !homeless.is_empty() {
-            faults.push(format!("without {home} there is no room for {}", homeless.join(", ")));
+        if !unplaced.is_empty() {
+            problems.push(format!("if {home} fails, there is not enough memory for {}", unplaced.join(", ")));
         }
     }
-    if faults.is_empty() {
+    if problems.is_empty() {
         return Finding::passed("");
     }
-    // The guests of a node that is off take the room of others.
-    let hint = "add memory, give guests less of it, or remove some of them from high availability";
-    Finding::failed_by(faults.join("; "), hint, subject.cluster.offline())
+    // An offline node may be the cause, because its guests use up memory on the other nodes.
+    let hint = "add memory, assign less memory to the guests, or remove some of them from HA";
+    Finding::failed_by(problems.join("; "), hint, subject.cluster.offline())
 }
 
 fn mail(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match mail::probe(subject.node, MAIL)? {
+    match mail::probe(subject.node, MAIL_TIMEOUT)? {
         MailState::Responds => Finding::passed(""),
         MailState::Hangs => Finding::failed(
-            format!("the mail program does not answer within {} s", MAIL.as_secs()),
-            "see \"journalctl -t postfix/postdrop\" and whether /var/spool/postfix is full, or install another mail program",
+            format!("the mail program does not respond within {} s", MAIL_TIMEOUT.as_secs()),
+            "see \"journalctl -t postfix/postdrop\" and check whether /var/spool/postfix is full, or install another \
+             mail program",
         ),
         MailState::Missing => Finding::warned(
-            "there is no mail program: nobody gets a mail about a node that is fenced",
-            "apt install postfix, or set up another notification target",
+            "no mail program is installed, so no email is sent when a node is fenced",
+            "run apt install postfix, or set up another notification target",
         ),
     }
 }
@@ -354,10 +358,10 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(9);
+    const TIMEOUT: Duration = Duration::from_secs(9);
     const STORAGES: &str = "dir: local\n\tpath /a\n\nnfs: nas\n\tserver x\n";
 
-    /// So many nodes with two links.
+    /// Returns a corosync.conf with `count` nodes and two links.
     fn conf(count: u32) -> String {
         let address = |link: u8, node: u32| format!("10.{}.0.1{node}", 88 + link);
         let links = (0..2).map(|number| LinkAddress { number, address: address(number, 1), priority: None });
@@ -376,7 +380,7 @@ mod tests {
         conf.render()
     }
 
-    /// pve1 of three, with vm:100 of high availability.
+    /// Returns pve1 in a three-node cluster, with the guest that the tests use as HA resource vm:100.
     fn member() -> Fake {
         let fake = Fake::member("pve1", "10.88.0.11", &conf(3));
         fake.answer("sendmail -bp", 0, "Mail queue is empty\n");
@@ -385,34 +389,34 @@ mod tests {
         fake
     }
 
-    fn look(fake: &Fake, rules: &str) -> Vec<Finding> {
+    fn run_checks(fake: &Fake, rules: &str) -> Vec<Finding> {
         let node = fake.node();
-        let facts = gather(&node, LIMIT);
+        let facts = gather(&node, TIMEOUT);
         let config =
             Config { resources: parse(b"vm: 100\n\n"), rules: parse(rules.as_bytes()), ..Config::default() };
-        let room =
+        let capacity =
             |(name, memory): (&str, u64)| (name.to_owned(), NodeCapacity { memory: Some(memory), ..NodeCapacity::default() });
-        let rooms = [("pve1", 9999), ("pve2", 3000), ("pve3", 1000)].map(room).into();
+        let capacities = [("pve1", 9999), ("pve2", 3000), ("pve3", 1000)].map(capacity).into();
         let cluster = facts.cluster.as_ref().unwrap();
-        let subject = Subject { node: &node, facts: &facts, cluster, config: &config, rooms, timeout: LIMIT };
+        let subject = Subject { node: &node, facts: &facts, cluster, config: &config, capacities, timeout: TIMEOUT };
         Selection::default().run(CHECKS, &subject)
     }
 
     fn unmet(fake: &Fake, rules: &str) -> Vec<(String, String)> {
-        let checks = look(fake, rules).into_iter().filter(Finding::is_unmet);
+        let checks = run_checks(fake, rules).into_iter().filter(Finding::is_unmet);
         checks.map(|check| (check.id, check.finding)).collect()
     }
 
     #[test]
-    fn a_cluster_that_is_fit_passes() {
-        let checks = look(&member(), "");
+    fn healthy_cluster_passes_all_checks() {
+        let checks = run_checks(&member(), "");
         assert!(checks.iter().all(|check| check.status == Status::Passed), "{checks:#?}");
     }
 
     #[test]
-    fn each_check_fails_for_its_reason() {
-        type Spoil = fn(&Fake);
-        let cases: [(&str, Spoil, &str); 9] = [
+    fn each_check_detects_its_problem() {
+        type InjectFault = fn(&Fake);
+        let cases: [(&str, InjectFault, &str); 9] = [
             ("ha-links", |fake| fake.machine().down_links.extend([(1, 2)]), "not connected: link 1 to pve2"),
             (
                 "ha-networks",
@@ -420,7 +424,7 @@ mod tests {
                     let conf = "[global]\n\tfsid = 1\n\tpublic_network = 10.88.0.0/24\n\tcluster_network = 10.89.0.0/24\n";
                     fake.write("/etc/pve/ceph.conf", conf);
                 },
-                "links only on the networks of Ceph",
+                "all corosync links are on Ceph networks",
             ),
             (
                 "ha-services",
@@ -435,17 +439,17 @@ mod tests {
             (
                 "ha-rules",
                 |fake| fake.machine().put_guest(100, "lxc", "pve1", "memory: 512\n"),
-                "there is no guest vm:100: 100 is ct:100",
+                "guest vm:100 does not exist: ID 100 belongs to ct:100",
             ),
             (
                 "ha-guests",
                 |fake| fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: local:100/a.qcow2\n"),
-                "vm:100 can't start on pve2, pve3 without scsi0 on local",
+                "vm:100 cannot start on pve2, pve3 without scsi0 on local",
             ),
             (
                 "ha-memory",
                 |fake| fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "memory: 4096\n"),
-                "without pve1 there is no room for vm:100 (4096 MiB)",
+                "if pve1 fails, there is not enough memory for vm:100 (4096 MiB)",
             ),
             (
                 "ha-mail",
@@ -456,13 +460,13 @@ mod tests {
                         (cmd.program == "sendmail").then_some(Err(error))
                     });
                 },
-                "does not answer within 5 s",
+                "does not respond within 5 s",
             ),
             ("ha-votes", |fake| fake.write("/etc/pve/corosync.conf", conf(2)), "2 votes"),
         ];
-        for (id, spoil, text) in cases {
+        for (id, inject_fault, text) in cases {
             let fake = member();
-            spoil(&fake);
+            inject_fault(&fake);
             let unmet = unmet(&fake, "");
             let found = unmet.iter().find(|(found, _)| found == id);
             assert!(found.is_some_and(|(_, finding)| finding.contains(text)), "{id}: {unmet:?}");
@@ -470,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strict_rule_keeps_a_guest_where_its_disks_are() {
+    fn guest_with_local_disks_passes_only_with_a_strict_rule() {
         let fake = member();
         fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: local:100/a.qcow2\n");
         assert_eq!(unmet(&fake, "node-affinity: home\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"), []);

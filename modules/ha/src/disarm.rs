@@ -1,6 +1,9 @@
-//! Has high availability rest while quorum is at stake: all watchdogs of the cluster are released, and nothing is started elsewhere. It is
-//! armed again when the work is over, when the time is up, at the next boot or when anybody asks. The node has set that up before anything
-//! is disarmed, and a mark in /etc/pve shows every member that it was this product.
+//! Disarms HA while quorum is at risk: all watchdogs in the cluster are released, and no guest is recovered on another
+//! node.
+//!
+//! HA is rearmed when the work has finished, when the time limit expires, at the next boot, or on request. The node
+//! schedules this before it disarms anything, and a marker file in /etc/pve tells every member that this collection
+//! disarmed HA.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,11 +17,11 @@ use operation::journal::unix_seconds;
 use tools::lrm::{self, DISARM_HINT, ManagerStatus, UNFREEZE_HINT};
 use tools::{names, packages, services};
 
-use super::{Config, TOOL};
+use super::{Config, HA_MANAGER_TIMEOUT};
 
-/// The program's word for arming high availability again.
+/// The `pve` subcommand that rearms HA.
 pub const COMMAND: &str = "__arm-ha";
-/// Tried again, since there may be no quorum yet.
+/// The unit and timer that rearm HA. The unit is restarted on failure, because the cluster may not have quorum yet.
 pub const ARM: Deferred = Deferred {
     unit: "sddc-pve-arm-ha",
     command: COMMAND,
@@ -29,42 +32,43 @@ pub const ARM: Deferred = Deferred {
 };
 const COMMANDS: &str = "/etc/pve/ha/crm_commands";
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The manager and the nodes look every ten seconds, one after the other.
-const LOOK: Duration = Duration::from_secs(1);
-/// What arming takes at most; within 20 s as a rule.
-const ARMING: Duration = Duration::from_secs(60);
-/// Who is without quorum for longer won't have it soon.
-const QUORUM: Duration = Duration::from_secs(30);
+/// The interval between status polls. The manager and then the nodes each update their state every ten seconds.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for arming HA, which usually takes less than 20 s.
+const ARM_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for quorum. A node that lacks it for longer is unlikely to regain it soon.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first version of pve-ha-manager that can be disarmed.
-const SINCE: [u32; 3] = [5, 1, 3];
+const MIN_VERSION: [u32; 3] = [5, 1, 3];
 
-/// What disarming found.
+/// The result of disarming HA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disarmed {
-    /// No node would reset itself.
+    /// Nothing was disarmed, because no node would fence itself.
     NotNeeded,
-    /// Somebody else has disarmed it, who will arm it.
-    ByOthers,
-    /// It is disarmed, and armed again in time.
-    Ours,
+    /// HA was already disarmed outside this collection, and must be rearmed the same way.
+    Externally,
+    /// This collection has disarmed HA and scheduled its rearming.
+    ByCollection,
 }
 
-/// Whether high availability is to be disarmed before quorum may be lost: it is at work, or can be within seconds. An error where it can't be.
+/// Returns whether HA must be disarmed before quorum may be lost, because it is active or could become active within
+/// seconds. Fails if disarming is needed but the installed version does not support it.
 pub fn is_needed(node: &Node) -> anyhow::Result<bool> {
     let manager = ManagerStatus::read(node)?;
     let is_needed = !manager.is_disarmed() && is_in_use(node, &manager)?;
     if is_needed {
-        ensure_able(node)?;
+        ensure_supported(node)?;
     }
     Ok(is_needed)
 }
 
 fn is_in_use(node: &Node, manager: &ManagerStatus) -> anyhow::Result<bool> {
-    Ok(!Config::read(node)?.resources.is_empty() || !holding(node, manager)?.is_empty())
+    Ok(!Config::read(node)?.resources.is_empty() || !nodes_with_watchdog(node, manager)?.is_empty())
 }
 
-/// Nodes that hold their watchdog.
-fn holding(node: &Node, manager: &ManagerStatus) -> anyhow::Result<Vec<String>> {
+/// Returns the nodes whose watchdog is active.
+fn nodes_with_watchdog(node: &Node, manager: &ManagerStatus) -> anyhow::Result<Vec<String>> {
     let mut holding = Vec::new();
     for name in node.pmxcfs().list("/etc/pve/nodes")? {
         if lrm::is_armed(node, &name, manager)? {
@@ -74,14 +78,14 @@ fn holding(node: &Node, manager: &ManagerStatus) -> anyhow::Result<Vec<String>> 
     Ok(holding)
 }
 
-/// Disarms it for so many seconds at most. Where that fails, it is armed as before.
+/// Disarms HA for at most `lifetime` seconds. If disarming fails, HA is rearmed.
 pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<Disarmed> {
     let manager = ManagerStatus::read(node)?;
-    let is_ours = node.pmxcfs().exists(HA_DISARMED)?;
-    if manager.is_disarmed() && !is_ours {
-        return await_settled(node, deadline).map(|()| Disarmed::ByOthers);
+    let has_marker = node.pmxcfs().exists(HA_DISARMED)?;
+    if manager.is_disarmed() && !has_marker {
+        return wait_until_disarmed(node, deadline).map(|()| Disarmed::Externally);
     }
-    if !is_ours && !is_in_use(node, &manager)? {
+    if !has_marker && !is_in_use(node, &manager)? {
         return Ok(Disarmed::NotNeeded);
     }
     let expires = unix_seconds(node) + lifetime;
@@ -89,64 +93,68 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
         let is_armed = lrm::is_armed(node, &names::own_name(node)?, &manager)?;
         ensure!(
             !is_armed,
-            "this node has no quorum, so high availability can't be disarmed, and resets it within a minute: \
-             sddc.pve.recover says what is wrong"
+            "this node has no quorum, so HA cannot be disarmed and will fence the node within a minute: run \
+             sddc.pve.recover to diagnose the problem"
         );
-        // As a run left it that was cut off.
-        if !is_ours {
+        // If the marker exists, an interrupted run has left HA disarmed, and only the timer needs to be renewed.
+        if !has_marker {
             return Ok(Disarmed::NotNeeded);
         }
-        return ARM.schedule(node, expires, lifetime).map(|()| Disarmed::Ours);
+        return ARM.schedule(node, expires, lifetime).map(|()| Disarmed::ByCollection);
     }
-    ensure_able(node)?;
-    let rested = ARM.schedule(node, expires, lifetime).and_then(|()| rest(node, expires, deadline));
-    let Err(error) = rested else { return Ok(Disarmed::Ours) };
-    Err(match arm(node, Deadline::after(node, ARMING)) {
-        Ok(_) => error.context("high availability was not disarmed, and is armed as before"),
-        Err(arming) => error.context(format!("high availability was not disarmed, and {arming:#}")),
+    ensure_supported(node)?;
+    let result = ARM.schedule(node, expires, lifetime).and_then(|()| mark_and_disarm(node, expires, deadline));
+    let Err(error) = result else { return Ok(Disarmed::ByCollection) };
+    Err(match arm(node, Deadline::after(node, ARM_TIMEOUT)) {
+        Ok(_) => error.context("HA could not be disarmed and is armed as before"),
+        Err(arming) => error.context(format!("HA could not be disarmed, and {arming:#}")),
     })
 }
 
-fn ensure_able(node: &Node) -> anyhow::Result<()> {
+fn ensure_supported(node: &Node) -> anyhow::Result<()> {
     let version = packages::versions(node, &["pve-ha-manager"])?.remove("pve-ha-manager").unwrap_or_default();
     ensure!(
-        is_able(&version),
-        "pve-ha-manager {version:?} can't be disarmed, which needs 5.1.3: update it, or do it by hand: {DISARM_HINT}"
+        supports_disarming(&version),
+        "pve-ha-manager {version:?} cannot be disarmed (5.1.3 or later is required). Update it, or disarm HA \
+         manually: {DISARM_HINT}"
     );
     Ok(())
 }
 
-fn is_able(version: &str) -> bool {
+fn supports_disarming(version: &str) -> bool {
     let numbers: Vec<u32> = version.split(['.', '-', '~', '+']).map_while(|word| word.parse().ok()).collect();
-    numbers.as_slice() >= SINCE.as_slice()
+    numbers.as_slice() >= MIN_VERSION.as_slice()
 }
 
-fn rest(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
+fn mark_and_disarm(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
     node.create_private_dir("/etc/pve/priv/sddc-pve")?;
     let mut members = disarmed_members(node)?;
     members.extend(online(node)?);
-    let mark = format!("{}\n{}\n", format_utc(expires), Vec::from_iter(members).join(" "));
-    node.write(HA_DISARMED, mark.as_bytes(), FileMode::Private)?;
+    let marker = format!("{}\n{}\n", format_utc(expires), Vec::from_iter(members).join(" "));
+    node.write(HA_DISARMED, marker.as_bytes(), FileMode::Private)?;
     if !ManagerStatus::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "freeze"])?;
     }
-    await_settled(node, deadline)
+    wait_until_disarmed(node, deadline)
 }
 
-/// Members that were online when it was disarmed: the second line of the mark.
+/// Returns the members that were online when HA was disarmed, from the second line of the marker file.
 fn disarmed_members(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let mark = node.pmxcfs().read(HA_DISARMED)?.unwrap_or_default();
-    Ok(mark.lines().skip(1).flat_map(str::split_whitespace).map(str::to_owned).collect())
+    let marker = node.pmxcfs().read(HA_DISARMED)?.unwrap_or_default();
+    Ok(marker.lines().skip(1).flat_map(str::split_whitespace).map(str::to_owned).collect())
 }
 
 fn online(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(tools::pmxcfs::members(node)?.online())
 }
 
-/// Members with resources that went offline while it was disarmed. No watchdog has reset them, so their guests may still run: an
-/// armed manager would take their locks for proof of that reset, and start the guests a second time (PVE/HA/NodeStatus.pm, `fence_node`).
-/// pve-ha-manager 5.2.0 leaves frozen resources alone, but its manual promises their recovery, so that is not relied on.
-fn unfenced(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<String>> {
+/// Returns the members with HA resources that went offline while HA was disarmed.
+///
+/// No watchdog has reset them, so their guests may still be running. An armed manager would acquire their locks, treat
+/// that as proof of fencing, and start the guests a second time (PVE/HA/NodeStatus.pm, `fence_node`). pve-ha-manager
+/// 5.2.0 does not recover frozen resources, but its manual states that it does, so this code does not rely on that
+/// behaviour.
+fn unfenced_members(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<String>> {
     if !ManagerStatus::read(node)?.is_disarmed() {
         return Ok(Vec::new());
     }
@@ -161,56 +169,59 @@ fn unfenced(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<Str
     Ok(unwatched.iter().filter(|name| is_unfenced(name)).cloned().collect())
 }
 
-/// A node may hold its watchdog for a moment after the manager counts it as disarmed (PVE/HA/LRM.pm, `work`).
-fn await_settled(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    deadline.wait(node, "all watchdogs of high availability to be released", LOOK, || {
+/// Waits until the manager reports that HA is disarmed and all watchdogs are released. A node may keep its watchdog
+/// briefly after the manager considers it disarmed (PVE/HA/LRM.pm, `work`).
+fn wait_until_disarmed(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+    deadline.wait(node, "all HA watchdogs to be released", POLL_INTERVAL, || {
         let manager = ManagerStatus::read(node)?;
-        let holding = holding(node, &manager)?;
+        let holding = nodes_with_watchdog(node, &manager)?;
         Ok(match (manager.is_fully_disarmed(), holding.is_empty()) {
             (true, true) => Progress::Done(()),
-            (false, true) => Progress::Pending("the manager has not said so yet".to_owned()),
-            (_, false) => Progress::Pending(format!("held on {}", holding.join(", "))),
+            (false, true) => Progress::Pending("the HA manager has not confirmed it yet".to_owned()),
+            (_, false) => Progress::Pending(format!("still active on {}", holding.join(", "))),
         })
     })
 }
 
 fn command(node: &Node, words: &[&str]) -> anyhow::Result<()> {
     let args = std::iter::once("crm-command").chain(words.iter().copied());
-    node.run_ok(&Cmd::new("ha-manager", args, TOOL)).map(drop)
+    node.run_ok(&Cmd::new("ha-manager", args, HA_MANAGER_TIMEOUT)).map(drop)
 }
 
-/// Whether /etc/pve is there and takes changes. Without a cluster it always does.
+/// Returns whether /etc/pve is mounted and writable. On a standalone node it is always writable.
 fn has_quorum(node: &Node) -> anyhow::Result<bool> {
-    let is_alone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
-    Ok(is_alone || observe::is_pmxcfs_quorate(node)?)
+    let is_standalone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
+    Ok(is_standalone || observe::is_pmxcfs_quorate(node)?)
 }
 
-/// Whether this node has to arm it again, or may.
+/// Returns whether rearming is pending, either because this node has scheduled it or because the marker file exists.
 pub fn is_due(node: &Node) -> bool {
     ARM.is_scheduled(node) || node.exists(HA_DISARMED)
 }
 
-/// Arms it, where this product has disarmed it. Returns whether there was anything to do. Where it fails, this node goes on trying.
+/// Rearms HA if this collection disarmed it, and returns whether there was anything to do. After a failure, the node
+/// that scheduled the rearming keeps retrying.
 pub fn arm(node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
     if !is_due(node) {
         return Ok(false);
     }
-    let is_set = ARM.is_scheduled(node);
-    if is_set {
+    let is_scheduled = ARM.is_scheduled(node);
+    if is_scheduled {
         ARM.stop(node)?;
     }
     undo_disarm(node, deadline).map(|()| true).map_err(|error| {
-        let goes_on = is_set && ARM.start(node).is_ok();
-        // No command to arm it by hand: the cause may be a member whose guests would then run twice.
-        let next = if goes_on { "this node tries again every 10 s" } else { "run this again" };
-        anyhow::anyhow!("high availability is not armed again yet: {error:#}; {next}")
+        let is_retrying = is_scheduled && ARM.start(node).is_ok();
+        // The message does not suggest a command to arm HA manually, because the cause may be an offline member whose
+        // guests would then run twice.
+        let next = if is_retrying { "this node retries every 10 s" } else { "run this again" };
+        anyhow::anyhow!("HA has not been rearmed yet: {error:#}; {next}")
     })
 }
 
 fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    let what = "quorum, without which high availability can't be armed";
-    deadline.within(node, QUORUM).wait(node, what, LOOK, || {
-        Ok(if has_quorum(node)? { Progress::Done(()) } else { Progress::Pending("there is none".to_owned()) })
+    let what = "quorum, which is required to arm HA";
+    deadline.within(node, QUORUM_TIMEOUT).wait(node, what, POLL_INTERVAL, || {
+        Ok(if has_quorum(node)? { Progress::Done(()) } else { Progress::Pending("no quorum".to_owned()) })
     })?;
     if node.pmxcfs().exists(HA_DISARMED)? {
         rearm(node, &disarmed_members(node)?, deadline)?;
@@ -219,28 +230,31 @@ fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     ARM.clear(node)
 }
 
-/// Arms it, unless one of `unwatched` is offline: members that may have run guests while it was disarmed.
+/// Arms HA. `unwatched` lists the members that may have run guests while HA was disarmed. Fails if one of them is
+/// offline and has HA resources.
 pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> anyhow::Result<()> {
-    let unfenced = unfenced(node, unwatched)?.join(", ");
+    let unfenced = unfenced_members(node, unwatched)?.join(", ");
     if !unfenced.is_empty() {
         bail!(
-            "{unfenced} went offline without a watchdog, and may still run its guests: {}",
+            "{unfenced} went offline without an active watchdog and may still be running guests: {}",
             offline_remedy(&ManagerStatus::read(node)?)
         );
     }
-    // Also where it seems armed: the manager may be about to take up the command that disarms it.
+    // Send the command even if HA appears to be armed, because the manager may be about to process a queued disarm
+    // command.
     command(node, &["arm-ha"])?;
-    deadline.wait(node, "high availability to be armed", LOOK, || {
-        let is_asked = node.pmxcfs().read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
-        Ok(match (is_asked, ManagerStatus::read(node)?.is_disarmed()) {
+    deadline.wait(node, "HA to be armed", POLL_INTERVAL, || {
+        let is_queued = node.pmxcfs().read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
+        Ok(match (is_queued, ManagerStatus::read(node)?.is_disarmed()) {
             (false, false) => Progress::Done(()),
-            (true, _) => Progress::Pending("no manager has picked up the command".to_owned()),
-            (false, true) => Progress::Pending("it is disarmed".to_owned()),
+            (true, _) => Progress::Pending("no HA manager has picked up the command".to_owned()),
+            (false, true) => Progress::Pending("HA is still disarmed".to_owned()),
         })
     })
 }
 
-/// What to do about an offline node whose resources the manager does not recover, because it is disarmed or they are frozen.
+/// Returns the remedy for an offline node whose resources the manager does not recover, because HA is disarmed or the
+/// resources are frozen.
 pub fn offline_remedy(manager: &ManagerStatus) -> String {
     let arm = "run \"ha-manager crm-command arm-ha\"";
     let steps = match (manager.is_disarmed(), manager.is_frozen()) {
@@ -248,20 +262,21 @@ pub fn offline_remedy(manager: &ManagerStatus) -> String {
         (true, false) => arm.to_owned(),
         (false, _) => UNFREEZE_HINT.to_owned(),
     };
-    format!("bring the node back. Only if it is powered off, {steps}")
+    format!("bring the node back online. Alternatively, and only if it is powered off, {steps}")
 }
 
-/// Describes the frozen resources of these offline nodes; `None` if they have none.
-pub fn frozen(manager: &ManagerStatus, offline: &[String]) -> Option<String> {
+/// Describes the frozen resources of the given offline nodes. Returns `None` if they have none.
+pub fn describe_frozen(manager: &ManagerStatus, offline: &[String]) -> Option<String> {
     let by_node = offline.iter().map(|name| (manager.frozen_on(name).join(", "), name));
     let found = by_node.filter(|(resources, _)| !resources.is_empty());
     let found = Vec::from_iter(found.map(|(resources, name)| format!("{resources} on {name}")));
     (!found.is_empty())
-        .then(|| format!("frozen HA resources of an offline node are not recovered: {}", found.join("; ")))
+        .then(|| format!("frozen HA resources on offline nodes are not recovered: {}", found.join("; ")))
 }
 
-/// A warning, with its remedy, about resources that arming has left frozen. Without quorum, it is not known which nodes are offline.
-pub fn left_frozen(node: &Node) -> anyhow::Result<Option<String>> {
+/// Returns a warning, including the remedy, about resources that are still frozen after arming. Returns `None` without
+/// quorum, because it is then unknown which nodes are offline.
+pub fn frozen_warning(node: &Node) -> anyhow::Result<Option<String>> {
     if !observe::is_pmxcfs_quorate(node)? {
         return Ok(None);
     }
@@ -272,27 +287,29 @@ pub fn left_frozen(node: &Node) -> anyhow::Result<Option<String>> {
     );
     let offline =
         Vec::from_iter(BTreeSet::from_iter(offline).into_iter().filter(|name| !online.contains(name)));
-    Ok(frozen(&manager, &offline).map(|text| format!("{text}: {}", offline_remedy(&manager))))
+    Ok(describe_frozen(&manager, &offline).map(|text| format!("{text}: {}", offline_remedy(&manager))))
 }
 
-/// Disarms it so that its guests are started and shut down as any other. Nothing arms it again but [`rearm`].
-pub fn let_go(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
+/// Disarms HA in `ignore` mode, so that its guests can be started and shut down like any other guest. No timer is set:
+/// only [`rearm`] arms HA again.
+pub fn disarm_and_ignore_resources(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     if !ManagerStatus::read(node)?.is_disarmed() {
         command(node, &["disarm-ha", "ignore"])?;
     }
-    await_settled(node, deadline)
+    wait_until_disarmed(node, deadline)
 }
 
-/// Once the time is up or the node boots: what the unit runs. It fails, and is tried again, while an operation goes on here.
+/// Rearms HA from the systemd unit, when the time limit expires or the node boots. Fails while an operation is running
+/// on this node, so that systemd retries later.
 pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     let name = operation::UNIT.trim_end_matches(".service");
     let running = services::query(node, &[name], TIMEOUT)?;
     let is_busy = running.values().any(formats::facts::Service::is_active);
-    ensure!(!is_busy, "an operation is in progress, which may cost quorum");
+    ensure!(!is_busy, "an operation that may cause a loss of quorum is in progress");
     let was_disarmed = node.exists(HA_DISARMED);
-    undo_disarm(node, Deadline::after(node, ARMING))?;
+    undo_disarm(node, Deadline::after(node, ARM_TIMEOUT))?;
     if !was_disarmed {
-        return Ok("high availability was not disarmed any more".to_owned());
+        return Ok("HA was already armed".to_owned());
     }
     let entry = Entry {
         node: names::own_name(node).unwrap_or_default(),
@@ -300,11 +317,11 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
         result: "succeeded".to_owned(),
         ..Entry::default()
     };
-    // Nobody asked for it, so nobody is informed where no line can be written.
+    // This runs unattended, so a failure to write the audit log has no caller to be reported to.
     let _ = audit::append(node, entry);
-    // An error here would make the unit run again, with nothing left to arm.
-    let frozen = left_frozen(node).ok().flatten().map(|warning| format!("; {warning}"));
-    Ok(format!("high availability is armed again{}", frozen.unwrap_or_default()))
+    // Errors are ignored, because a failure would restart the unit although there is nothing left to arm.
+    let frozen = frozen_warning(node).ok().flatten().map(|warning| format!("; {warning}"));
+    Ok(format!("HA has been rearmed{}", frozen.unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -312,8 +329,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_that_can_be_disarmed() {
-        for (version, is) in [
+    fn disarming_is_supported_from_version_5_1_3() {
+        for (version, expected) in [
             ("5.1.3", true),
             ("5.2.0", true),
             ("5.1.10-1", true),
@@ -321,7 +338,7 @@ mod tests {
             ("4.0.7", false),
             ("", false),
         ] {
-            assert_eq!(is_able(version), is, "{version}");
+            assert_eq!(supports_disarming(version), expected, "{version}");
         }
     }
 }

@@ -1,11 +1,12 @@
-//! High availability of a cluster: what is configured, what is missing for what is wanted, and whether it would work at all. A node with
-//! active resources resets itself when it loses quorum, so that is looked at before anything is switched on.
+//! Manages high availability (HA): reads the configuration, plans the changes needed to reach the desired state, and
+//! checks whether HA would work. A node with active resources fences itself when it loses quorum, so the checks run
+//! before anything is enabled.
 
 mod apply;
 pub mod checks;
 pub mod disarm;
 pub mod modules;
-pub mod places;
+pub mod eligibility;
 mod plan;
 mod rules;
 
@@ -19,31 +20,31 @@ use host::Node;
 pub use apply::apply;
 pub use plan::{Plan, Step, plan};
 
-/// Where it is configured.
+/// The file that defines the HA resources.
 pub const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
-/// Where its resources may run.
+/// The file that defines the HA rules, which control where resources may run.
 pub const RULES: &str = "/etc/pve/ha/rules.cfg";
-/// Groups of nodes, which Proxmox VE 9 has turned into rules.
+/// The file that defines the HA groups, which Proxmox VE 9 replaces with rules.
 pub const GROUPS: &str = "/etc/pve/ha/groups.cfg";
 
-/// What `ha-manager` may take: it waits up to 14 s for a lock that it does not get.
-const TOOL: Duration = Duration::from_secs(60);
+/// Timeout for `ha-manager`, which waits up to 14 s for a lock that it cannot acquire.
+const HA_MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What is configured.
+/// The HA configuration of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
-    /// Guests that it looks after.
+    /// The guests that HA manages.
     pub resources: Vec<Section>,
-    /// Where they may run.
+    /// The rules that control where the resources may run.
     pub rules: Vec<Section>,
-    /// Groups of nodes that say so too, before Proxmox VE 9.
+    /// The node groups, which control placement before Proxmox VE 9.
     pub groups: Vec<Section>,
-    /// What becomes of them when a node is shut down; `None` where Proxmox VE decides.
+    /// What happens to resources when their node is shut down, or `None` for the Proxmox VE default.
     pub shutdown_policy: Option<String>,
 }
 
 impl Config {
-    /// Reads it.
+    /// Reads the configuration from `/etc/pve`.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         let sections =
             |path| anyhow::Ok(ha_config::parse(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()));
@@ -59,38 +60,38 @@ impl Config {
         })
     }
 
-    /// All that says where resources may run, as rules.
+    /// Returns all placement constraints: the rules, followed by the groups converted to rules.
     pub fn placement(&self) -> Vec<Section> {
         let of_groups = ha_config::groups_to_rules(&self.groups, &self.resources);
         self.rules.iter().cloned().chain(of_groups).collect()
     }
 }
 
-/// What is wanted. Nothing else is touched.
+/// The desired HA configuration. Resources and rules that are not listed are left unchanged.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    /// Resources.
+pub struct DesiredConfig {
+    /// The resources to add, change or remove.
     pub resources: Vec<DesiredResource>,
-    /// Rules.
+    /// The rules to add, change or remove.
     pub rules: Vec<DesiredRule>,
-    /// What becomes of resources when their node is shut down.
+    /// What happens to resources when their node is shut down.
     pub shutdown_policy: Option<String>,
 }
 
-impl Wanted {
-    /// What is wrong with it as it is written.
-    pub fn check(&self) -> anyhow::Result<()> {
+impl DesiredConfig {
+    /// Validates the resources and rules without consulting the cluster.
+    pub fn validate(&self) -> anyhow::Result<()> {
         let mut seen = BTreeSet::new();
         for rule in &self.rules {
             rule.validate()?;
-            ensure!(seen.insert(rule.name.as_str()), "rule {} is named twice", rule.name);
+            ensure!(seen.insert(rule.name.as_str()), "rule {} is specified more than once", rule.name);
         }
         for resource in &self.resources {
             let name = &resource.name;
-            ensure!(seen.insert(name.as_str()), "{name} is named twice");
+            ensure!(seen.insert(name.as_str()), "resource {name} is specified more than once");
             let mut rules = self.rules.iter().filter(|rule| !rule.is_absent() && resource.is_absent());
             if let Some(rule) = rules.find(|rule| rule.resources.contains(name)) {
-                anyhow::bail!("{name} has state absent, but rule {} names it", rule.name);
+                anyhow::bail!("{name} has state absent, but rule {} refers to it", rule.name);
             }
         }
         Ok(())

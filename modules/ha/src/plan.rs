@@ -1,66 +1,68 @@
-//! What is to be done for the resources and rules that are wanted. Pure.
+//! Plans the changes needed to reach the desired HA resources and rules. This module performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::ha_config::{Section, DesiredResource, DesiredRule};
 
-use super::{Config, Wanted};
+use super::{Config, DesiredConfig};
 
-/// One change of the configuration.
+/// One change to the HA configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// In words.
+    /// A description of the change, in the imperative.
     pub line: String,
-    /// The program that makes it, with its arguments.
+    /// The command that makes the change, with its arguments.
     pub command: Vec<String>,
-    /// Whether high availability has more to do, or other places to do it, once it is made.
-    pub is_daring: bool,
+    /// Whether the change gives HA another resource to recover or changes where resources run. Such a change requires
+    /// the checks to pass.
+    pub extends_ha: bool,
 }
 
-/// What is to be done.
+/// The planned changes and their result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The changes, in their order.
+    /// The changes, in the order in which they are applied.
     pub steps: Vec<Step>,
-    /// What is configured then.
+    /// The configuration after all changes.
     pub after: Config,
 }
 
 impl Plan {
-    /// Whether it asks more of high availability than there is now.
-    pub fn is_daring(&self) -> bool {
-        self.steps.iter().any(|step| step.is_daring)
+    /// Returns whether any step extends what HA has to do, and therefore requires the checks to pass.
+    pub fn extends_ha(&self) -> bool {
+        self.steps.iter().any(|step| step.extends_ha)
     }
 }
 
-/// Compares what is wanted with what there is. Resources come before the rules about them, since a rule takes no others.
-pub fn plan(there: &Config, wanted: &Wanted) -> Plan {
-    let mut plan = Plan { steps: Vec::new(), after: there.clone() };
-    wanted.rules.iter().for_each(|rule| drop_rule(&mut plan, rule));
-    if let Some(policy) = wanted.shutdown_policy.as_ref().filter(|policy| {
-        // PVE/DataCenterConfig.pm: what is not said is `conditional`.
-        there.shutdown_policy.as_ref().map_or("conditional", String::as_str) != policy.as_str()
+/// Compares the desired configuration with the current one. Resources are added before rules, because a rule may only
+/// refer to existing resources.
+pub fn plan(current: &Config, desired: &DesiredConfig) -> Plan {
+    let mut plan = Plan { steps: Vec::new(), after: current.clone() };
+    desired.rules.iter().for_each(|rule| drop_rule(&mut plan, rule));
+    if let Some(policy) = desired.shutdown_policy.as_ref().filter(|policy| {
+        // The default policy is `conditional` (PVE/DataCenterConfig.pm).
+        current.shutdown_policy.as_ref().map_or("conditional", String::as_str) != policy.as_str()
     }) {
         let value = format!("shutdown_policy={policy}");
         plan.steps.push(Step {
             line: format!("set the shutdown policy to {policy}"),
             command: words(&["pvesh", "set", "/cluster/options", "--ha", &value]),
-            is_daring: false,
+            extends_ha: false,
         });
         plan.after.shutdown_policy = Some(policy.clone());
     }
-    // The first of a name counts.
-    let places: BTreeMap<String, usize> =
-        there.resources.iter().map(Section::sid).zip(0..there.resources.len()).rev().collect();
-    for resource in wanted.resources.iter().filter(|resource| !resource.is_absent()) {
-        plan_resource(&mut plan, resource, places.get(&resource.name).copied());
+    // If an ID occurs more than once, the first occurrence is used.
+    let indices: BTreeMap<String, usize> =
+        current.resources.iter().map(Section::sid).zip(0..current.resources.len()).rev().collect();
+    for resource in desired.resources.iter().filter(|resource| !resource.is_absent()) {
+        plan_resource(&mut plan, resource, indices.get(&resource.name).copied());
     }
-    wanted.rules.iter().filter(|rule| !rule.is_absent()).for_each(|rule| plan_rule(&mut plan, rule));
-    let gone = wanted
+    desired.rules.iter().filter(|rule| !rule.is_absent()).for_each(|rule| plan_rule(&mut plan, rule));
+    let removed = desired
         .resources
         .iter()
-        .filter(|resource| resource.is_absent() && places.contains_key(&resource.name));
-    drop_resources(&mut plan, &Vec::from_iter(gone.map(|resource| resource.name.as_str())));
+        .filter(|resource| resource.is_absent() && indices.contains_key(&resource.name));
+    drop_resources(&mut plan, &Vec::from_iter(removed.map(|resource| resource.name.as_str())));
     plan
 }
 
@@ -68,86 +70,88 @@ fn words(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// Rules that are not to be, and those of another kind: that can't be changed.
-fn drop_rule(plan: &mut Plan, wanted: &DesiredRule) {
-    let name = &wanted.name;
-    let kind = wanted.to_section().kind;
-    let is_gone = |rule: &Section| rule.id == *name && (wanted.is_absent() || rule.kind != kind);
-    if plan.after.rules.iter().any(is_gone) {
-        plan.after.rules.retain(|rule| !is_gone(rule));
+/// Removes the rule if it must be absent or has a different type, because the type of a rule cannot be changed.
+fn drop_rule(plan: &mut Plan, desired: &DesiredRule) {
+    let name = &desired.name;
+    let kind = desired.to_section().kind;
+    let is_removed = |rule: &Section| rule.id == *name && (desired.is_absent() || rule.kind != kind);
+    if plan.after.rules.iter().any(is_removed) {
+        plan.after.rules.retain(|rule| !is_removed(rule));
         plan.steps.push(Step {
             line: format!("remove rule {name}"),
             command: words(&["ha-manager", "rules", "remove", name]),
-            is_daring: false,
+            extends_ha: false,
         });
     }
 }
 
-/// What differs of a resource, a value each; an empty one is taken away.
-fn differing(there: Option<&Section>, wanted: &DesiredResource) -> BTreeMap<&'static str, String> {
+/// Returns the settings of a resource that differ, with their desired values. An empty value means that the setting is
+/// deleted.
+fn changed_settings(current: Option<&Section>, desired: &DesiredResource) -> BTreeMap<&'static str, String> {
     let number = |value: Option<u32>| value.map(|value| value.to_string());
-    let failback = wanted.failback.map(|value| u8::from(value).to_string());
+    let failback = desired.failback.map(|value| u8::from(value).to_string());
     let settings = [
-        ("state", wanted.state.clone(), "started"),
-        ("max_restart", number(wanted.max_restart), "1"),
-        ("max_relocate", number(wanted.max_relocate), "1"),
+        ("state", desired.state.clone(), "started"),
+        ("max_restart", number(desired.max_restart), "1"),
+        ("max_relocate", number(desired.max_relocate), "1"),
         ("failback", failback, "1"),
-        ("comment", wanted.comment.as_ref().map(|text| text.trim().to_owned()), ""),
+        ("comment", desired.comment.as_ref().map(|text| text.trim().to_owned()), ""),
     ];
-    let is_same = |key: &str, value: &str, usual: &str| match there {
-        Some(there) if key == "state" => there.state() == value,
-        Some(there) => there.value(key).unwrap_or(usual) == value,
-        None => usual == value,
+    let is_same = |key: &str, value: &str, default_value: &str| match current {
+        Some(current) if key == "state" => current.state() == value,
+        Some(current) => current.value(key).unwrap_or(default_value) == value,
+        None => default_value == value,
     };
-    let shown = settings.into_iter().filter_map(|(key, value, usual)| Some((key, value?, usual)));
-    shown
-        .filter(|(key, value, usual)| !is_same(key, value, usual))
+    let specified = settings.into_iter().filter_map(|(key, value, default_value)| Some((key, value?, default_value)));
+    specified
+        .filter(|(key, value, default_value)| !is_same(key, value, default_value))
         .map(|(key, value, _)| (key, value))
         .collect()
 }
 
-/// Arguments that set what has a value, and take the rest away.
+/// Returns the arguments that set the non-empty values and delete the empty ones.
 fn options<'v>(values: impl IntoIterator<Item = (&'v str, &'v str)>) -> Vec<String> {
-    let (set, gone): (Vec<_>, Vec<_>) = values.into_iter().partition(|(_, value)| !value.is_empty());
+    let (set, removed): (Vec<_>, Vec<_>) = values.into_iter().partition(|(_, value)| !value.is_empty());
     let mut options: Vec<String> =
         set.iter().flat_map(|(key, value)| [format!("--{key}"), (*value).to_owned()]).collect();
-    if !gone.is_empty() {
-        let gone: Vec<&str> = gone.iter().map(|(key, _)| *key).collect();
-        options.extend(["--delete".to_owned(), gone.join(",")]);
+    if !removed.is_empty() {
+        let removed: Vec<&str> = removed.iter().map(|(key, _)| *key).collect();
+        options.extend(["--delete".to_owned(), removed.join(",")]);
     }
     options
 }
 
-/// In the place of the one of this name, or behind all others.
+/// Replaces the section with the same type and ID, or appends the section if there is none.
 fn replace_or_add(sections: &mut Vec<Section>, section: Section) {
-    let is_it = |there: &Section| there.kind == section.kind && there.id == section.id;
-    match sections.iter().position(is_it) {
+    let is_same = |current: &Section| current.kind == section.kind && current.id == section.id;
+    match sections.iter().position(is_same) {
         Some(at) => sections[at] = section,
         None => sections.push(section),
     }
 }
 
-/// `place` is where it stands among the resources, unless it is new.
-fn plan_resource(plan: &mut Plan, wanted: &DesiredResource, place: Option<usize>) {
-    let sid = &wanted.name;
-    let there = place.map(|at| plan.after.resources[at].clone());
-    let changes = differing(there.as_ref(), wanted);
-    if there.is_some() && changes.is_empty() {
+/// Plans the addition or update of a resource. `index` is its position in the list of resources, or `None` if it is
+/// new.
+fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize>) {
+    let sid = &desired.name;
+    let current = index.map(|at| plan.after.resources[at].clone());
+    let changes = changed_settings(current.as_ref(), desired);
+    if current.is_some() && changes.is_empty() {
         return;
     }
     let settings_text: Vec<String> = changes
         .iter()
         .map(|(key, value)| if value.is_empty() { format!("no {key}") } else { format!("{key} {value}") })
         .collect();
-    let (verb, line) = match &there {
-        Some(_) => ("set", format!("set {} of {sid}", settings_text.join(", "))),
+    let (verb, line) = match &current {
+        Some(_) => ("set", format!("set {} for {sid}", settings_text.join(", "))),
         None if settings_text.is_empty() => ("add", format!("add {sid}")),
         None => ("add", format!("add {sid} with {}", settings_text.join(", "))),
     };
     let mut command = words(&["ha-manager", verb, sid]);
     command.extend(options(changes.iter().map(|(key, value)| (*key, value.as_str()))));
     let (kind, id) = sid.split_once(':').unwrap_or(("vm", sid));
-    let mut after = there.clone().unwrap_or_else(|| Section {
+    let mut after = current.clone().unwrap_or_else(|| Section {
         kind: kind.to_owned(),
         id: id.to_owned(),
         values: BTreeMap::new(),
@@ -158,44 +162,44 @@ fn plan_resource(plan: &mut Plan, wanted: &DesiredResource, place: Option<usize>
             false => after.values.insert(key.to_owned(), value),
         };
     }
-    let was_recovered = there.is_some_and(|there| there.is_recovered());
-    plan.steps.push(Step { line, command, is_daring: after.is_recovered() && !was_recovered });
-    match place {
+    let was_recovered = current.is_some_and(|current| current.is_recovered());
+    plan.steps.push(Step { line, command, extends_ha: after.is_recovered() && !was_recovered });
+    match index {
         Some(at) => plan.after.resources[at] = after,
         None => plan.after.resources.push(after),
     }
 }
 
-fn plan_rule(plan: &mut Plan, wanted: &DesiredRule) {
-    let name = &wanted.name;
-    let mut after = wanted.to_section();
-    let there = plan.after.rules.iter().find(|rule| rule.id == *name).cloned();
-    // What is not said of the comment leaves it as it is.
-    let comment = match &wanted.comment {
+fn plan_rule(plan: &mut Plan, desired: &DesiredRule) {
+    let name = &desired.name;
+    let mut after = desired.to_section();
+    let current = plan.after.rules.iter().find(|rule| rule.id == *name).cloned();
+    // If no comment is specified, the existing one is preserved.
+    let comment = match &desired.comment {
         Some(text) => Some(text.trim()),
-        None => there.as_ref().and_then(|there| there.value("comment")),
+        None => current.as_ref().and_then(|current| current.value("comment")),
     };
     if let Some(comment) = comment.filter(|comment| !comment.is_empty()) {
         after.values.insert("comment".to_owned(), comment.to_owned());
     }
-    if there.as_ref().is_some_and(|there| is_same_rule(there, &after)) {
+    if current.as_ref().is_some_and(|current| is_same_rule(current, &after)) {
         return;
     }
-    let verb = if there.is_some() { "set" } else { "add" };
-    let gone =
-        there.iter().flat_map(|there| there.values.keys()).filter(|key| !after.values.contains_key(*key));
+    let verb = if current.is_some() { "set" } else { "add" };
+    let removed =
+        current.iter().flat_map(|current| current.values.keys()).filter(|key| !after.values.contains_key(*key));
     let mut command = words(&["ha-manager", "rules", verb, &after.kind, name]);
     command.extend(options(
         after
             .values
             .iter()
             .map(|(key, value)| (key.as_str(), value.as_str()))
-            .chain(gone.map(|key| (key.as_str(), ""))),
+            .chain(removed.map(|key| (key.as_str(), ""))),
     ));
     plan.steps.push(Step {
         line: format!("{verb} rule {name}: {}", describe(&after)),
         command,
-        is_daring: true,
+        extends_ha: true,
     });
     replace_or_add(&mut plan.after.rules, after);
 }
@@ -207,8 +211,8 @@ fn describe(rule: &Section) -> String {
             let how = if rule.is_strict() { "never" } else { "preferably not" };
             format!("{resources} {how} on {}", rule.list("nodes").join(", "))
         }
-        Some("positive") => format!("{resources} on one node"),
-        Some(_) => format!("{resources} on a node each"),
+        Some("positive") => format!("{resources} on the same node"),
+        Some(_) => format!("{resources} on separate nodes"),
         None if rule.is_strict() => {
             format!("{resources} on {} only", rule.list("nodes").join(", "))
         }
@@ -216,35 +220,36 @@ fn describe(rule: &Section) -> String {
     }
 }
 
-fn is_same_rule(there: &Section, wanted: &Section) -> bool {
+fn is_same_rule(current: &Section, desired: &Section) -> bool {
     let resources = |rule: &Section| -> BTreeSet<String> {
         rule.list("resources").into_iter().map(str::to_owned).collect()
     };
-    there.is_enabled()
-        && resources(there) == resources(wanted)
-        && there.nodes() == wanted.nodes()
-        && there.is_strict() == wanted.is_strict()
-        && there.is_negative() == wanted.is_negative()
-        && there.value("comment") == wanted.value("comment")
+    current.is_enabled()
+        && resources(current) == resources(desired)
+        && current.nodes() == desired.nodes()
+        && current.is_strict() == desired.is_strict()
+        && current.is_negative() == desired.is_negative()
+        && current.value("comment") == desired.value("comment")
 }
 
-/// PVE takes the resource out of its rules, and with it a rule that has no other (PVE/HA/Config.pm, `delete_service_from_config`).
+/// Plans the removal of resources. Proxmox VE also removes a resource from its rules, and deletes a rule that has no
+/// resources left (PVE/HA/Config.pm, `delete_service_from_config`).
 fn drop_resources(plan: &mut Plan, sids: &[&str]) {
     if sids.is_empty() {
         return;
     }
-    let gone: BTreeSet<&str> = sids.iter().copied().collect();
-    plan.after.resources.retain(|resource| !gone.contains(resource.sid().as_str()));
+    let removed: BTreeSet<&str> = sids.iter().copied().collect();
+    plan.after.resources.retain(|resource| !removed.contains(resource.sid().as_str()));
     for rule in &mut plan.after.rules {
-        let left: Vec<&str> = rule.list("resources").into_iter().filter(|one| !gone.contains(one)).collect();
-        let left = left.join(",");
-        rule.values.insert("resources".to_owned(), left);
+        let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|one| !removed.contains(one)).collect();
+        let remaining = remaining.join(",");
+        rule.values.insert("resources".to_owned(), remaining);
     }
     plan.after.rules.retain(|rule| !rule.list("resources").is_empty());
     plan.steps.extend(sids.iter().map(|sid| Step {
         line: format!("remove {sid}"),
         command: words(&["ha-manager", "remove", sid]),
-        is_daring: false,
+        extends_ha: false,
     }));
 }
 
@@ -255,7 +260,7 @@ mod tests {
 
     use super::*;
 
-    fn there() -> Config {
+    fn current() -> Config {
         Config {
             resources: parse(b"vm: 100\n\tcomment old\n\tmax_restart 2\n\tstate stopped\n\nct: 101\n\n"),
             rules: parse(b"node-affinity: near\n\tnodes pve1:2,pve2\n\tresources vm:100\n\n"),
@@ -263,9 +268,9 @@ mod tests {
         }
     }
 
-    fn wanted(resources: &Value, rules: &Value) -> Wanted {
+    fn desired(resources: &Value, rules: &Value) -> DesiredConfig {
         let resources = resources.as_array().unwrap().iter().map(|one| DesiredResource::parse(one).unwrap());
-        Wanted {
+        DesiredConfig {
             resources: resources.collect(),
             rules: serde_json::from_value(rules.clone()).unwrap(),
             shutdown_policy: None,
@@ -277,24 +282,24 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_named_or_not_set_stays() {
+    fn unspecified_resources_and_settings_are_left_unchanged() {
         let near = json!({"name": "near", "resources": ["vm:100"], "nodes": ["pve2:0", "pve1:2"]});
-        let named = wanted(
+        let named = desired(
             &json!(["vm:100", {"name": "ct:101", "state": "started", "failback": true}]),
             &json!([near]),
         );
-        assert_eq!(plan(&there(), &named), Plan { steps: Vec::new(), after: there() });
-        let mut default = Wanted { shutdown_policy: Some("conditional".to_owned()), ..Wanted::default() };
-        assert!(plan(&there(), &default).steps.is_empty());
+        assert_eq!(plan(&current(), &named), Plan { steps: Vec::new(), after: current() });
+        let mut default = DesiredConfig { shutdown_policy: Some("conditional".to_owned()), ..DesiredConfig::default() };
+        assert!(plan(&current(), &default).steps.is_empty());
         default.shutdown_policy = Some("migrate".to_owned());
         assert_eq!(
-            commands(&plan(&there(), &default)),
+            commands(&plan(&current(), &default)),
             ["pvesh set /cluster/options --ha shutdown_policy=migrate"]
         );
     }
 
     #[test]
-    fn resources_come_before_their_rules_and_go_after_them() {
+    fn resources_are_added_before_rules_and_removed_after_them() {
         let resources = json!([
             {"name": "vm:100", "comment": "", "max_restart": 1, "state": "started"},
             {"name": "ct:101", "state": "absent"},
@@ -305,7 +310,7 @@ mod tests {
             {"name": "far", "resources": ["vm:102"], "nodes": ["pve3"], "strict": true, "comment": "a"},
             {"name": "unknown", "state": "absent"},
         ]);
-        let plan = plan(&there(), &wanted(&resources, &rules));
+        let plan = plan(&current(), &desired(&resources, &rules));
         assert_eq!(
             commands(&plan),
             [
@@ -325,11 +330,11 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_is_set_whole_and_in_force() {
-        let mut there = there();
-        there.rules = parse(b"node-affinity: near\n\tcomment mine\n\tdisable\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n\n");
+    fn updating_a_rule_replaces_its_settings_and_enables_it() {
+        let mut current = current();
+        current.rules = parse(b"node-affinity: near\n\tcomment mine\n\tdisable\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n\n");
         let rule = json!([{"name": "near", "resources": ["vm:100"], "nodes": ["pve1"]}]);
-        let plan = plan(&there, &wanted(&json!([]), &rule));
+        let plan = plan(&current, &desired(&json!([]), &rule));
         assert_eq!(
             commands(&plan),
             [
@@ -339,17 +344,17 @@ mod tests {
     }
 
     #[test]
-    fn only_what_asks_more_of_high_availability_is_daring() {
-        let is_daring = |resource: Value| plan(&there(), &wanted(&json!([resource]), &json!([]))).is_daring();
-        assert!(is_daring(json!("vm:102")));
-        assert!(!is_daring(json!({"name": "vm:102", "state": "ignored"})));
-        assert!(!is_daring(json!({"name": "ct:101", "state": "disabled"})));
-        assert!(!is_daring(json!({"name": "ct:101", "state": "absent"})));
+    fn only_changes_that_extend_ha_require_the_checks_to_pass() {
+        let extends_ha = |resource: Value| plan(&current(), &desired(&json!([resource]), &json!([]))).extends_ha();
+        assert!(extends_ha(json!("vm:102")));
+        assert!(!extends_ha(json!({"name": "vm:102", "state": "ignored"})));
+        assert!(!extends_ha(json!({"name": "ct:101", "state": "disabled"})));
+        assert!(!extends_ha(json!({"name": "ct:101", "state": "absent"})));
     }
 
     #[test]
-    fn a_resource_that_goes_takes_its_rules_along() {
-        let plan = plan(&there(), &wanted(&json!([{"name": "vm:100", "state": "absent"}]), &json!([])));
+    fn removing_the_last_resource_of_a_rule_removes_the_rule() {
+        let plan = plan(&current(), &desired(&json!([{"name": "vm:100", "state": "absent"}]), &json!([])));
         assert!(plan.after.rules.is_empty() && plan.after.resources.len() == 1);
     }
 }

@@ -1,5 +1,6 @@
-//! Whether resources and rules can be as they are configured: guests and nodes are there, and no rule contradicts another. Proxmox VE
-//! refuses such a rule when it is made, and ignores it when it came to contradict later (PVE/HA/Rules.pm). Pure.
+//! Validates HA resources and rules: the guests and nodes must exist, and no rules may conflict. Proxmox VE rejects a
+//! conflicting rule when it is created, but ignores a rule that comes into conflict later (PVE/HA/Rules.pm). This
+//! module performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,26 +8,26 @@ use formats::ha_config::{RuleIndex, Section};
 
 use super::Config;
 
-/// The cluster as rules see it.
+/// The nodes and guests that rules can refer to.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cluster {
-    /// Names of its nodes.
+    /// The node names.
     pub(super) nodes: BTreeSet<String>,
-    /// Its guests, as in `vm:100`, each with its node.
+    /// The node of each guest, by resource ID such as `vm:100`.
     pub(super) guests: BTreeMap<String, String>,
 }
 
-/// Everything that is wrong.
-pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
-    let mut faults = Vec::new();
+/// Returns a description of every problem in the configuration.
+pub(super) fn problems(config: &Config, cluster: &Cluster) -> Vec<String> {
+    let mut problems = Vec::new();
     for resource in &config.resources {
         let sid = resource.sid();
         if !cluster.guests.contains_key(&sid) {
             let number = &resource.id;
             let other = ["vm", "ct"].map(|kind| format!("{kind}:{number}"));
             let other = other.iter().find(|other| cluster.guests.contains_key(*other));
-            let is = other.map_or(String::new(), |other| format!(": {number} is {other}"));
-            faults.push(format!("there is no guest {sid}{is}"));
+            let hint = other.map_or(String::new(), |other| format!(": ID {number} belongs to {other}"));
+            problems.push(format!("guest {sid} does not exist{hint}"));
         }
     }
     let rules: Vec<&Section> = config.rules.iter().filter(|rule| rule.is_enabled()).collect();
@@ -35,30 +36,30 @@ pub(super) fn faults(config: &Config, cluster: &Cluster) -> Vec<String> {
         let name = &rule.id;
         let resources = rule.list("resources");
         for sid in resources.iter().filter(|sid| !known.contains(**sid)) {
-            faults.push(format!("rule {name} names {sid}, which is not a resource of high availability"));
+            problems.push(format!("rule {name} refers to {sid}, which is not an HA resource"));
         }
         for node in rule.nodes().keys().filter(|node| !cluster.nodes.contains(**node)) {
-            faults.push(format!("rule {name} names {node}, which is not in the cluster"));
+            problems.push(format!("rule {name} refers to {node}, which is not in the cluster"));
         }
         if rule.kind == "resource-affinity" && resources.len() < 2 {
-            faults.push(format!("rule {name} needs two resources"));
+            problems.push(format!("rule {name} needs at least two resources"));
         }
         if let Some(unknown) = rule.unrecognised() {
-            faults.push(format!(
-                "rule {name} has {unknown}, which this version of the collection does not know"
+            problems.push(format!(
+                "rule {name} has {unknown}, which this version of the collection does not recognise"
             ));
         }
         if rule.kind == "resource-affinity" && rule.is_negative() && resources.len() > cluster.nodes.len() {
             let (count, nodes) = (resources.len(), cluster.nodes.len());
-            faults.push(format!("rule {name} keeps {count} resources apart on {nodes} nodes"));
+            problems.push(format!("rule {name} keeps {count} resources apart, but the cluster has only {nodes} nodes"));
         }
     }
-    faults.extend(contradictions(config, &rules, cluster));
-    faults
+    problems.extend(conflicts(config, &rules, cluster));
+    problems
 }
 
-fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<String> {
-    let mut faults = Vec::new();
+fn conflicts(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<String> {
+    let mut problems = Vec::new();
     let by_resource = RuleIndex::new(&config.rules);
     let list =
         |rules: &[&Section]| rules.iter().map(|rule| rule.id.as_str()).collect::<Vec<_>>().join(" and ");
@@ -68,8 +69,8 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
         let found = by_resource.node_affinity_rules(&group);
         if found.len() > 1 && seen.insert(group.clone()) {
             let group: Vec<String> = group.into_iter().collect();
-            faults.push(format!(
-                "rules {} both say on which nodes {} should run",
+            problems.push(format!(
+                "rules {} both specify the nodes on which {} should run",
                 list(&found),
                 group.join(", ")
             ));
@@ -78,11 +79,12 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
     for rule in rules.iter().filter(|rule| rule.kind == "resource-affinity") {
         let resources: BTreeSet<String> = rule.list("resources").into_iter().map(str::to_owned).collect();
         let found = by_resource.node_affinity_rules(&resources);
-        let is_graded = |rule: &&Section| rule.nodes().values().collect::<BTreeSet<_>>().len() > 1;
-        if let Some(graded) = found.iter().copied().find(is_graded) {
-            faults.push(format!(
-                "rule {} prefers some of its nodes to others, and {} is about its resources too: give all its nodes one priority",
-                graded.id, rule.id
+        let has_priorities = |rule: &&Section| rule.nodes().values().collect::<BTreeSet<_>>().len() > 1;
+        if let Some(prioritised) = found.iter().copied().find(has_priorities) {
+            problems.push(format!(
+                "rule {} gives its nodes different priorities, but rule {} also applies to its resources: give all \
+                 of these nodes the same priority",
+                prioritised.id, rule.id
             ));
         }
         if !rule.is_negative() {
@@ -93,8 +95,8 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
             resources.iter().filter(|other| others.contains(*other)).count() > 1
         };
         if let Some(sid) = resources.iter().find(is_together) {
-            faults.push(format!(
-                "rule {} keeps {sid} apart from a resource that another rule keeps with it",
+            problems.push(format!(
+                "rule {} separates {sid} from a resource that another rule keeps on the same node",
                 rule.id
             ));
         }
@@ -103,11 +105,11 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
             .flat_map(|other| other.list("resources"))
             .filter(|sid| resources.contains(*sid))
             .collect();
-        let is_wanted = |node: &&String| found.iter().any(|other| other.priority(node).is_some());
-        let nodes: Vec<&String> = cluster.nodes.iter().filter(is_wanted).collect();
+        let is_allowed = |node: &&String| found.iter().any(|other| other.priority(node).is_some());
+        let nodes: Vec<&String> = cluster.nodes.iter().filter(is_allowed).collect();
         if bound.len() > nodes.len() {
-            faults.push(format!(
-                "rule {} keeps {} resources apart, and {} lets them run on {} nodes",
+            problems.push(format!(
+                "rule {} keeps {} resources apart, but node affinity ({}) limits them to {} node(s)",
                 rule.id,
                 bound.len(),
                 list(&found),
@@ -115,7 +117,7 @@ fn contradictions(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec
             ));
         }
     }
-    faults
+    problems
 }
 
 #[cfg(test)]
@@ -133,11 +135,11 @@ mod tests {
         let resources = "vm: 100\n\nvm: 101\n\nvm: 102\n\nvm: 103\n\n";
         let orphan = if rules.is_empty() { "vm: 104\n\n" } else { "" };
         let resources = parse(format!("{resources}{orphan}").as_bytes());
-        faults(&Config { resources, rules: parse(rules.as_bytes()), ..Config::default() }, &cluster)
+        problems(&Config { resources, rules: parse(rules.as_bytes()), ..Config::default() }, &cluster)
     }
 
     #[test]
-    fn nodes_to_avoid_keep_no_resources_apart_and_an_unknown_rule_is_named() {
+    fn negative_node_affinity_does_not_separate_resources_and_unknown_types_are_reported() {
         let avoids = "node-affinity: away\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101,vm:102,vm:103\n";
         assert_eq!(describe(avoids), [""; 0]);
         let apart = "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n";
@@ -148,33 +150,33 @@ mod tests {
     }
 
     #[test]
-    fn what_proxmox_would_ignore_is_reported() {
+    fn rules_that_proxmox_ve_would_ignore_are_reported() {
         let apart = "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n\n";
         let on_one = "node-affinity: on\n\tnodes pve1\n\tresources vm:100,vm:101\n\n";
         let cases = [
-            (String::new(), "there is no guest vm:104: 104 is ct:104"),
+            (String::new(), "guest vm:104 does not exist: ID 104 belongs to ct:104"),
             (
                 "node-affinity: a\n\tnodes pve1\n\tresources vm:100,vm:9\n".into(),
-                "names vm:9, which is not a resource",
+                "refers to vm:9, which is not an HA resource",
             ),
             (
                 "node-affinity: a\n\tnodes pve9\n\tresources vm:100\n".into(),
-                "names pve9, which is not in the cluster",
+                "refers to pve9, which is not in the cluster",
             ),
-            ("resource-affinity: a\n\taffinity positive\n\tresources vm:100\n".into(), "needs two"),
+            ("resource-affinity: a\n\taffinity positive\n\tresources vm:100\n".into(), "needs at least two"),
             (
                 "resource-affinity: a\n\taffinity negative\n\tresources vm:100,vm:101,vm:102,vm:103\n".into(),
-                "4 resources apart on 3 nodes",
+                "4 resources apart, but the cluster has only 3 nodes",
             ),
             (
                 format!("{on_one}node-affinity: too\n\tnodes pve2\n\tresources vm:100\n"),
-                "rules on and too both say",
+                "rules on and too both specify",
             ),
-            (format!("{apart}{}", on_one.replace("pve1", "pve1:2,pve2")), "prefers some of its nodes"),
-            (format!("{apart}{on_one}"), "2 resources apart, and on lets them run on 1 nodes"),
+            (format!("{apart}{}", on_one.replace("pve1", "pve1:2,pve2")), "gives its nodes different priorities"),
+            (format!("{apart}{on_one}"), "2 resources apart, but node affinity (on) limits them to 1 node(s)"),
             (
                 format!("{apart}resource-affinity: near\n\taffinity positive\n\tresources vm:100,vm:101\n"),
-                "apart from a resource that another rule keeps with it",
+                "from a resource that another rule keeps on the same node",
             ),
         ];
         for (rules, text) in cases {

@@ -191,7 +191,7 @@ pub fn by_playbook() -> Vec<Table> {
 }
 
 fn ha_checks() -> Vec<Check> {
-    [describe(ha::checks::OF_ALL_NODES), describe(ha::checks::CHECKS)].concat()
+    [describe(ha::checks::CLUSTER_CHECKS), describe(ha::checks::CHECKS)].concat()
 }
 
 /// Returns the checks of `pve_cluster_validate`, except those that it shares with `pve_ha`.

@@ -54,10 +54,10 @@ fn main() -> ExitCode {
         [_, command] if command == debian::boot::COMMAND => {
             printed(debian::boot::undo_as_unit(&Node::real()))
         }
-        [_, command, cluster] if command == address::ALIVE => {
+        [_, command, cluster] if command == address::ALIVE_COMMAND => {
             ended(address::ensure_alive(&Node::real(), cluster))
         }
-        [_, command, cluster] if command == address::RENEW => ended(address::renew(&Node::real(), cluster)),
+        [_, command, cluster] if command == address::RENEW_COMMAND => ended(address::renew(&Node::real(), cluster)),
         [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {
             None => replied(&answer::answer(&Node::real(), id, &question())),
             Some(served) => serve(served),

@@ -1,4 +1,5 @@
-//! Logins for tools that use the cluster's API: each is a user without a password, a role of its own, and one token.
+//! Manages logins for tools that use the cluster's API. A login consists of a user without a password, a dedicated
+//! role, and one API token.
 
 mod plan;
 mod purposes;
@@ -14,28 +15,28 @@ use serde::Deserialize;
 pub use plan::{plan, warnings};
 pub use purposes::Purpose;
 
-/// Users, roles and rights.
+/// The file that defines users, roles and permissions.
 pub const USERS: &str = "/etc/pve/user.cfg";
-/// The secrets of tokens, in clear text (PVE/TokenConfig.pm).
+/// The file that holds the token secrets in plain text (PVE/TokenConfig.pm).
 pub const SECRETS: &str = "/etc/pve/priv/token.cfg";
-/// Who signs the certificates of the nodes' APIs.
-pub const AUTHORITY: &str = "/etc/pve/pve-root-ca.pem";
-/// The name of each login's token.
+/// The certificate of the cluster CA, which signs the nodes' API certificates.
+pub const CA_CERTIFICATE: &str = "/etc/pve/pve-root-ca.pem";
+/// The name of the API token, which is the same for every login.
 pub const TOKEN: &str = "api";
-/// The comment by which a user is known to be such a login. No other user is changed.
-const MARK: &str = "Login of a tool by sddc.pve";
+/// The comment that marks a user as a managed login. Users without it are never changed.
+const MARKER: &str = "Login of a tool by sddc.pve";
 
-/// What the cluster has.
+/// The current access configuration of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
-    /// Users, roles and rights.
+    /// The users, roles and permissions.
     pub users: UserConfig,
-    /// By the id of their token.
+    /// The token secrets, by token ID.
     secrets: BTreeMap<String, SecretString>,
 }
 
 impl Config {
-    /// Reads it.
+    /// Reads the configuration from `/etc/pve`.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         let users =
             String::from_utf8_lossy(&node.pmxcfs().read_bytes(USERS)?.unwrap_or_default()).into_owned();
@@ -45,39 +46,40 @@ impl Config {
         Ok(Self { users: UserConfig::parse(&users), secrets })
     }
 
-    /// Names of the logins that there are.
+    /// Returns the names of the managed logins.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        let ours = self.users.users.iter().filter(|(_, user)| user.comment == MARK);
-        ours.filter_map(|(id, _)| id.strip_suffix("@pve"))
+        let managed = self.users.users.iter().filter(|(_, user)| user.comment == MARKER);
+        managed.filter_map(|(id, _)| id.strip_suffix("@pve"))
     }
 
-    /// The secret of a login's token.
+    /// Returns the secret of a login's API token.
     pub fn secret(&self, name: &str) -> anyhow::Result<&SecretString> {
         let id = token(name);
-        let is_there = self.names().any(|known| known == name) && self.users.tokens.contains(&id);
-        let secret = self.secrets.get(&id).filter(|_| is_there);
-        secret.with_context(|| format!("the cluster has no login {name:?} with a token"))
+        let exists = self.names().any(|known| known == name) && self.users.tokens.contains(&id);
+        let secret = self.secrets.get(&id).filter(|_| exists);
+        secret.with_context(|| format!("the cluster has no login {name:?} with an API token"))
     }
 }
 
-/// A login as it is wanted.
+/// The desired state of a login.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Login {
-    /// Its name.
+    /// The name from which the user, role and token IDs are derived.
     pub name: String,
-    /// What it is for; without that it reads.
+    /// What the login is used for. The default is read-only access.
     pub purposes: Option<Vec<Purpose>>,
-    /// What it may do beside that, as Proxmox VE names it.
+    /// Additional privileges, by their names in Proxmox VE.
     pub privileges: Vec<String>,
 }
 
 impl Login {
-    /// One that is only named keeps what it may do: a rotation from the command line must not take a tool's rights away.
+    /// Returns the login with its current privileges if it exists and specifies neither purposes nor privileges.
+    /// Otherwise, rotating a secret from the command line would remove the tool's privileges.
     #[must_use]
-    pub fn or_as_in(&self, there: &Config) -> Self {
-        match there.users.roles.get(&role(&self.name)) {
-            Some(has) if self.purposes.is_none() && self.privileges.is_empty() => {
-                let privileges = has.iter().cloned().collect();
+    pub fn or_existing_privileges(&self, current: &Config) -> Self {
+        match current.users.roles.get(&role(&self.name)) {
+            Some(existing) if self.purposes.is_none() && self.privileges.is_empty() => {
+                let privileges = existing.iter().cloned().collect();
                 Self { name: self.name.clone(), purposes: Some(Vec::new()), privileges }
             }
             _ => self.clone(),
@@ -85,68 +87,69 @@ impl Login {
     }
 }
 
-/// What is wanted. Nothing else is touched.
+/// The desired logins. No other logins are changed.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    /// Logins that there must be.
+pub struct DesiredLogins {
+    /// The logins that must exist.
     pub logins: Vec<Login>,
-    /// Names of those among them that get a new secret.
+    /// The names of the logins in `logins` that get a new secret.
     pub rotated: Vec<String>,
-    /// Names of logins that there must not be.
+    /// The names of the logins that must not exist.
     pub revoked: Vec<String>,
-    /// Major version of Proxmox VE.
+    /// The major version of Proxmox VE.
     pub version: u32,
 }
 
-impl Wanted {
-    /// What is wrong with it, as it is written or for this cluster.
-    pub fn check(&self, there: &Config) -> anyhow::Result<()> {
+impl DesiredLogins {
+    /// Validates the names and privileges, and checks that no name conflicts with an unmanaged user of the cluster.
+    pub fn validate(&self, current: &Config) -> anyhow::Result<()> {
         let mut seen = BTreeSet::new();
         for name in self.logins.iter().map(|login| &login.name).chain(&self.revoked) {
             let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
             ensure!(
                 is_plain && name.len() <= 32 && name.starts_with(|letter: char| letter.is_ascii_alphabetic()),
-                "{name:?} can't name a login: begin with a letter, and use up to 32 letters, digits, - and _"
+                "{name:?} is not a valid login name: it must start with a letter and consist of at most 32 letters, \
+                 digits, hyphens and underscores"
             );
-            ensure!(seen.insert(name), "the login {name:?} is named twice");
+            ensure!(seen.insert(name), "login {name:?} is specified more than once");
             ensure!(
-                !there.users.users.contains_key(&user(name)) || there.names().any(|known| known == name),
-                "the user {} exists, and is not a login of sddc.pve: choose another name",
+                !current.users.users.contains_key(&user(name)) || current.names().any(|known| known == name),
+                "user {} already exists and is not managed by sddc.pve: choose another name",
                 user(name)
             );
         }
         for login in &self.logins {
             let name = &login.name;
-            ensure!(!login.may(self.version).is_empty(), "the login {name:?} has no purpose: name one");
-            let is_one =
-                |word: &&String| word.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.');
-            if let Some(word) = login.privileges.iter().find(|word| word.is_empty() || !is_one(word)) {
+            ensure!(!login.effective_privileges(self.version).is_empty(), "login {name:?} has no purpose: specify at least one");
+            let is_valid =
+                |privilege: &&String| privilege.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '.');
+            if let Some(privilege) = login.privileges.iter().find(|privilege| privilege.is_empty() || !is_valid(privilege)) {
                 anyhow::bail!(
-                    "{word:?} is not a privilege: give a list of names, as in [VM.Snapshot, Pool.Allocate]"
+                    "{privilege:?} is not a privilege: specify a list of names, for example [VM.Snapshot, Pool.Allocate]"
                 );
             }
         }
         for name in &self.rotated {
             ensure!(
                 self.logins.iter().any(|login| login.name == *name),
-                "{name:?} can't be rotated, since it is not among the logins that are named"
+                "{name:?} cannot be rotated because it is not one of the specified logins"
             );
         }
         Ok(())
     }
 }
 
-/// The id of a login's user.
+/// Returns the user ID of a login.
 pub fn user(name: &str) -> String {
     format!("{name}@pve")
 }
 
-/// The id of its token.
+/// Returns the full token ID of a login.
 pub fn token(name: &str) -> String {
     format!("{}!{TOKEN}", user(name))
 }
 
-/// The id of its role. Those that begin with PVE are reserved.
+/// Returns the role ID of a login. Role IDs that begin with `PVE` are reserved.
 pub fn role(name: &str) -> String {
     format!("sddc-{name}")
 }

@@ -1,96 +1,99 @@
-//! What is to be changed so that the cluster has the logins that are wanted. Pure.
+//! Plans the changes that give the cluster the desired logins. This module performs no I/O.
 
 use secrecy::ExposeSecret;
 use tools::pvesh::Change;
 
-use super::{Config, Login, MARK, TOKEN, Wanted, role, token, user};
+use super::{Config, Login, MARKER, TOKEN, DesiredLogins, role, token, user};
 
-/// The changes, in their order. A login is rotated while it has the secret that it had `before`.
-pub fn plan(there: &Config, before: &Config, wanted: &Wanted) -> Vec<Change> {
-    let revoked = wanted.revoked.iter().flat_map(|name| revoke(there, name));
-    // Roles first: Proxmox VE refuses one with a privilege that it does not know, and then no user is left half made.
-    let roles = wanted.logins.iter().filter_map(|login| role_of(there, login, wanted.version));
-    let rest = wanted.logins.iter().flat_map(|Login { name, .. }| {
+/// Returns the changes in the order in which they must be applied. A requested rotation is planned only while the login
+/// still has the secret that it had in `before`.
+pub fn plan(current: &Config, before: &Config, desired: &DesiredLogins) -> Vec<Change> {
+    let revoked = desired.revoked.iter().flat_map(|name| revoke(current, name));
+    // Roles are created first. Proxmox VE rejects a role with an unknown privilege, and this order ensures that no
+    // incomplete user is left behind.
+    let roles = desired.logins.iter().filter_map(|login| plan_role(current, login, desired.version));
+    let rest = desired.logins.iter().flat_map(|Login { name, .. }| {
         let [now, former] =
-            [there, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
-        grant(there, name, now.is_none() || (wanted.rotated.contains(name) && now == former))
+            [current, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
+        grant(current, name, now.is_none() || (desired.rotated.contains(name) && now == former))
     });
     revoked.chain(roles).chain(rest).collect()
 }
 
-/// What somebody has done to the logins by hand. It stays.
-pub fn warnings(there: &Config, wanted: &Wanted) -> Vec<String> {
+/// Returns warnings about manual changes to the logins, which are preserved, and about logins to revoke that do not
+/// exist.
+pub fn warnings(current: &Config, desired: &DesiredLogins) -> Vec<String> {
     let mut found = Vec::new();
-    for Login { name, .. } in &wanted.logins {
+    for Login { name, .. } in &desired.logins {
         let user = user(name);
-        let further = there.users.grants_of(&user).filter(|grant| grant.role != role(name));
-        let further: Vec<String> = further.map(|grant| format!("{} on {}", grant.role, grant.path)).collect();
-        if !further.is_empty() {
+        let additional = current.users.grants_of(&user).filter(|grant| grant.role != role(name));
+        let additional: Vec<String> = additional.map(|grant| format!("{} on {}", grant.role, grant.path)).collect();
+        if !additional.is_empty() {
             found.push(format!(
-                "{user} may do more than its purposes need: it also has {}",
-                further.join(", ")
+                "{user} has more permissions than its purposes require: it also has {}",
+                additional.join(", ")
             ));
         }
-        if there.users.users.get(&user).is_some_and(|user| !user.is_enabled) {
+        if current.users.users.get(&user).is_some_and(|user| !user.is_enabled) {
             found.push(format!(
-                "somebody has disabled {user}: its token does not work until the user is enabled"
+                "user {user} is disabled: its API token will not work until the user is enabled"
             ));
         }
     }
-    for name in wanted.revoked.iter().filter(|name| revoke(there, name).is_empty()) {
-        let names: Vec<&str> = there.names().collect();
+    for name in desired.revoked.iter().filter(|name| revoke(current, name).is_empty()) {
+        let names: Vec<&str> = current.names().collect();
         let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        found.push(format!("there is no login {name:?} to revoke: the cluster has {names}"));
+        found.push(format!("cannot revoke login {name:?} because it does not exist (existing logins: {names})"));
     }
     found
 }
 
-fn role_of(there: &Config, login: &Login, version: u32) -> Option<Change> {
-    let (role, may) = (role(&login.name), login.may(version));
-    let change = match there.users.roles.get(&role) {
-        Some(has) if *has == may => return None,
-        Some(_) => Change::new(format!("change the role {role}"), "set", format!("/access/roles/{role}")),
-        None => Change::new(format!("make the role {role}"), "create", "/access/roles").with("roleid", role),
+fn plan_role(current: &Config, login: &Login, version: u32) -> Option<Change> {
+    let (role, privileges) = (role(&login.name), login.effective_privileges(version));
+    let change = match current.users.roles.get(&role) {
+        Some(existing) if *existing == privileges => return None,
+        Some(_) => Change::new(format!("update role {role}"), "set", format!("/access/roles/{role}")),
+        None => Change::new(format!("create role {role}"), "create", "/access/roles").with("roleid", role),
     };
-    Some(change.with("privs", Vec::from_iter(may).join(",")))
+    Some(change.with("privs", Vec::from_iter(privileges).join(",")))
 }
 
-fn grant(there: &Config, name: &str, needs_secret: bool) -> Vec<Change> {
+fn grant(current: &Config, name: &str, needs_secret: bool) -> Vec<Change> {
     let (user, role) = (user(name), role(name));
     let mut changes = Vec::new();
-    if !there.users.users.contains_key(&user) {
-        let make = Change::new(format!("make the user {user}"), "create", "/access/users");
-        changes.push(make.with("userid", &user).with("comment", MARK));
+    if !current.users.users.contains_key(&user) {
+        let create = Change::new(format!("create user {user}"), "create", "/access/users");
+        changes.push(create.with("userid", &user).with("comment", MARKER));
     }
-    let mut grants = there.users.grants.iter();
+    let mut grants = current.users.grants.iter();
     if !grants.any(|grant| grant.to == user && grant.role == role && grant.path == "/" && grant.propagates) {
-        let give = Change::new(format!("give {user} its role"), "set", "/access/acl");
-        changes.push(give.with("path", "/").with("users", &user).with("roles", role));
+        let assign = Change::new(format!("assign {user} its role"), "set", "/access/acl");
+        changes.push(assign.with("path", "/").with("users", &user).with("roles", role));
     }
     if needs_secret {
-        changes.extend(remove_token(there, name));
-        // The user has no other use, so the token has just its rights.
-        let make = Change::new(format!("make the token {}", token(name)), "create", token_path(name));
-        changes.push(make.with("privsep", "0"));
+        changes.extend(remove_token(current, name));
+        // The user exists only for this token, so the token inherits the user's permissions.
+        let create = Change::new(format!("create token {}", token(name)), "create", token_path(name));
+        changes.push(create.with("privsep", "0"));
     }
     changes
 }
 
-fn revoke(there: &Config, name: &str) -> Vec<Change> {
+fn revoke(current: &Config, name: &str) -> Vec<Change> {
     let (user, role) = (user(name), role(name));
-    // By itself: the removal of a user leaves the secrets of its tokens behind.
-    let mut changes = Vec::from_iter(remove_token(there, name));
-    if there.users.users.contains_key(&user) {
+    // The token is removed explicitly, because removing a user leaves the secrets of its tokens behind.
+    let mut changes = Vec::from_iter(remove_token(current, name));
+    if current.users.users.contains_key(&user) {
         changes.push(Change::new(
-            format!("remove the user {user}"),
+            format!("remove user {user}"),
             "delete",
             format!("/access/users/{user}"),
         ));
     }
-    let is_in_use = there.users.grants.iter().any(|grant| grant.role == role && grant.to != user);
-    if there.users.roles.contains_key(&role) && !is_in_use {
+    let is_in_use = current.users.grants.iter().any(|grant| grant.role == role && grant.to != user);
+    if current.users.roles.contains_key(&role) && !is_in_use {
         changes.push(Change::new(
-            format!("remove the role {role}"),
+            format!("remove role {role}"),
             "delete",
             format!("/access/roles/{role}"),
         ));
@@ -98,13 +101,13 @@ fn revoke(there: &Config, name: &str) -> Vec<Change> {
     changes
 }
 
-fn remove_token(there: &Config, name: &str) -> Option<Change> {
+fn remove_token(current: &Config, name: &str) -> Option<Change> {
     let id = token(name);
-    there
+    current
         .users
         .tokens
         .contains(&id)
-        .then(|| Change::new(format!("revoke the token {id}"), "delete", token_path(name)))
+        .then(|| Change::new(format!("revoke token {id}"), "delete", token_path(name)))
 }
 
 fn token_path(name: &str) -> String {

@@ -1,4 +1,4 @@
-//! What a login may be for, and the least privileges that each purpose needs.
+//! The purposes that a login can have, and the minimum privileges that each requires.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::Login;
 
-/// What a login is for.
+/// What a login is used for.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Purpose {
@@ -14,23 +14,23 @@ pub enum Purpose {
     Read,
     /// Adds, changes and removes storages.
     Storages,
-    /// Makes, changes, starts, moves and removes guests.
+    /// Creates, changes, starts, migrates and removes guests.
     Guests,
-    /// Builds templates from an installer's medium, as Packer does.
+    /// Builds templates from an installation ISO, as Packer does.
     Templates,
     /// Lets nodes download images.
     Downloads,
-    /// Makes and restores backups.
+    /// Creates and restores backups.
     Backups,
 }
 
-/// Proxmox VE 8 does not know it, and refuses a role with a privilege that it does not know.
+/// A privilege introduced in Proxmox VE 9. Version 8 rejects a role that contains it.
 const SINCE_9: &str = "VM.GuestAgent.Audit";
 
 const GUESTS: &str = "VM.Allocate VM.Audit VM.Clone VM.Config.CDROM VM.Config.CPU VM.Config.Cloudinit VM.Config.Disk \
     VM.Config.HWType VM.Config.Memory VM.Config.Network VM.Config.Options VM.GuestAgent.Audit VM.Migrate VM.PowerMgmt";
-/// Their disks, images and bridges, and the lists of nodes and pools.
-const FOR_GUESTS: &str =
+/// The privileges for the disks, images and bridges of guests, and for listing nodes and pools.
+const GUEST_DEPENDENCIES: &str =
     "Datastore.AllocateSpace Datastore.AllocateTemplate Datastore.Audit Pool.Audit SDN.Use Sys.Audit";
 
 impl Purpose {
@@ -40,12 +40,12 @@ impl Purpose {
                 &["Datastore.Audit Mapping.Audit Pool.Audit SDN.Audit Sys.Audit VM.Audit VM.GuestAgent.Audit"]
             }
             Self::Storages => &["Datastore.Allocate Datastore.Audit"],
-            Self::Guests => &[GUESTS, FOR_GUESTS],
-            // Packer types on the console, and deletes the medium that it has uploaded.
-            Self::Templates => &[GUESTS, FOR_GUESTS, "Datastore.Allocate VM.Console"],
+            Self::Guests => &[GUESTS, GUEST_DEPENDENCIES],
+            // Packer types on the console and deletes the ISO that it uploaded.
+            Self::Templates => &[GUESTS, GUEST_DEPENDENCIES, "Datastore.Allocate VM.Console"],
             Self::Downloads => &["Datastore.AllocateTemplate Datastore.Audit Sys.AccessNetwork"],
-            // A restore uses the bridges of the guest's cards, and makes a guest that is gone (PVE/QemuServer.pm,
-            // `check_restore_permissions`).
+            // A restore uses the bridges of the guest's NICs, and creates the guest if it no longer exists
+            // (PVE/QemuServer.pm, `check_restore_permissions`).
             Self::Backups => {
                 &["Datastore.AllocateSpace Datastore.Audit SDN.Use VM.Allocate VM.Audit VM.Backup"]
             }
@@ -54,13 +54,14 @@ impl Purpose {
 }
 
 impl Login {
-    /// All that it may do, on this major version of Proxmox VE.
-    pub fn may(&self, version: u32) -> BTreeSet<String> {
+    /// Returns all privileges of the login on the given major version of Proxmox VE.
+    pub fn effective_privileges(&self, version: u32) -> BTreeSet<String> {
         let purposes = self.purposes.as_deref().unwrap_or(&[Purpose::Read]);
         let needed = purposes.iter().flat_map(|purpose| purpose.privileges());
         let needed = needed.flat_map(|words| words.split_whitespace());
         let needed = needed.filter(|word| version >= 9 || *word != SINCE_9);
-        // Packer learns the guest's address from its agent. That privilege also runs commands in guests, so no other purpose has it.
+        // Packer queries the guest agent for the guest's address. On version 8, the required privilege also allows
+        // running commands in guests, so no other purpose includes it.
         let agent = (version < 9 && purposes.contains(&Purpose::Templates)).then_some("VM.Monitor");
         needed.chain(agent).map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
     }
@@ -70,20 +71,20 @@ impl Login {
 mod tests {
     use super::*;
 
-    fn may(purpose: &str, version: u32) -> BTreeSet<String> {
+    fn privileges_of(purpose: &str, version: u32) -> BTreeSet<String> {
         let login: Login =
             serde_json::from_value(serde_json::json!({"name": "a", "purposes": [purpose], "privileges": []}))
                 .unwrap();
-        login.may(version)
+        login.effective_privileges(version)
     }
 
     #[test]
-    fn a_login_for_backups_restores_a_guest_that_is_gone_and_has_a_card() {
-        assert!(may("backups", 9).contains("SDN.Use") && may("backups", 9).contains("VM.Allocate"));
+    fn backup_login_can_restore_a_deleted_guest_with_a_nic() {
+        assert!(privileges_of("backups", 9).contains("SDN.Use") && privileges_of("backups", 9).contains("VM.Allocate"));
     }
 
     #[test]
-    fn a_privilege_that_an_ordinary_request_needs_beyond_its_purpose_is_in_the_guide() {
+    fn guide_lists_the_extra_privileges_that_common_requests_need() {
         let page = include_str!("../../../../docs/day-after.md");
         for (purpose, request, privilege) in [
             ("guests", "`startup`", "Sys.Modify"),
@@ -94,14 +95,14 @@ mod tests {
             ("read", "list backups", "VM.Backup"),
             ("backups", "`rootfs`", "VM.Config.Disk"),
         ] {
-            let is_named = |row: &str| row.contains(request) && row.contains(&format!("`{privilege}`"));
-            assert!(!may(purpose, 9).contains(privilege) && page.lines().any(is_named), "{request}");
+            let is_documented = |row: &str| row.contains(request) && row.contains(&format!("`{privilege}`"));
+            assert!(!privileges_of(purpose, 9).contains(privilege) && page.lines().any(is_documented), "{request}");
         }
     }
 
     #[test]
-    fn on_version_8_only_packer_gets_the_privilege_for_the_agent() {
-        let has = |purpose, version| may(purpose, version).contains("VM.Monitor");
+    fn only_templates_on_version_8_get_the_monitor_privilege() {
+        let has = |purpose, version| privileges_of(purpose, version).contains("VM.Monitor");
         assert!(has("templates", 8) && !has("templates", 9) && !has("guests", 8));
     }
 }

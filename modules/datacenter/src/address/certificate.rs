@@ -1,5 +1,6 @@
-//! The certificate by which a node's API is also known at the cluster's address: the node's own with that address added, signed by the
-//! cluster's authority, and valid for just as long. A certificate of the administrator's is never touched.
+//! Manages the certificate that makes a node's API valid at the cluster address. It is a copy of the node's certificate
+//! with that address added, signed by the cluster CA, with the same validity period. A custom certificate is never
+//! changed.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -10,54 +11,59 @@ use host::{Cmd, Deadline, FileMode, Node};
 use observe::node_certificate::CA_CERTIFICATE;
 use tools::{names, services};
 
-use super::LIMIT;
+use super::TIMEOUT;
 
-/// What the API shows in place of the node's own, where its key is there too (PVE/Service/pveproxy.pm).
+/// The certificate that the API serves instead of the node's own, provided that its key also exists
+/// (PVE/Service/pveproxy.pm).
 pub const SERVED: &str = "/etc/pve/local/pveproxy-ssl.pem";
 pub(super) const SERVED_KEY: &str = "/etc/pve/local/pveproxy-ssl.key";
-const OWN: &str = "/etc/pve/local/pve-ssl.pem";
-const OWN_KEY: &str = "/etc/pve/local/pve-ssl.key";
-const AUTHORITY_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
-const RELOAD: Duration = Duration::from_secs(15);
-/// Begins the unit in the subject of ours. What it was made from follows.
-const MARK: &str = "sddc.pve API address";
+const NODE_CERTIFICATE: &str = "/etc/pve/local/pve-ssl.pem";
+const NODE_KEY: &str = "/etc/pve/local/pve-ssl.key";
+const CA_KEY: &str = "/etc/pve/priv/pve-root-ca.key";
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
+/// The prefix of the organisational unit in the subject of a managed certificate. It is followed by a digest of the
+/// node's certificate and the address.
+const MARKER: &str = "sddc.pve API address";
 
-/// Whether the API shows a certificate of the administrator's, which the cluster's authority has not signed.
-pub fn is_foreign(node: &Node) -> anyhow::Result<bool> {
-    Ok(node.exists(SERVED) && !has(node, MARK)?)
+/// Returns whether the API serves a custom certificate, that is, one installed by the administrator rather than signed
+/// by the cluster CA.
+pub fn is_custom(node: &Node) -> anyhow::Result<bool> {
+    Ok(node.exists(SERVED) && !served_contains(node, MARKER)?)
 }
 
-/// Whether the administrator has put a key there whose certificate is yet to come.
-pub(super) fn has_lone_key(node: &Node) -> anyhow::Result<bool> {
+/// Returns whether the administrator has installed a custom key but not yet its certificate.
+pub(super) fn has_key_without_certificate(node: &Node) -> anyhow::Result<bool> {
     let read = |path| node.read(path).map(zeroize::Zeroizing::new);
-    Ok(!node.exists(SERVED) && node.exists(SERVED_KEY) && read(SERVED_KEY)? != read(OWN_KEY)?)
+    Ok(!node.exists(SERVED) && node.exists(SERVED_KEY) && read(SERVED_KEY)? != read(NODE_KEY)?)
 }
 
-/// Whether the API shows what it should: one for this address, or without an address none of ours.
+/// Returns whether the API serves the right certificate: one for `address`, or no managed certificate if `address` is
+/// `None`. A custom certificate always counts as current.
 pub(super) fn is_current(node: &Node, address: Option<Ipv4Addr>) -> anyhow::Result<bool> {
-    let Some(address) = address else { return Ok(!has(node, MARK)?) };
-    // For some seconds after a reload, workers from before it answer now and then.
+    let Some(address) = address else { return Ok(!served_contains(node, MARKER)?) };
+    // For a few seconds after a reload, old workers may still respond with the previous certificate.
     let is_served = || {
         anyhow::Ok(
-            observe::wait_for_api(node, names::own_address(node)?, Deadline::after(node, RELOAD)).is_ok(),
+            observe::wait_for_api(node, names::own_address(node)?, Deadline::after(node, RELOAD_TIMEOUT)).is_ok(),
         )
     };
-    Ok(is_foreign(node)? || (has(node, &unit(node, address)?)? && is_served()?))
+    Ok(is_custom(node)? || (served_contains(node, &organisational_unit(node, address)?)? && is_served()?))
 }
 
-/// Makes it so.
+/// Issues the certificate for `address`, or removes it if `address` is `None`, and reloads pveproxy. Does nothing if a
+/// custom certificate is installed.
 pub(super) fn update(node: &Node, address: Option<Ipv4Addr>, deadline: Deadline) -> anyhow::Result<()> {
-    if is_foreign(node)? {
+    if is_custom(node)? {
         return Ok(());
     }
     match address {
-        Some(address) if has(node, &unit(node, address)?)? => {}
+        Some(address) if served_contains(node, &organisational_unit(node, address)?)? => {}
         Some(address) => {
-            let pem = signed(node, address)?;
+            let pem = issue(node, address)?;
             let key = zeroize::Zeroizing::new(
-                node.read(OWN_KEY)?.with_context(|| format!("there is no {OWN_KEY}"))?,
+                node.read(NODE_KEY)?.with_context(|| format!("{NODE_KEY} does not exist"))?,
             );
-            // pmxcfs gives them their mode, by which pveproxy reads them.
+            // pmxcfs sets the mode of these files itself, so pveproxy can read them.
             node.write(SERVED_KEY, key.as_bytes(), FileMode::Private)?;
             node.write(SERVED, pem.as_bytes(), FileMode::Private)?;
         }
@@ -67,47 +73,47 @@ pub(super) fn update(node: &Node, address: Option<Ipv4Addr>, deadline: Deadline)
             }
         }
     }
-    // A reload keeps open consoles.
-    services::systemctl(node, &["reload-or-restart", "pveproxy"], LIMIT)?;
+    // A reload does not interrupt open consoles.
+    services::systemctl(node, &["reload-or-restart", "pveproxy"], TIMEOUT)?;
     observe::wait_for_api(node, names::own_address(node)?, deadline).map(drop)
 }
 
-fn has(node: &Node, text: &str) -> anyhow::Result<bool> {
+fn served_contains(node: &Node, text: &str) -> anyhow::Result<bool> {
     let Some(pem) = node.read(SERVED)? else { return Ok(false) };
     Ok(first_der_in_pem(&pem).context(SERVED)?.windows(text.len()).any(|part| part == text.as_bytes()))
 }
 
-fn unit(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
-    let own = node.read(OWN)?.with_context(|| format!("there is no {OWN}"))?;
-    Ok(format!("{MARK} {}", &digest(format!("{own}{address}").as_bytes())[..16]))
+fn organisational_unit(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
+    let own = node.read(NODE_CERTIFICATE)?.with_context(|| format!("{NODE_CERTIFICATE} does not exist"))?;
+    Ok(format!("{MARKER} {}", &digest(format!("{own}{address}").as_bytes())[..16]))
 }
 
-fn signed(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
-    let [own, authority, key] =
-        [OWN, CA_CERTIFICATE, AUTHORITY_KEY].map(|path| node.path(path).to_string_lossy().into_owned());
+fn issue(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
+    let [own, ca, key] =
+        [NODE_CERTIFICATE, CA_CERTIFICATE, CA_KEY].map(|path| node.path(path).to_string_lossy().into_owned());
     let listed = node
-        .run_ok(&Cmd::new("openssl", ["x509", "-in", &own, "-noout", "-ext", "subjectAltName"], LIMIT))?
+        .run_ok(&Cmd::new("openssl", ["x509", "-in", &own, "-noout", "-ext", "subjectAltName"], TIMEOUT))?
         .stdout;
-    let known = listed
+    let alt_names = listed
         .lines()
         .nth(1)
-        .with_context(|| format!("{OWN} has no names"))?
+        .with_context(|| format!("{NODE_CERTIFICATE} has no subject alternative names"))?
         .trim()
         .replace("IP Address:", "IP:");
     let extensions = format!(
         "basicConstraints=CA:FALSE\nextendedKeyUsage=serverAuth\nsubjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid\n\
-         subjectAltName={known}, IP:{address}\n"
+         subjectAltName={alt_names}, IP:{address}\n"
     );
-    let unit = unit(node, address)?;
+    let unit = organisational_unit(node, address)?;
     let subject = format!("/OU={unit}/O=Proxmox Virtual Environment/CN={}", names::own_name(node)?);
-    // Not the next of the authority's own numbers, which nodes would take at the same moment.
-    let serial = format!("0x{}", &unit[MARK.len() + 1..]);
+    // The CA's serial counter is not used, because nodes that sign simultaneously would take the same number.
+    let serial = format!("0x{}", &unit[MARKER.len() + 1..]);
     let args = [
         "x509",
         "-in",
         &own,
         "-CA",
-        &authority,
+        &ca,
         "-CAkey",
         &key,
         "-preserve_dates",
@@ -119,5 +125,5 @@ fn signed(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
         "-extfile",
         "/dev/stdin",
     ];
-    Ok(node.run_ok(&Cmd::new("openssl", args, LIMIT).stdin(extensions.into()))?.stdout)
+    Ok(node.run_ok(&Cmd::new("openssl", args, TIMEOUT).stdin(extensions.into()))?.stdout)
 }

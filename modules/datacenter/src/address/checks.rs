@@ -1,4 +1,4 @@
-//! Whether a node can take the cluster's address without harm to itself or to anybody else.
+//! Checks whether a node can hold the cluster address without disrupting itself or another host.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -15,57 +15,57 @@ use serde_json::Value;
 use tools::keepalived::{self, Instance};
 use tools::pveproxy;
 
-use super::{LOOK, certificate, holder};
+use super::{QUERY_TIMEOUT, certificate, holder};
 
-/// What a check has to look at.
+/// The input of the checks.
 pub struct Subject<'a> {
     /// This node.
     pub node: &'a Node,
-    /// The address.
+    /// The requested cluster address.
     pub address: Ipv4Addr,
     /// The migration network that is about to be set.
     pub migration: Option<Network>,
 }
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// All checks.
-pub const CHECKS: &[Check<Look>] = &[
+/// The checks that run before the address is configured.
+pub const CHECKS: &[Check<CheckFn>] = &[
     Check::mandatory(
         "address-free",
         "No host responds at the address, other than a member's API.",
         "Choose an address that is not in use.",
-        free,
+        address_unused,
     ),
     Check::mandatory(
         "address-migration",
         "The address is outside the migration and replication networks, in which Proxmox VE requires exactly \
          one address per node.",
         "Choose an address in another network.",
-        outside_of_migration,
+        outside_migration_network,
     ),
     Check::error(
         "address-ceph",
         "The address is outside the Ceph networks, where a daemon could mistake it for the node's own \
          address.",
         "Choose an address in another network.",
-        outside_of_ceph,
+        outside_ceph_networks,
     ),
     Check::mandatory(
         "address-api",
         "pveproxy listens on all addresses, accepts connections from the node, and has no custom key file.",
         "Remove the setting or key file given in the message, and restart `pveproxy`.",
-        api_fits,
+        api_compatible,
     ),
     Check::warning(
         "address-certificate",
         "The API does not use a custom certificate, which would have to be valid for the address.",
         "Make sure that your certificate contains a name that resolves to the address.",
-        own_certificate,
+        custom_certificate,
     ),
 ];
 
-/// The part of the node `name`, or why the nodes can't share the address.
+/// Returns the VRRP instance for the node `name`. Fails if the nodes cannot share the address.
 pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::Result<Instance> {
     let text = address.to_string();
     let mut found: Vec<(&str, &Address)> = Vec::new();
@@ -73,83 +73,84 @@ pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::R
         let node = &facts.node;
         ensure!(
             facts.addresses.iter().all(|own| own.address != text),
-            "{address} is an address of {node}: choose one that nobody has"
+            "{address} is already assigned to {node}: choose an unused address"
         );
-        let is_beside = |own: &&Address| {
+        let is_in_same_network = |own: &&Address| {
             Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(&text))
         };
-        let own = facts.addresses.iter().find(is_beside);
+        let own = facts.addresses.iter().find(is_in_same_network);
         let own = own.with_context(|| {
             format!(
-                "{address} is in no network of {node}: choose an address in a network that all nodes share"
+                "{address} is not in any network of {node}: choose an address in a network that all nodes share"
             )
         })?;
         let hosts = u32::MAX.checked_shr(own.prefix.into()).unwrap_or(0);
         ensure!(
             ![0, hosts].contains(&(address.to_bits() & hosts)),
-            "{address} is the first or last address of its network: choose another"
+            "{address} is the first or last address of its network: choose another address"
         );
         found.push((node, own));
     }
     let (_, own) = found
         .iter()
         .find(|(node, _)| *node == name)
-        .with_context(|| format!("{name} is not among the nodes"))?;
+        .with_context(|| format!("{name} is not one of the cluster's nodes"))?;
     let mut peers: Vec<String> =
         found.iter().filter(|(node, _)| *node != name).map(|(_, own)| own.address.clone()).collect();
     peers.sort();
-    ensure!(!peers.is_empty(), "a cluster of one node needs no second address: use that of {name}");
+    ensure!(!peers.is_empty(), "a single-node cluster does not need a cluster address: use the address of {name}");
     Ok(Instance { address, interface: own.interface.clone(), own_address: own.address.clone(), peers })
 }
 
-/// A host that drops every packet still answers when its address is looked for (ARP).
-fn free(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+/// Checks that the address is unused. This relies on ARP, because even a host that drops all packets answers ARP
+/// requests.
+fn address_unused(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     if keepalived::address(node)? == Some(address) || holder(node, address).is_ok() {
-        return Finding::passed("the cluster has it");
+        return Finding::passed("the cluster already holds the address");
     }
     let text = address.to_string();
     let deadline = Deadline::after(node, Duration::from_secs(20));
     let owner =
-        deadline.wait(node, &format!("the search for {address}"), Duration::from_millis(500), || {
-            // Only to make the kernel search: what it has found is read next.
+        deadline.wait(node, &format!("the ARP lookup of {address}"), Duration::from_millis(500), || {
+            // The connection attempt only triggers an ARP lookup. The result is read from the neighbour table below.
             let _ = node.connect(SocketAddr::new(IpAddr::V4(address), 8006), Duration::from_millis(200));
-            let known = node.run_ok(&Cmd::new(
+            let neighbours = node.run_ok(&Cmd::new(
                 "ip",
                 ["-json", "neighbour", "show", "nud", "all", "to", &text],
-                LOOK,
+                QUERY_TIMEOUT,
             ))?;
-            let known: Vec<Value> =
-                serde_json::from_str(&known.stdout).context("ip -json neighbour is not as expected")?;
+            let neighbours: Vec<Value> =
+                serde_json::from_str(&neighbours.stdout).context("cannot parse the output of ip -json neighbour")?;
             let has = |one: &Value, states: &[&str]| states.iter().any(|state| one["state"][0] == *state);
-            Ok(match known.iter().find(|one| has(one, &["REACHABLE", "PERMANENT"])) {
+            Ok(match neighbours.iter().find(|one| has(one, &["REACHABLE", "PERMANENT"])) {
                 Some(one) => Progress::Done(Some(one["lladdr"].as_str().unwrap_or_default().to_owned())),
-                // The look at the API has let one whole search fail already.
-                None if known.iter().any(|one| has(one, &["FAILED", "INCOMPLETE"])) => Progress::Done(None),
-                None => Progress::Pending(format!("{known:?}")),
+                // `INCOMPLETE` is sufficient, because one full lookup has already failed during the API query above.
+                None if neighbours.iter().any(|one| has(one, &["FAILED", "INCOMPLETE"])) => Progress::Done(None),
+                None => Progress::Pending(format!("{neighbours:?}")),
             })
         })?;
     match owner {
-        Some(card) => Finding::failed(
-            format!("{address} is in use, by the network card {card}"),
-            "choose an address that nobody has",
+        Some(mac) => Finding::failed(
+            format!("{address} is already in use by the host with MAC address {mac}"),
+            "choose an unused address",
         ),
-        None => Finding::passed("nobody answers"),
+        None => Finding::passed("no host responds at the address"),
     }
 }
 
-fn outside_of_migration(&Subject { node, address, migration }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn outside_migration_network(&Subject { node, address, migration }: &Subject<'_>) -> anyhow::Result<Finding> {
     let options =
         String::from_utf8_lossy(&node.pmxcfs().read_bytes(DATACENTER)?.unwrap_or_default()).into_owned();
     let lines = options
         .lines()
         .filter_map(|line| line.strip_prefix("migration:").or(line.strip_prefix("replication:")));
-    let named = lines
+    let configured = lines
         .flat_map(|line| line.split(','))
         .filter_map(|part| part.trim().strip_prefix("network=")?.parse().ok());
-    outside(address, named.chain(migration), "migration or replication")
+    outside(address, configured.chain(migration), "migration or replication")
 }
 
-fn outside_of_ceph(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn outside_ceph_networks(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let conf =
         node.pmxcfs().read("/etc/pve/ceph.conf")?.as_deref().and_then(ceph::parse_conf).unwrap_or_default();
     outside(
@@ -167,7 +168,7 @@ fn outside(
     match networks.find(|network| network.contains(&address.to_string())) {
         Some(network) => Finding::failed(
             format!(
-                "{address} is in {network}, the network for {purpose}, where a node must have just one address"
+                "{address} is in the {purpose} network {network}, in which each node must have exactly one address"
             ),
             "choose an address in another network",
         ),
@@ -175,10 +176,10 @@ fn outside(
     }
 }
 
-fn api_fits(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    if certificate::has_lone_key(node)? {
-        let text = format!("{} has no certificate yet, and would be overwritten", certificate::SERVED_KEY);
-        return Finding::failed(text, "add its certificate, or move the key away");
+fn api_compatible(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    if certificate::has_key_without_certificate(node)? {
+        let text = format!("{} has no certificate yet and would be overwritten", certificate::SERVED_KEY);
+        return Finding::failed(text, "install the matching certificate, or move the key elsewhere");
     }
     let text = node.read(pveproxy::FILE)?.unwrap_or_default();
     let access = pveproxy::parse(&text);
@@ -188,18 +189,18 @@ fn api_fits(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Find
     let setting = match () {
         () if access.listen.is_some() => "LISTEN_IP",
         () if !access.allows(own) || !access.allows(IpAddr::V4(address)) => {
-            "a rule against the node's or the cluster's address"
+            "an access rule that blocks the node's address or the cluster address"
         }
-        () if has_key && !certificate::is_foreign(node)? => "TLS_KEY_FILE without a certificate",
+        () if has_key && !certificate::is_custom(node)? => "TLS_KEY_FILE without a certificate",
         () => return Finding::passed(""),
     };
-    Finding::failed(format!("{} has {setting}", pveproxy::FILE), "remove that, and restart pveproxy")
+    Finding::failed(format!("{} contains {setting}", pveproxy::FILE), "remove that setting and restart pveproxy")
 }
 
-fn own_certificate(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    if certificate::is_foreign(node)? {
-        let hint = format!("make sure that it has a name that resolves to {address}");
-        return Finding::failed("the API shows a certificate of your own, which stays", hint);
+fn custom_certificate(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    if certificate::is_custom(node)? {
+        let hint = format!("make sure that it contains a name that resolves to {address}");
+        return Finding::failed("the API uses a custom certificate, which is left unchanged", hint);
     }
     Finding::passed("")
 }

@@ -1,5 +1,6 @@
-//! One address for the cluster's API, which keepalived adds to a member that has quorum and whose API answers. Every node's API serves
-//! the whole cluster. Nothing here changes a node's own addresses or routes.
+//! Manages a virtual IP address for the cluster's API. keepalived assigns it to a member that has quorum and whose API
+//! responds. Any member will do, because each node's API serves the whole cluster. A node's own addresses and routes
+//! are never changed.
 
 pub mod certificate;
 pub mod checks;
@@ -15,25 +16,26 @@ use tools::keepalived::{self, CONF, Instance};
 use tools::services::{self, systemctl};
 use tools::{api, names};
 
-/// The program's word for whether this node may have the address.
-pub const ALIVE: &str = "__api-alive";
-/// The one for renewing the certificate.
-pub const RENEW: &str = "__api-certificate";
+/// The `pve` subcommand that checks whether this node is eligible to hold the address.
+pub const ALIVE_COMMAND: &str = "__api-alive";
+/// The `pve` subcommand that renews the certificate.
+pub const RENEW_COMMAND: &str = "__api-certificate";
 const SERVICE: &str = "sddc-pve-api-address";
 const RENEWAL: &str = "sddc-pve-api-certificate";
-const LIMIT: Duration = Duration::from_secs(30);
-/// For one look at an API.
-const LOOK: Duration = Duration::from_secs(3);
-/// Nodes that start at the same moment all take the address, until they hear each other: keepalived speaks once a second.
-const STEADY: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a single query, such as one request to an API.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the same node must respond at the address before it counts as the holder. Nodes that start simultaneously
+/// all take the address until they receive each other's advertisements, which keepalived sends once a second.
+const STABLE_PERIOD: Duration = Duration::from_secs(5);
 
-/// Where they are.
+/// Returns the paths of the managed files: the systemd units and the keepalived configuration.
 pub fn paths() -> [String; 4] {
     let unit = |name: &str, kind: &str| format!("/etc/systemd/system/{name}.{kind}");
     [unit(SERVICE, "service"), unit(RENEWAL, "service"), unit(RENEWAL, "timer"), CONF.to_owned()]
 }
 
-/// The files of a node, each with its text.
+/// Returns the path and the content of each managed file.
 pub fn files(cluster: &str, instance: &Instance) -> Vec<(String, String)> {
     let program = operation::program_path();
     let texts = [
@@ -46,94 +48,97 @@ pub fn files(cluster: &str, instance: &Instance) -> Vec<(String, String)> {
         ),
         format!(
             "[Unit]\nDescription=Renew the API's certificate for the cluster's address (sddc.pve)\nAfter=pve-cluster.service\n\n\
-             [Service]\nType=oneshot\nExecStart={program} {RENEW} {cluster}\n"
+             [Service]\nType=oneshot\nExecStart={program} {RENEW_COMMAND} {cluster}\n"
         ),
         "[Unit]\nDescription=Keep the API's certificate for the cluster's address current (sddc.pve)\n\n[Timer]\nOnCalendar=hourly\n\n\
          [Install]\nWantedBy=timers.target\n"
             .to_owned(),
-        instance.conf(&format!("{program} {ALIVE} {cluster}")),
+        instance.conf(&format!("{program} {ALIVE_COMMAND} {cluster}")),
     ];
     paths().into_iter().zip(texts).collect()
 }
 
-/// Whether this node takes part as it should.
+/// Returns whether the files, the units and the certificate on this node are in the desired state.
 pub fn is_set_up(node: &Node, cluster: &str, instance: &Instance) -> anyhow::Result<bool> {
     for (path, text) in files(cluster, instance) {
         if node.read(&path)? != Some(text) {
             return Ok(false);
         }
     }
-    let units = services::query(node, &[SERVICE, &format!("{RENEWAL}.timer")], LIMIT)?;
+    let units = services::query(node, &[SERVICE, &format!("{RENEWAL}.timer")], TIMEOUT)?;
     Ok(units.values().all(|unit| unit.is_active() && unit.is_enabled())
         && certificate::is_current(node, Some(instance.address))?)
 }
 
-/// Lets this node take part.
+/// Writes the files, issues the certificate, and starts keepalived and the renewal timer on this node.
 pub fn set_up(node: &Node, cluster: &str, instance: &Instance, deadline: Deadline) -> anyhow::Result<()> {
-    // First, so that a run that is cut off never leaves it running with another configuration than that of its file.
+    // Stop keepalived first, so that an interrupted run never leaves it running with a configuration that differs from
+    // the file.
     stop(node)?;
     operation::install(node)?;
     for (path, text) in files(cluster, instance) {
         node.write(&path, text.as_bytes(), FileMode::Public)?;
     }
     certificate::update(node, Some(instance.address), deadline)?;
-    systemctl(node, &["daemon-reload"], LIMIT)?;
-    systemctl(node, &["enable", "--now", &format!("{RENEWAL}.timer"), SERVICE], LIMIT)
+    systemctl(node, &["daemon-reload"], TIMEOUT)?;
+    systemctl(node, &["enable", "--now", &format!("{RENEWAL}.timer"), SERVICE], TIMEOUT)
 }
 
-/// Whether anything of it is on this node.
-pub fn is_there(node: &Node) -> bool {
+/// Returns whether any of the managed files exists on this node.
+pub fn is_installed(node: &Node) -> bool {
     paths().iter().any(|path| node.exists(path))
 }
 
-/// Removes all of it but the package.
+/// Stops the units and removes the certificate and the managed files. The keepalived package remains installed.
 pub fn remove(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     stop(node)?;
     certificate::update(node, None, deadline)?;
     for path in paths() {
         node.remove(&path)?;
     }
-    systemctl(node, &["daemon-reload"], LIMIT)
+    systemctl(node, &["daemon-reload"], TIMEOUT)
 }
 
 fn stop(node: &Node) -> anyhow::Result<()> {
-    // A run that was cut off may have left units that systemd has not read.
-    systemctl(node, &["daemon-reload"], LIMIT)?;
+    // An interrupted run may have left unit files that systemd has not loaded yet.
+    systemctl(node, &["daemon-reload"], TIMEOUT)?;
     let [service, _, timer, _] = paths();
     for path in [service, timer].iter().filter(|path| node.exists(path)) {
-        systemctl(node, &["disable", "--now", path.rsplit('/').next().unwrap_or_default()], LIMIT)?;
+        systemctl(node, &["disable", "--now", path.rsplit('/').next().unwrap_or_default()], TIMEOUT)?;
     }
     Ok(())
 }
 
-/// Fails unless this node may have the address. An API without quorum still answers, so that is asked by itself.
+/// Fails unless this node is eligible to hold the address. Quorum is checked separately, because the API also responds
+/// without it.
 pub fn ensure_alive(node: &Node, cluster: &str) -> anyhow::Result<()> {
     ensure!(quorum_in(node, cluster)? == Some(true), "this node has no quorum in cluster {cluster:?}");
-    ensure!(runs(node, "pvedaemon")?, "pvedaemon does not run");
-    ensure!(node.exists(certificate::SERVED), "the API has no certificate for the address");
-    api::served_certificate(node, names::own_address(node)?, LOOK)?;
+    ensure!(is_running(node, "pvedaemon")?, "pvedaemon is not running");
+    ensure!(node.exists(certificate::SERVED), "the API has no certificate for the cluster address");
+    api::served_certificate(node, names::own_address(node)?, QUERY_TIMEOUT)?;
     Ok(())
 }
 
-/// Follows Proxmox VE's renewal of the node's certificate. A node that has left the cluster shows its own again.
+/// Reissues the certificate after Proxmox VE has renewed the node's certificate. A node that has left the cluster
+/// reverts to its own certificate.
 pub fn renew(node: &Node, cluster: &str) -> anyhow::Result<()> {
     let address = match quorum_in(node, cluster)? {
         Some(true) => keepalived::address(node)?,
         Some(false) => return Ok(()),
         None => None,
     };
-    // An API that somebody has stopped stays so.
-    if !runs(node, "pveproxy")? || certificate::is_current(node, address)? {
+    // Do not start an API that an administrator has stopped.
+    if !is_running(node, "pveproxy")? || certificate::is_current(node, address)? {
         return Ok(());
     }
-    certificate::update(node, address, Deadline::after(node, LIMIT))
+    certificate::update(node, address, Deadline::after(node, TIMEOUT))
 }
 
-fn runs(node: &Node, unit: &str) -> anyhow::Result<bool> {
-    Ok(services::query(node, &[unit], LOOK)?.values().all(|unit| unit.is_active() || unit.is_reloading()))
+fn is_running(node: &Node, unit: &str) -> anyhow::Result<bool> {
+    Ok(services::query(node, &[unit], QUERY_TIMEOUT)?.values().all(|unit| unit.is_active() || unit.is_reloading()))
 }
 
-/// Whether this node has quorum; `None` where it is not in this cluster.
+/// Returns whether this node has quorum, or `None` if it is not a member of this cluster.
 fn quorum_in(node: &Node, cluster: &str) -> anyhow::Result<Option<bool>> {
     let Some(members) = tools::pmxcfs::members_if_mounted(node)? else { return Ok(Some(false)) };
     let conf = observe::shared_conf(node)?;
@@ -141,22 +146,23 @@ fn quorum_in(node: &Node, cluster: &str) -> anyhow::Result<Option<bool>> {
     Ok(is_member.then_some(members.is_quorate() == Some(true)))
 }
 
-/// The member whose API answers this node at the address. A node that has the address always gets its own answer.
+/// Returns the member whose API responds when this node connects to the address. A node that holds the address always
+/// reaches itself.
 fn holder(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
-    let shown = api::served_certificate(node, IpAddr::V4(address), LOOK)?;
+    let served = api::served_certificate(node, IpAddr::V4(address), QUERY_TIMEOUT)?;
     let mut found = Vec::new();
     for name in node.list("/etc/pve/nodes")? {
         let pem = node.read(&format!("/etc/pve/nodes/{name}/pveproxy-ssl.pem"))?;
-        if pem.map(|pem| fingerprint_of_pem(&pem)).transpose()? == Some(shown.to_string()) {
+        if pem.map(|pem| fingerprint_of_pem(&pem)).transpose()? == Some(served.to_string()) {
             found.push(name);
         }
     }
-    ensure!(!found.is_empty(), "what answers at {address} is not the API of a member");
-    // Nodes may share a certificate of the administrator's.
+    ensure!(!found.is_empty(), "the server that responds at {address} is not the API of a cluster member");
+    // Several nodes may share one custom certificate.
     Ok(found.join(" or "))
 }
 
-/// Waits until one member has answered at the address for some seconds; returns its name.
+/// Waits until the same member has responded at the address for several seconds, and returns its name.
 pub fn wait_for_holder(node: &Node, address: Ipv4Addr, deadline: Deadline) -> anyhow::Result<String> {
     let mut last: Option<(String, Duration)> = None;
     deadline.wait(node, &format!("a member's API at {address}"), Duration::from_secs(1), || {
@@ -170,11 +176,11 @@ pub fn wait_for_holder(node: &Node, address: Ipv4Addr, deadline: Deadline) -> an
         let since =
             last.take().filter(|(former, _)| *former == name).map_or(node.monotonic(), |(_, since)| since);
         last = Some((name.clone(), since));
-        let is_steady = node.monotonic().saturating_sub(since) >= STEADY;
-        Ok(if is_steady {
+        let is_stable = node.monotonic().saturating_sub(since) >= STABLE_PERIOD;
+        Ok(if is_stable {
             Progress::Done(name)
         } else {
-            Progress::Pending(format!("it has just moved to {name}"))
+            Progress::Pending(format!("the address has just moved to {name}"))
         })
     })
 }

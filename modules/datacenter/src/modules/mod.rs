@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this area, each in its own directory.
 
 use ansible_module::Module;
 
@@ -7,6 +7,6 @@ pub mod pve_access_info;
 pub mod pve_api_address;
 pub mod pve_datacenter;
 
-/// Those of the program for nodes.
+/// The modules included in the `pve` binary, which runs on nodes.
 pub static ON_NODES: &[&Module] =
     &[&pve_access::MODULE, &pve_access_info::MODULE, &pve_datacenter::MODULE, &pve_api_address::MODULE];

@@ -1,9 +1,9 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this area, each in its own directory.
 
 use ansible_module::Module;
 
 pub mod pve_ha;
 pub mod pve_ha_disarm;
 
-/// Those of the program for nodes.
+/// The modules included in the `pve` binary, which runs on nodes.
 pub static ON_NODES: &[&Module] = &[&pve_ha::MODULE, &pve_ha_disarm::MODULE];

@@ -53,7 +53,7 @@ pub(super) fn run(
     let room =
         |view: &View| view.room.clone().unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() });
     let rooms = views.map(|view| (view.node.clone(), room(view))).collect();
-    selection.run(&table, &Subject { node, facts, cluster, config: &config, rooms, timeout })
+    selection.run(&table, &Subject { node, facts, cluster, config: &config, capacities: rooms, timeout })
 }
 
 fn table() -> Vec<Check<Look>> {
@@ -84,7 +84,7 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
         );
     }
     // Not attributed to the offline node, since the report would then omit the resources and this remedy.
-    if let Some(frozen) = disarm::frozen(&manager, &offline) {
+    if let Some(frozen) = disarm::describe_frozen(&manager, &offline) {
         return Finding::failed(frozen, disarm::offline_remedy(&manager));
     }
     if !manager.has_active_master(node) {

@@ -182,7 +182,7 @@ pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
     let selection = expected.selection();
     if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
         look.checks
-            .extend(overdue::look(node, &look.facts).map(|found| selection.evaluate(&overdue::CHECK, found)));
+            .extend(overdue::check_guests(node, &look.facts).map(|found| selection.evaluate(&overdue::CHECK, found)));
     }
 }
 

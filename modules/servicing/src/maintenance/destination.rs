@@ -65,7 +65,7 @@ fn objection(
 ) -> Option<String> {
     let (supplies, own, copies) = (&case.facts.supplies, &case.facts.own, case.copies_to(node));
     let unless_ignored = |id: &str, text: Option<String>| text.filter(|_| !request.is_ignored(id));
-    let release = |name: &str| supplies.rooms.get(name)?.release;
+    let release = |name: &str| supplies.capacities.get(name)?.release;
     // Proxmox does not support migration to an older major release. A guest that moves to a different release makes
     // such a migration either now or on its way back.
     let cross_release = release(own).zip(release(node)).filter(|(own, other)| own != other).map(|_| {
@@ -85,7 +85,7 @@ fn objection(
     let full = budget.space_shortfall(node, &copies).map(|text| {
         format!("{text}: free up space, or accept the risk with pve_maintenance_ignore={SPACE_FORECAST}")
     });
-    let cpu_downgrade = supplies.lacks_of_processor(case.resident(), node, own).filter(|_| returns).map(|lack| {
+    let cpu_downgrade = supplies.missing_cpu_features(case.resident(), node, own).filter(|_| returns).map(|lack| {
         format!(
             "it may crash when it migrates back from {node}, because {own} lacks {lack}: change its CPU type, or \
              accept the risk with pve_maintenance_ignore={PROCESSOR_FORECAST}"
@@ -94,7 +94,7 @@ fn objection(
     // A migration runs the replication job first, and fails if the job fails (PVE/QemuMigrate.pm,
     // `handle_replication`).
     let stale = supplies
-        .fault_of_replica(case.resident(), node)
+        .replication_problem(case.resident(), node)
         .map(|problem| format!("its {problem}: repair the job first"));
     stale
         .or(copy_not_allowed)
@@ -136,7 +136,7 @@ fn unmanaged_targets<'a>(
     let best = *best;
     nodes.retain(|name| *name == best || budget.has_memory(name, config));
     // Prefer nodes on which the guest could also be restarted.
-    nodes.sort_by_key(|name| !case.facts.supplies.lacks_snippets(case.resident(), name).is_empty());
+    nodes.sort_by_key(|name| !case.facts.supplies.missing_snippets(case.resident(), name).is_empty());
     Ok(nodes)
 }
 

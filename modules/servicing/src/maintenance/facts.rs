@@ -2,7 +2,7 @@
 
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
-use ha::places::Supplies;
+use ha::eligibility::NodeCapabilities;
 use observe::membership_state::MembershipState;
 use tools::guests::Kind;
 use tools::ha_manager::Status;
@@ -52,7 +52,7 @@ pub struct Facts {
     /// HA rules.
     pub rules: Vec<Section>,
     /// The resources that each node provides to guests.
-    pub supplies: Supplies,
+    pub supplies: NodeCapabilities,
     /// Proxmox VE tasks that are running on this node.
     pub tasks: Vec<Task>,
     /// Reasons why Ceph cannot do without this node.

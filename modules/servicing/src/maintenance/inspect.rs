@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Context;
 use formats::inventory::DesiredNode;
-use ha::places::{self, Supplies};
+use ha::eligibility::{self, NodeCapabilities};
 use host::{Deadline, Node, Progress};
 use observe::replicas;
 use observe::membership_state::MembershipState;
@@ -37,7 +37,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         let machine = if config.has_vnc_clipboard { guests::running_machine_type(node, vmid, TOOL_TIMEOUT)? } else { None };
         here.push(Guest { vmid, kind, config, machine, is_paused: paused.contains(&vmid) });
     }
-    let mut rooms = places::rooms(nodes);
+    let mut rooms = eligibility::capacities(nodes);
     if matches!(action, Action::Leave) {
         let stale = replicas::stale(node, &replicas::local(node, &own)?)?;
         rooms.entry(own.clone()).or_default().stale_replicas = stale;
@@ -50,7 +50,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha::Config::read(node)?.placement(),
-        supplies: Supplies::read(node, rooms)?,
+        supplies: NodeCapabilities::read(node, rooms)?,
         tasks: tasks::running(node)?,
         controller: controller_addresses(node)?,
         // Only needed when the node leaves. After a reboot, Ceph may have no manager for a while and cannot answer this

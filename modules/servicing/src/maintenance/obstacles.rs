@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use formats::guest_config::{Part, Volume};
 use formats::storages;
-use ha::places::Resident;
+use ha::eligibility::HostedGuest;
 use tools::guests::Kind;
 
 use super::budget::Copies;
@@ -33,9 +33,9 @@ impl<'a> Candidate<'a> {
         self.storages.get(storage) == Some(&false)
     }
 
-    pub(super) fn resident(&self) -> Resident<'a> {
+    pub(super) fn resident(&self) -> HostedGuest<'a> {
         let guest = self.guest;
-        Resident { vmid: guest.vmid, kind: guest.kind, config: &guest.config, home: &self.facts.own }
+        HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &guest.config, home: &self.facts.own }
     }
 
     fn is_vm(&self) -> bool {
@@ -195,8 +195,8 @@ impl<'a> Candidate<'a> {
     /// lack the guest's bridges and hook script.
     pub(super) fn missing_on(&self, node: &str) -> Vec<String> {
         let (supplies, config) = (&self.facts.supplies, &self.guest.config);
-        let mut missing = supplies.lacks_to_move(self.resident(), node);
-        if !supplies.rooms.contains_key(node) && supplies.rooms.values().any(|room| room.interfaces.is_some())
+        let mut missing = supplies.missing_for_migration(self.resident(), node);
+        if !supplies.capacities.contains_key(node) && supplies.capacities.values().any(|room| room.interfaces.is_some())
         {
             let needs = config.bridges.iter().chain(&config.hook_script);
             missing.extend(needs.map(|need| format!("{need} (Ansible has no facts for that node)")));

@@ -44,7 +44,7 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let is_available = |name: &&str| *name != own && !facts.in_maintenance.iter().any(|other| other == name);
     let others: Vec<&str> =
         facts.standing.online_nodes().into_iter().map(|node| node.name.as_str()).filter(is_available).collect();
-    let mut budget = Budget(facts.supplies.rooms.clone());
+    let mut budget = Budget(facts.supplies.capacities.clone());
     let mut plan = Plan::default();
     let mut guests: Vec<&Guest> = facts.guests.iter().collect();
     // Place the largest guests first, because they fit on the fewest nodes.
@@ -72,7 +72,7 @@ impl Plan {
         budget.reserve_memory(to, &guest.config);
         for node in if is_managed { nodes } else { &nodes[..1] } {
             budget.reserve_space(node, &case.copies_to(node));
-            let snippets = case.facts.supplies.lacks_snippets(case.resident(), node).join(", ");
+            let snippets = case.facts.supplies.missing_snippets(case.resident(), node).join(", ");
             if !snippets.is_empty() {
                 self.warnings.push(format!(
                     "{title} can run on {node}, but cannot be restarted there without {snippets}"

@@ -11,14 +11,14 @@ use super::{Facts, Moved, Plan, Request};
 /// Plans the return of the guests of `home` that are on this node. Memory is not checked, because the guests ran there
 /// before.
 pub fn plan_return(facts: &Facts, request: &Request, home: &str, guests: &[Moved]) -> Plan {
-    let (mut plan, mut budget) = (Plan::default(), Budget(facts.supplies.rooms.clone()));
+    let (mut plan, mut budget) = (Plan::default(), Budget(facts.supplies.capacities.clone()));
     for moved in guests {
         // A guest that has been stopped in the meantime is migrated offline.
         let Some(guest) = facts.guests.iter().find(|guest| guest.vmid == moved.vmid) else { continue };
         let case = Candidate::new(facts, guest);
         let (mut reasons, mut lacks, copies) = (case.obstacles(), case.missing_on(home), case.copies_to(home));
         if request.is_ignored(PROCESSOR_FORECAST) {
-            let accepted = facts.supplies.lacks_of_processor(case.resident(), &facts.own, home);
+            let accepted = facts.supplies.missing_cpu_features(case.resident(), &facts.own, home);
             lacks.retain(|lack| Some(lack) != accepted.as_ref());
         }
         if !lacks.is_empty() {

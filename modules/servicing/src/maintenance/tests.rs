@@ -34,7 +34,7 @@ fn facts(guests: Vec<Guest>) -> Facts {
 }
 
 fn capacity_of<'f>(facts: &'f mut Facts, name: &str) -> &'f mut NodeCapacity {
-    facts.supplies.rooms.entry(name.to_owned()).or_default()
+    facts.supplies.capacities.entry(name.to_owned()).or_default()
 }
 
 fn words(text: &str) -> Option<Vec<String>> {

@@ -250,7 +250,7 @@ impl<'n> Shutdown<'n> {
             return Ok("it is not armed".to_owned());
         }
         let limit = self.for_guests.within(node, self.for_guests.remaining(node) / 2);
-        disarm::let_go(node, limit).map(|()| "no node holds a watchdog".to_owned())
+        disarm::disarm_and_ignore_resources(node, limit).map(|()| "no node holds a watchdog".to_owned())
     }
 
     fn stop_guests(&mut self) -> anyhow::Result<String> {

@@ -1,4 +1,4 @@
-//! `pve_access`: makes, rotates and revokes logins for tools that use the cluster's API. Returns no secret.
+//! `pve_access`: creates, rotates and revokes logins for tools that use the cluster's API. It never returns a secret.
 
 pub mod spec;
 pub mod usage;
@@ -16,95 +16,97 @@ use module_support::steps::Steps;
 use observe::gather::gather;
 use tools::{keepalived, names};
 
-use crate::access::{self, Config, Wanted};
+use crate::access::{self, Config, DesiredLogins};
 use crate::address::certificate;
 use spec::Args;
-use usage::Place;
+use usage::SnippetContext;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = look_and_apply(node, is_check, &args, &mut steps);
-    steps.finish(node, ended)
+    let result = plan_and_apply(node, is_check, &args, &mut steps);
+    steps.finish(node, result)
 }
 
-fn look_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     settings::ensure_member(node, &args.cluster_name)?;
     let revoked = comma_list::split(&args.revoke);
     let kept: Vec<_> = args.logins.iter().filter(|one| !revoked.contains(&one.login.name)).collect();
     let version = gather(node, Duration::from_secs(10)).version;
     let before = Config::read(node)?;
-    let wanted = Wanted {
-        logins: kept.iter().map(|one| one.login.or_as_in(&before)).collect(),
+    let desired = DesiredLogins {
+        logins: kept.iter().map(|one| one.login.or_existing_privileges(&before)).collect(),
         rotated: comma_list::split(&args.rotate),
         revoked,
-        version: version.context("the version of Proxmox VE can't be read")?.major,
+        version: version.context("cannot determine the Proxmox VE version")?.major,
     };
-    wanted.check(&before)?;
-    steps.warnings.extend(access::warnings(&before, &wanted));
+    desired.validate(&before)?;
+    steps.warnings.extend(access::warnings(&before, &desired));
     let host = match (&args.api_host, keepalived::address(node)?) {
         (Some(host), _) => host.clone(),
         (None, Some(address)) => address.to_string(),
         (None, None) => names::own_address(node)?.to_string(),
     };
-    let has_own_certificate = certificate::is_foreign(node)?;
-    if has_own_certificate && args.api_host.is_none() && !kept.is_empty() {
-        let text = "the API has a certificate of your own: set pve_access_host to a name in that certificate";
+    let has_custom_certificate = certificate::is_custom(node)?;
+    if has_custom_certificate && args.api_host.is_none() && !kept.is_empty() {
+        let text = "the API uses a custom certificate: set pve_access_host to a name that this certificate contains";
         steps.warnings.push(text.to_owned());
     }
-    if !has_own_certificate && !kept.is_empty() {
-        steps.warnings.extend(older_authority(node));
+    if !has_custom_certificate && !kept.is_empty() {
+        steps.warnings.extend(legacy_ca_warning(node));
     }
 
-    let work = SettingsUpdate {
+    let update = SettingsUpdate {
         operation: "access",
         cluster_name: &args.cluster_name,
         audit: args.audit,
         timeout: args.timeout,
         is_check,
     };
-    let lines = work.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &wanted)))?;
-    let place = Place { host: &host, directory: &args.directory, is_vault: args.vault, has_own_certificate };
-    let usage: Vec<String> = kept.iter().map(|one| usage::of(one, &place)).collect();
-    let names: Vec<&str> = wanted.logins.iter().map(|login| login.name.as_str()).collect();
-    let outcome = work.outcome(&lines, "the logins are as configured");
+    let lines = update.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &desired)))?;
+    let context = SnippetContext { host: &host, directory: &args.directory, is_vault: args.vault, has_custom_certificate };
+    let usage: Vec<String> = kept.iter().map(|one| usage::snippet(one, &context)).collect();
+    let names: Vec<&str> = desired.logins.iter().map(|login| login.name.as_str()).collect();
+    let outcome = update.outcome(&lines, "the logins are up to date");
     let outcome =
-        outcome.with("names", names).with("revoked", &wanted.revoked).with("usage", usage.join("\n"));
-    Ok(if lines.is_empty() { outcome } else { outcome.diff(diff(&before, &wanted)) })
+        outcome.with("names", names).with("revoked", &desired.revoked).with("usage", usage.join("\n"));
+    Ok(if lines.is_empty() { outcome } else { outcome.diff(diff(&before, &desired)) })
 }
 
-/// Before pve-cluster 9.1.2 an authority had no key usage, and none is ever made anew (PVE/Cluster/Setup.pm, `gen_pveca_cert`). One that
-/// can't be read is a finding of the check `certificates`.
-fn older_authority(node: &Node) -> Option<String> {
+/// Returns a warning if the CA certificate has no key usage extension. A CA created before pve-cluster 9.1.2 lacks it,
+/// and Proxmox VE never regenerates the CA (PVE/Cluster/Setup.pm, `gen_pveca_cert`). An unreadable certificate is
+/// reported by the `certificates` check instead.
+fn legacy_ca_warning(node: &Node) -> Option<String> {
     let pem = node.read("/etc/pve/pve-root-ca.pem").ok()??;
     formats::certificate::lacks_key_usage(&pem).ok()?.then(|| {
-        "Python 3.13 and later refuse this cluster's CA certificate, which has no key usage. For community.proxmox, use Python 3.12, or \
-         give the nodes certificates of your own, for example by ACME, and set pve_access_host. OpenTofu and Packer accept it"
+        "Python 3.13 and later reject this cluster's CA certificate because it has no key usage extension. OpenTofu \
+         and Packer accept it. For community.proxmox, use Python 3.12, or install custom certificates on the nodes, \
+         for example with ACME, and set pve_access_host"
             .to_owned()
     })
 }
 
-/// What each login that is named may do, a privilege a line.
-fn diff(before: &Config, wanted: &Wanted) -> Diff {
-    let add = |text: &mut String, name: &str, may: &BTreeSet<String>| {
-        for privilege in may {
+/// Returns a diff of the privileges of the specified logins, with one privilege per line.
+fn diff(before: &Config, desired: &DesiredLogins) -> Diff {
+    let add = |text: &mut String, name: &str, privileges: &BTreeSet<String>| {
+        for privilege in privileges {
             let _ = writeln!(text, "{}: {privilege}", access::user(name));
         }
     };
-    let (mut was, mut is) = (String::new(), String::new());
-    for name in wanted.logins.iter().map(|login| &login.name).chain(&wanted.revoked) {
-        if let Some(may) = before.users.roles.get(&access::role(name)) {
-            add(&mut was, name, may);
+    let (mut old, mut new) = (String::new(), String::new());
+    for name in desired.logins.iter().map(|login| &login.name).chain(&desired.revoked) {
+        if let Some(privileges) = before.users.roles.get(&access::role(name)) {
+            add(&mut old, name, privileges);
         }
     }
-    for login in &wanted.logins {
-        add(&mut is, &login.name, &login.may(wanted.version));
+    for login in &desired.logins {
+        add(&mut new, &login.name, &login.effective_privileges(desired.version));
     }
-    Diff::text(access::USERS, was, is)
+    Diff::text(access::USERS, old, new)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-//! The table of `pve_access`.
+//! The options, return values and documentation of `pve_access`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::access::Login;
 
-/// Who uses a login.
+/// The tool that uses a login.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Tool {
@@ -18,36 +18,39 @@ pub enum Tool {
     Packer,
 }
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Logins that the cluster must have.
+    /// The logins that must exist in the cluster.
     #[option(kind = Dict, options = LOGIN, default = [])]
     pub logins: Vec<ToolLogin>,
-    /// Names among O(logins) that get a new secret in each run. The former one stops working at once.
+    /// The names of logins in O(logins) that get a new secret on every run. The previous secret stops working
+    /// immediately.
     #[option(default = [])]
     pub rotate: Vec<String>,
-    /// Names of logins whose token, user and role are removed, also if they are among O(logins).
+    /// The names of logins whose token, user and role are removed, even if they are listed in O(logins).
     #[option(default = [])]
     pub revoke: Vec<String>,
-    /// Name or address of the API in RV(usage). Default is the cluster's address, else this node's.
+    /// The host name or address of the API to use in RV(usage). Defaults to the cluster address if there is one,
+    /// otherwise to the address of this node.
     pub api_host: Option<String>,
-    /// Where RV(usage) expects C(NAME.token) and C(authority.pem). The module writes neither.
+    /// The directory in which RV(usage) expects the files C(NAME.token) and C(authority.pem). The module does not write
+    /// them.
     #[option(default = ".")]
     pub directory: String,
-    /// Whether RV(usage) expects that Ansible Vault has encrypted C(NAME.token).
+    /// Whether RV(usage) expects C(NAME.token) to be encrypted with Ansible Vault.
     #[option(default = false)]
     pub vault: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for all changes. A new login takes about six.
+    /// Timeout in seconds for all changes. Creating a login takes about six seconds.
     #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// A login, and who uses it.
+/// A login and the tool that uses it.
 #[derive(Clone, Deserialize)]
 pub struct ToolLogin {
     #[serde(flatten)]
@@ -55,27 +58,34 @@ pub struct ToolLogin {
     pub tool: Option<Tool>,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const LOGIN: &[Opt] = &[
-    Opt::new("name", Kind::Str, &["Makes the user C(NAME@pve), its role C(sddc-NAME) and its token C(NAME@pve!api)."]).required(),
+    Opt::new("name", Kind::Str, &["The name of the login. The module creates the user C(NAME@pve), the role C(sddc-NAME) and the API token \
+         C(NAME@pve!api)."]).required(),
     Opt::new("purposes", Kind::List, &[
-        "What the login is for, in the whole cluster. C(--diff) shows the privileges.",
-        "Default is V(read), but a login that exists and has no O(logins[].privileges) named keeps what it may do.",
-        "V(read) lists nodes, guests, storages and their settings. It sees no backups.",
-        "V(storages) adds, changes and removes storages. Proxmox VE lets it delete what lies on them, too.",
-        "V(guests) makes, clones, changes, starts, moves and removes guests, and uploads images.",
-        "V(templates) is what Packer needs, which is V(guests), V(storages) and the guests' consoles.",
-        "V(downloads) lets nodes download images from a URL. Deleting or replacing one needs V(storages).",
-        "V(backups) makes, restores and deletes backups. To restore a guest that is gone, it may create and remove guests.",
+        "What the login is used for. The privileges apply to the whole cluster, and C(--diff) shows them.",
+        "Defaults to V(read). However, an existing login keeps its current privileges if neither this option nor \
+         O(logins[].privileges) is specified.",
+        "V(read) allows listing nodes, guests, storages and their settings, but not backups.",
+        "V(storages) allows adding, changing and removing storages. In Proxmox VE, this also allows deleting their \
+         content.",
+        "V(guests) allows creating, cloning, changing, starting, migrating and removing guests, and uploading \
+         images.",
+        "V(templates) allows what Packer needs: V(guests), V(storages) and access to the guest consoles.",
+        "V(downloads) allows downloading images from a URL to a node. Deleting or replacing an image requires \
+         V(storages).",
+        "V(backups) allows creating, restoring and deleting backups. It also allows creating and removing guests, \
+         which is required to restore a guest that no longer exists.",
     ])
     .elements(Kind::Str)
     .choices(&["read", "storages", "guests", "templates", "downloads", "backups"]),
-    Opt::new("privileges", Kind::List, &["Further privileges as pveum(1) names them, such as V(VM.Snapshot)."])
+    Opt::new("privileges", Kind::List, &["Additional privileges, by their names in pveum(1), such as V(VM.Snapshot)."])
         .elements(Kind::Str)
         .default("[]"),
-    Opt::new("tool", Kind::Str, &["For whom RV(usage) is written. Default is the tool that has the login's name, else V(ansible)."])
+    Opt::new("tool", Kind::Str, &["The tool for which RV(usage) is written. Defaults to the tool with the same name as the login, otherwise to \
+         V(ansible)."])
         .choices(&["ansible", "opentofu", "packer"]),
 ];
 
@@ -86,26 +96,26 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["What was changed, or would be in check mode, one line each."])
+        Ret::new("did", Kind::List, &["The changes that were made, or would be made in check mode, one per line."])
             .elements(Kind::Str)
-            .sample(r#"["make the role sddc-ansible", "make the user ansible@pve"]"#),
-        Ret::new("names", Kind::List, &["Names of O(logins), without those that are revoked."])
+            .sample(r#"["create role sddc-ansible", "create user ansible@pve"]"#),
+        Ret::new("names", Kind::List, &["The names of the logins in O(logins), except those that were revoked."])
             .elements(Kind::Str),
-        Ret::new("revoked", Kind::List, &["Names of O(revoke), one by one."]).elements(Kind::Str),
-        Ret::new("usage", Kind::Str, &["What to paste so that each tool uses its login. It has no secret."]),
+        Ret::new("revoked", Kind::List, &["The names in O(revoke), one per element."]).elements(Kind::Str),
+        Ret::new("usage", Kind::Str, &["Configuration snippets that make each tool use its login. They contain no secrets."]),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "Logins that are not named stay as they are. A user that this module has not made is never changed.",
-        "Rights that somebody has given to a login by hand stay, with a warning.",
+        "Logins that are not specified are left unchanged. A user that this module did not create is never changed.",
+        "Permissions that were granted to a login manually are preserved, and cause a warning.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_access_info", "Returns the secrets and the cluster's authority."),
+        SeeAlso::Module("sddc.pve.pve_access_info", "Returns the token secrets and the cluster's CA certificate."),
         SeeAlso::Link(
             "pveum(1)",
             "https://pve.proxmox.com/pve-docs/pveum.1.html",
-            "Users and privileges of Proxmox VE.",
+            "User and permission management in Proxmox VE.",
         ),
     ],
     requirements: &[REQUIRES_ROOT],
@@ -114,12 +124,13 @@ const TABLE: Spec = Spec {
         "pve_access",
         "Manage logins for tools that use the API of a Proxmox VE cluster",
         &[
-            "Gives each tool a user without a password, a role with just the privileges that its purposes need, and a token.",
+            "Creates for each tool a user without a password, a role with only the privileges that its purposes \
+             require, and an API token.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Let Ansible add storages, and OpenTofu make guests
+const EXAMPLES: &str = r#"- name: Allow Ansible to add storages and OpenTofu to create guests
   sddc.pve.pve_access:
     cluster_name: sddc-cluster
     logins:

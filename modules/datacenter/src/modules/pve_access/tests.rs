@@ -1,4 +1,4 @@
-//! Logins are made over a fake `pvesh`, which keeps user.cfg and token.cfg as the real one does.
+//! Tests of `pve_access` against a fake `pvesh` that maintains user.cfg and token.cfg like the real one.
 
 use ansible_module::Invocation;
 use fake::harness::{run_module, fields, invocation};
@@ -12,16 +12,16 @@ use crate::modules::pve_access_info;
 
 const ROOT: &str = "user:root@pam:1:0:::::\nuser:jane@pve:1:0::::a person::\n";
 
-fn edit(machine: &mut Machine, path: &str, gone: &str, added: &str) {
+fn edit(machine: &mut Machine, path: &str, removed: &str, added: &str) {
     let text = machine.read(path);
-    let kept = text.lines().filter(|line| gone.is_empty() || !line.contains(gone));
+    let kept = text.lines().filter(|line| removed.is_empty() || !line.contains(removed));
     machine.write(path, kept.map(|line| format!("{line}\n")).collect::<String>() + added);
 }
 
-/// What it says where it refuses.
+/// Emulates a `pvesh` call. Returns its error output, which is empty on success.
 fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'static str {
     let value = |key: &str| rest.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
-    let (gone, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
+    let (removed, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
         (_, ["roles", ..]) if rest.concat().contains("VM.Monitor") => {
             return "400 Parameter verification failed.\nprivs: invalid format - invalid privilege 'VM.Monitor'\n\npvesh create <api_path>\n";
         }
@@ -44,7 +44,7 @@ fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'stat
         }
         other => panic!("{other:?}"),
     };
-    edit(machine, access::USERS, &gone, &added);
+    edit(machine, access::USERS, &removed, &added);
     ""
 }
 
@@ -58,20 +58,20 @@ fn member() -> Fake {
         let stderr = pvesh(machine, verb, path, rest).to_owned();
         Some(Ok(Output { code: Some(0), stdout: String::new(), stderr }))
     });
-    // The first program lets pmxcfs show what follows from the files.
+    // Running any command makes the fake pmxcfs derive its state from the files.
     let _ = gather(&fake.node(), Duration::from_secs(1));
     fake
 }
 
-fn wanted(more: Value) -> Invocation {
+fn invocation_with(overrides: Value) -> Invocation {
     let mut args =
         json!({"cluster_name": "oracle", "logins": [{"name": "ansible", "purposes": ["storages"]}]});
-    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    args.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
     invocation(&MODULE, args)
 }
 
-fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &wanted(more)))
+fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
+    fields(run_module(run, &fake.node(), &invocation_with(overrides)))
 }
 
 fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
@@ -79,37 +79,37 @@ fn secret_of(fake: &Fake, name: &str, no_log: bool) -> Value {
         invocation(&pve_access_info::MODULE, json!({"cluster_name": "oracle", "secrets_of": [name]}));
     call.no_log = no_log;
     let result = fields(
-        pve_access_info::ensure_hidden(&call)
+        pve_access_info::ensure_no_log(&call)
             .and_then(|()| run_module(pve_access_info::run, &fake.node(), &call)),
     );
     result.get("secrets").map_or(&result["msg"], |secrets| &secrets[name]).clone()
 }
 
 #[test]
-fn a_login_is_made_once_with_just_the_privileges_of_its_purpose() {
+fn login_is_created_once_with_only_the_privileges_of_its_purpose() {
     let fake = member();
     let before = state(&fake);
-    let foretold = run_module(run, &fake.node(), &with_check_mode(wanted(json!({})), true)).unwrap();
-    assert!(foretold.changed && foretold.diff.len() == 1);
+    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap();
+    assert!(predicted.changed && predicted.diff.len() == 1);
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, json!({}));
-    let made = "role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\nuser:ansible@pve:1:0::::Login of a tool by sddc.pve::\n\
+    let created = "role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\nuser:ansible@pve:1:0::::Login of a tool by sddc.pve::\n\
                 acl:1:/:ansible@pve:sddc-ansible:\ntoken:ansible@pve!api:0:0::\n";
-    assert_eq!(fake.machine().read(access::USERS), format!("{ROOT}{made}"), "{result:?}");
-    let trail = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
-    assert!(trail.contains("make the token ansible@pve!api"), "{trail}");
-    assert!(!format!("{result:?}{trail}").contains("SECRET"));
+    assert_eq!(fake.machine().read(access::USERS), format!("{ROOT}{created}"), "{result:?}");
+    let audit_log = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
+    assert!(audit_log.contains("create token ansible@pve!api"), "{audit_log}");
+    assert!(!format!("{result:?}{audit_log}").contains("SECRET"));
     assert_eq!(call(&fake, json!({}))["changed"], false);
 
-    let less =
+    let reduced =
         call(&fake, json!({"logins": [{"name": "ansible", "purposes": [], "privileges": ["VM.Audit"]}]}));
-    assert_eq!(less["did"], json!(["change the role sddc-ansible"]));
+    assert_eq!(reduced["did"], json!(["update role sddc-ansible"]));
     assert!(fake.machine().read(access::USERS).contains("role:sddc-ansible:VM.Audit:\n"));
 }
 
 #[test]
-fn a_login_that_is_only_named_keeps_its_rights_and_a_new_one_reads() {
+fn login_without_purposes_keeps_its_privileges_or_defaults_to_read() {
     let fake = member();
     call(&fake, json!({}));
     call(&fake, json!({"logins": [{"name": "ansible"}, {"name": "new"}], "rotate": ["ansible"]}));
@@ -119,27 +119,27 @@ fn a_login_that_is_only_named_keeps_its_rights_and_a_new_one_reads() {
 }
 
 #[test]
-fn a_secret_goes_only_to_a_task_that_is_not_logged_and_only_that_of_a_login() {
+fn secrets_are_returned_only_with_no_log_and_only_for_managed_logins() {
     let fake = member();
     call(&fake, json!({}));
     assert!(secret_of(&fake, "ansible", true).as_str().unwrap().starts_with("SECRET-"));
     assert_eq!(
         secret_of(&fake, "ansible", false),
-        "the result would have secrets: give the task no_log: true"
+        "the result would contain secrets: set no_log: true on the task"
     );
     pvesh(&mut fake.machine(), "create", "/access/users/jane@pve/token/api", &["--privsep", "0"]);
-    assert_eq!(secret_of(&fake, "jane", true), "the cluster has no login \"jane\" with a token");
+    assert_eq!(secret_of(&fake, "jane", true), "the cluster has no login \"jane\" with an API token");
 }
 
 #[test]
-fn rotation_changes_the_secret_and_revocation_leaves_nothing() {
+fn rotation_changes_the_secret_and_revocation_removes_everything() {
     let fake = member();
     call(&fake, json!({}));
     let former = secret_of(&fake, "ansible", true);
     let rotated = call(&fake, json!({"rotate": ["ansible"]}));
     assert_eq!(
         rotated["did"],
-        json!(["revoke the token ansible@pve!api", "make the token ansible@pve!api"]),
+        json!(["revoke token ansible@pve!api", "create token ansible@pve!api"]),
         "{rotated:?}"
     );
     let new = secret_of(&fake, "ansible", true);
@@ -148,49 +148,49 @@ fn rotation_changes_the_secret_and_revocation_leaves_nothing() {
     assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));
     assert_eq!([access::USERS, access::SECRETS].map(|path| fake.machine().read(path)), [ROOT, ""]);
     let again = call(&fake, json!({"revoke": ["ansible"]}));
-    assert_eq!(again["warnings"], json!(["there is no login \"ansible\" to revoke: the cluster has none"]));
+    assert_eq!(again["warnings"], json!(["cannot revoke login \"ansible\" because it does not exist (existing logins: none)"]));
 }
 
 #[test]
-fn a_refusal_changes_nothing() {
-    for (more, text) in [
-        (json!({"logins": [{"name": "jane"}]}), "the user jane@pve exists, and is not a login of sddc.pve"),
-        (json!({"revoke": ["jane"]}), "the user jane@pve exists, and is not a login of sddc.pve"),
-        (json!({"revoke": ["../a"]}), "\"../a\" can't name a login"),
-        (json!({"logins": [{"name": "a"}, {"name": "a"}]}), "named twice"),
+fn invalid_requests_fail_without_changes() {
+    for (overrides, text) in [
+        (json!({"logins": [{"name": "jane"}]}), "user jane@pve already exists and is not managed by sddc.pve"),
+        (json!({"revoke": ["jane"]}), "user jane@pve already exists and is not managed by sddc.pve"),
+        (json!({"revoke": ["../a"]}), "\"../a\" is not a valid login name"),
+        (json!({"logins": [{"name": "a"}, {"name": "a"}]}), "specified more than once"),
         (json!({"logins": [{"name": "a", "purposes": []}]}), "has no purpose"),
         (json!({"logins": [{"name": "a", "privileges": ["VM.Audit VM.Clone"]}]}), "is not a privilege"),
-        (json!({"rotate": ["ansibel"]}), "\"ansibel\" can't be rotated"),
+        (json!({"rotate": ["ansibel"]}), "\"ansibel\" cannot be rotated"),
         (json!({"cluster_name": "other"}), "this node is in cluster \"oracle\", not in \"other\""),
         (
             json!({"logins": [{"name": "a", "privileges": ["VM.Monitor"]}]}),
-            "Proxmox VE failed to make the role sddc-a: privs: invalid format - invalid privilege 'VM.Monitor'",
+            "Proxmox VE failed to create role sddc-a: privs: invalid format - invalid privilege 'VM.Monitor'",
         ),
     ] {
         let fake = member();
         let before = state(&fake);
-        let result = call(&fake, more);
+        let result = call(&fake, overrides);
         assert!(result["failed"] == true && result["msg"].as_str().unwrap().contains(text), "{result:?}");
         assert_unchanged(&fake, &before);
     }
 }
 
 #[test]
-fn rights_that_were_given_by_hand_stay_with_a_warning() {
+fn manually_granted_permissions_are_preserved_with_a_warning() {
     let fake = member();
     call(&fake, json!({}));
     edit(&mut fake.machine(), access::USERS, "", "group:ops:ansible@pve::\nacl:1:/vms:@ops:PVEAdmin:\n");
     let result = call(&fake, json!({}));
-    let warning = "ansible@pve may do more than its purposes need: it also has PVEAdmin on /vms";
+    let warning = "ansible@pve has more permissions than its purposes require: it also has PVEAdmin on /vms";
     assert_eq!((&result["changed"], &result["warnings"]), (&json!(false), &json!([warning])));
 }
 
 #[test]
-fn what_is_pasted_names_the_files_and_keeps_their_path_a_text() {
+fn usage_snippets_refer_to_the_files_and_quote_their_paths() {
     let logins = json!([{"name": "ansible"}, {"name": "opentofu"}, {"name": "ci", "tool": "packer"}]);
     let result =
         call(&member(), json!({"logins": logins, "directory": "/home/o'neil/", "api_host": "fd00::1"}));
-    let usage = r#"# ansible: into a play that uses community.proxmox
+    let usage = r#"# ansible: add this to a play that uses community.proxmox
 module_defaults:
   group/community.proxmox.proxmox:
     api_host: "[fd00::1]"
@@ -200,34 +200,34 @@ module_defaults:
     validate_certs: true
     ca_path: "/home/o'neil/authority.pem"
 
-# opentofu: into the shell that runs OpenTofu or Terraform with the provider bpg/proxmox
+# opentofu: paste this into the shell that runs OpenTofu or Terraform with the bpg/proxmox provider
 export PROXMOX_VE_ENDPOINT='https://[fd00::1]:8006/'
 export PROXMOX_VE_API_TOKEN='opentofu@pve!api='"$(cat '/home/o'\''neil/opentofu.token')"
 export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
-# macOS ignores that: there, open this file in Keychain Access, and trust it for SSL.
+# macOS ignores SSL_CERT_FILE: open the file in Keychain Access instead, and trust it for SSL.
 
-# ci: into the shell that runs Packer
+# ci: paste this into the shell that runs Packer
 export PROXMOX_URL='https://[fd00::1]:8006/api2/json'
 export PROXMOX_USERNAME='ci@pve!api'
 export PROXMOX_TOKEN="$(cat '/home/o'\''neil/ci.token')"
 export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
-# macOS ignores that: there, open this file in Keychain Access, and trust it for SSL.
+# macOS ignores SSL_CERT_FILE: open the file in Keychain Access instead, and trust it for SSL.
 "#;
     assert_eq!(result["usage"], usage);
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
+fn rerun_after_a_kill_at_any_command_produces_working_logins() {
     for number in 1.. {
         let fake = member();
         call(&fake, json!({"logins": [{"name": "old"}, {"name": "gone"}]}));
-        let more =
+        let overrides =
             json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
-        if killed_at(&fake, number, |node| run_module(run, node, &wanted(more.clone()))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation_with(overrides.clone()))).is_some() {
             assert!(number > 9);
             break;
         }
-        let result = call(&fake, more);
+        let result = call(&fake, overrides);
         assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
         assert!(
             ["old", "new"].iter().all(|name| secret_of(&fake, name, true).to_string().contains("SECRET-"))
@@ -237,7 +237,7 @@ fn killed_at_any_program_the_next_run_ends_with_a_login_that_works() {
 }
 
 #[test]
-fn clients_that_would_refuse_the_authority_get_a_remedy() {
+fn ca_without_key_usage_causes_a_warning_with_a_remedy() {
     let fake = member();
     fake.write(
         "/etc/pve/pve-root-ca.pem",
@@ -245,8 +245,8 @@ fn clients_that_would_refuse_the_authority_get_a_remedy() {
     );
     let result = call(&fake, json!({"logins": [{"name": "packer"}]}));
     assert!(
-        result["warnings"][0].as_str().unwrap().starts_with("Python 3.13 and later refuse"),
+        result["warnings"][0].as_str().unwrap().starts_with("Python 3.13 and later reject"),
         "{result:?}"
     );
-    assert!(result["usage"].as_str().unwrap().contains("# macOS ignores that"), "{result:?}");
+    assert!(result["usage"].as_str().unwrap().contains("# macOS ignores SSL_CERT_FILE"), "{result:?}");
 }

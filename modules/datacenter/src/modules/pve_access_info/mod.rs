@@ -1,4 +1,5 @@
-//! `pve_access_info`: what a tool needs to use its login: the secret of its token, and the cluster's authority.
+//! `pve_access_info`: returns what a tool needs to use its login, namely the secret of its API token and the cluster's
+//! CA certificate.
 
 pub mod spec;
 
@@ -8,24 +9,24 @@ use host::{ExposeSecret, Node};
 use module_support::settings;
 use serde_json::Map;
 
-use crate::access::{AUTHORITY, Config};
+use crate::access::{CA_CERTIFICATE, Config};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module = Module {
     spec: &spec::SPEC,
-    run: |call| ensure_hidden(call).and_then(|()| module_support::requirements::on_proxmox(call, run)),
+    run: |call| ensure_no_log(call).and_then(|()| module_support::requirements::on_proxmox(call, run)),
 };
 
-/// Refuses to return secrets to a task that would show them.
-pub(crate) fn ensure_hidden(call: &Invocation) -> Result<(), Failure> {
+/// Refuses to return secrets unless the task sets `no_log`.
+pub(crate) fn ensure_no_log(call: &Invocation) -> Result<(), Failure> {
     match call.no_log || call.args::<Args>()?.secrets_of.is_empty() {
         true => Ok(()),
-        false => Err(Failure::new("the result would have secrets: give the task no_log: true")),
+        false => Err(Failure::new("the result would contain secrets: set no_log: true on the task")),
     }
 }
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     settings::ensure_member(node, &args.cluster_name)?;
     let config = Config::read(node)?;
@@ -34,8 +35,8 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
         let secret = config.secret(&name)?.expose_secret().into();
         secrets.insert(name, secret);
     }
-    let authority = node.read(AUTHORITY)?.with_context(|| format!("there is no {AUTHORITY}"))?;
+    let ca_certificate = node.read(CA_CERTIFICATE)?.with_context(|| format!("{CA_CERTIFICATE} does not exist"))?;
     let names: Vec<&str> = config.names().collect();
-    let outcome = Outcome::unchanged(format!("logins of tools: {}", names.len()));
-    Ok(outcome.with("names", names).with("secrets", secrets).with("authority", authority))
+    let outcome = Outcome::unchanged(format!("number of tool logins: {}", names.len()));
+    Ok(outcome.with("names", names).with("secrets", secrets).with("authority", ca_certificate))
 }

@@ -1,22 +1,22 @@
-//! The table of `pve_access_info`.
+//! The options, return values and documentation of `pve_access_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, CLUSTER_NAME, MSG, REQUIRES_ROOT};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Names of logins whose secrets are returned. The task must have C(no_log: true).
+    /// The names of the logins whose secrets are returned. The task must set C(no_log: true).
     #[option(default = [], not_secret)]
     pub secrets_of: Vec<String>,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -25,28 +25,30 @@ const TABLE: Spec = Spec {
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("names", Kind::List, &["Names of all logins of the cluster."])
+        Ret::new("names", Kind::List, &["The names of all managed logins in the cluster."])
             .elements(Kind::Str)
             .sample(r#"["ansible"]"#),
-        Ret::new("secrets", Kind::Dict, &["The secret of each token, by the names of O(secrets_of)."]),
-        Ret::new("authority", Kind::Str, &["The certificate of the cluster's authority, as PEM."]),
+        Ret::new("secrets", Kind::Dict, &["The token secret of each login in O(secrets_of), by login name."]),
+        Ret::new("authority", Kind::Str, &["The cluster's CA certificate, in PEM format."]),
     ],
     notes: &[
-        "Proxmox VE keeps the secrets in C(/etc/pve/priv/token.cfg), which only root reads. Those of other users are never returned.",
+        "Proxmox VE stores the secrets in C(/etc/pve/priv/token.cfg), which only root can read. The secrets of other \
+         users are never returned.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_access", "Makes, rotates and revokes logins.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_access", "Creates, rotates and revokes logins.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_access_info",
-        "List the logins of tools in a Proxmox VE cluster",
+        "List the tool logins of a Proxmox VE cluster",
         &[
-            "Returns the logins that M(sddc.pve.pve_access) has made, the cluster's authority, and the secrets that are asked for.",
+            "Returns the logins created by M(sddc.pve.pve_access), the cluster's CA certificate, and the requested \
+             token secrets.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: List the logins, and get the cluster's authority
+const EXAMPLES: &str = r#"- name: List the logins and get the cluster's CA certificate
   sddc.pve.pve_access_info:
     cluster_name: sddc-cluster
   register: access

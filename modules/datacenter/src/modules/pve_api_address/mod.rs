@@ -1,4 +1,4 @@
-//! `pve_api_address`: lets this node take part in one address for the cluster's API, which follows a living member.
+//! `pve_api_address`: configures this node for the cluster's virtual API address, which fails over to a healthy member.
 
 pub mod spec;
 
@@ -21,26 +21,27 @@ use tools::{names, pve_firewall};
 use crate::address::{self, checks, firewall};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let ended = match args.address.trim() {
+    let result = match args.address.trim() {
         "absent" => remove(node, is_check, &args, deadline, &mut steps).map_err(Failure::from),
         text => {
-            let wrong = || {
+            let invalid = || {
                 format!(
-                    "{text:?} can't be the address of the API: give an IPv4 address without a prefix length, as in 10.10.1.20"
+                    "{text:?} is not a valid API address: specify an IPv4 address without a prefix length, for \
+                     example 10.10.1.20"
                 )
             };
-            set_up(node, is_check, &args, text.parse().ok().with_context(wrong)?, deadline, &mut steps)
+            set_up(node, is_check, &args, text.parse().ok().with_context(invalid)?, deadline, &mut steps)
         }
     };
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }
 
 fn remove(
@@ -51,19 +52,19 @@ fn remove(
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    let (is_there, rules) = (address::is_there(node), firewall::closed(node)?);
-    if !is_there && rules.is_none() {
-        return Ok(Outcome::unchanged("the API has no address of the cluster here"));
+    let (is_installed, rules) = (address::is_installed(node), firewall::content_without_rules(node)?);
+    if !is_installed && rules.is_none() {
+        return Ok(Outcome::unchanged("no cluster address is configured on this node"));
     }
     let mut outcome =
-        with_rules(node, Outcome::changed("the cluster's address is removed from this node"), rules)?;
-    if is_there {
-        let gone = address::paths().into_iter().map(|path| (path, String::new())).collect();
-        outcome = with_diffs(node, outcome, gone, "removed")?;
+        with_firewall_diff(node, Outcome::changed("the cluster address was removed from this node"), rules)?;
+    if is_installed {
+        let removed = address::paths().into_iter().map(|path| (path, String::new())).collect();
+        outcome = with_file_diffs(node, outcome, removed, "removed")?;
     }
     if !is_check {
         audited(node, args, steps, || {
-            if is_there {
+            if is_installed {
                 address::remove(node, deadline)?;
             }
             firewall::close(node, deadline)
@@ -72,8 +73,8 @@ fn remove(
     Ok(outcome)
 }
 
-/// Shows what becomes of the firewall's rules.
-fn with_rules(node: &Node, outcome: Outcome, rules: Option<String>) -> anyhow::Result<Outcome> {
+/// Adds the change to the firewall rules, if any, to the diff.
+fn with_firewall_diff(node: &Node, outcome: Outcome, rules: Option<String>) -> anyhow::Result<Outcome> {
     let before = node.read(pve_firewall::PATH)?.unwrap_or_default();
     Ok(match rules.filter(|after| *after != before) {
         Some(after) => outcome.diff(Diff::text(pve_firewall::PATH, before, after)),
@@ -81,8 +82,8 @@ fn with_rules(node: &Node, outcome: Outcome, rules: Option<String>) -> anyhow::R
     })
 }
 
-/// Shows the files that change, and what becomes of the API's certificate.
-fn with_diffs(
+/// Adds the changed files and the change to the API certificate to the diff.
+fn with_file_diffs(
     node: &Node,
     mut outcome: Outcome,
     files: Vec<(String, String)>,
@@ -94,12 +95,12 @@ fn with_diffs(
             outcome = outcome.diff(Diff::text(&path, before, text));
         }
     }
-    if address::certificate::is_foreign(node)? {
+    if address::certificate::is_custom(node)? {
         return Ok(outcome);
     }
-    let folder = format!("/etc/pve/nodes/{}", names::own_name(node)?);
-    let line = format!("{folder}/pveproxy-ssl.pem, {folder}/pveproxy-ssl.key: {certificate}\n");
-    Ok(outcome.diff(Diff::text("the API's certificate", "", line)))
+    let directory = format!("/etc/pve/nodes/{}", names::own_name(node)?);
+    let line = format!("{directory}/pveproxy-ssl.pem, {directory}/pveproxy-ssl.key: {certificate}\n");
+    Ok(outcome.diff(Diff::text("API certificate", "", line)))
 }
 
 fn set_up(
@@ -117,28 +118,29 @@ fn set_up(
         args.migration_network.as_deref().map(str::trim).filter(|text| !["", "absent"].contains(text));
     let subject = checks::Subject { node, address, migration: migration.map(str::parse).transpose()? };
     let ignore = comma_list::split(&args.ignore);
-    let found = steps.run(node, "check whether it would work", || {
+    let findings = steps.run(node, "check whether it would work", || {
         Selection::ignoring(&ignore).run(checks::CHECKS, &subject)
     });
-    let refusals = fatal_lines(&found);
+    let refusals = fatal_lines(&findings);
     if !refusals.is_empty() {
         return Err(
-            Failure::new(format!("nothing was changed\n{}", refusals.join("\n"))).with("checks", found)
+            Failure::new(format!("nothing was changed\n{}", refusals.join("\n"))).with("checks", findings)
         );
     }
-    steps.warnings.extend(warning_lines(&found));
+    steps.warnings.extend(warning_lines(&findings));
 
-    let (is_set_up, rules) = (address::is_set_up(node, cluster, &instance)?, firewall::due(node, &instance)?);
-    let is_closed = rules.is_some();
-    let is_changed = !is_set_up || is_closed;
+    let (is_set_up, rules) = (address::is_set_up(node, cluster, &instance)?, firewall::pending_content(node, &instance)?);
+    let needs_firewall_rules = rules.is_some();
+    let is_changed = !is_set_up || needs_firewall_rules;
     let outcome =
-        Outcome::new(is_changed, format!("this node takes part in {address}")).with("checks", found);
-    let mut outcome = with_rules(node, outcome, rules)?;
+        Outcome::new(is_changed, format!("this node is configured for the cluster address {address}")).with("checks", findings);
+    let mut outcome = with_firewall_diff(node, outcome, rules)?;
     let missing = tools::packages::missing(node, &["keepalived".to_owned()])?;
     if !is_set_up {
-        outcome = with_diffs(node, outcome, address::files(cluster, &instance), "made for the address")?;
-        let own = "/etc/iproute2/rt_addrprotos.d/keepalived.conf: a name for its addresses, written by keepalived\n";
-        outcome = outcome.diff(Diff::text(SIDE_EFFECTS, "", own));
+        outcome = with_file_diffs(node, outcome, address::files(cluster, &instance), "issued for the cluster address")?;
+        let side_effect = "/etc/iproute2/rt_addrprotos.d/keepalived.conf: written by keepalived to name the protocol of its \
+             addresses\n";
+        outcome = outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effect));
         if !missing.is_empty() {
             outcome = outcome.diff(Diff::text("packages", "", missing.join("\n") + "\n"));
         }
@@ -148,8 +150,9 @@ fn set_up(
     }
     if is_changed {
         audited(node, args, steps, || {
-            // First, so that keepalived hears the others from its start.
-            if is_closed {
+            // Open the firewall first, so that keepalived receives the other nodes' advertisements as soon as it
+            // starts.
+            if needs_firewall_rules {
                 firewall::open(node, &instance, deadline)?;
             }
             if !is_set_up {
@@ -169,17 +172,18 @@ fn set_up(
     Ok(outcome)
 }
 
-/// The facts of all members: one that is left out would not be heard by the others.
+/// Returns the facts of all members. Fails if any are missing, because a member that is omitted from the peer list
+/// could not exchange advertisements with the others.
 fn members(node: &Node, args: &Args) -> anyhow::Result<Vec<NodeFacts>> {
     let known: Vec<&NodeFacts> = args.nodes.iter().filter_map(|one| one.facts()).collect();
-    let conf = observe::shared_conf(node)?.context("this node is in no cluster")?;
+    let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let mut members = Vec::new();
-    for listed in conf.nodes() {
-        let facts = known.iter().find(|facts| facts.node == listed.name);
+    for member in conf.nodes() {
+        let facts = known.iter().find(|facts| facts.node == member.name);
         ensure!(
             facts.is_some(),
-            "the addresses of the member {} are not known: add it to the inventory",
-            listed.name
+            "the addresses of member {} are unknown: add it to the inventory",
+            member.name
         );
         members.extend(facts.copied().cloned());
     }
@@ -193,7 +197,7 @@ fn audited(
     change: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     args.audit.ensure_writable(node)?;
-    let done = steps.attempt(node, "change what differs", change);
+    let result = steps.attempt(node, "change what differs", change);
     let entry = Entry {
         cluster: args.cluster_name.clone(),
         operation: "api_address".to_owned(),
@@ -201,7 +205,7 @@ fn audited(
         duration: steps.elapsed(node),
         ..Entry::default()
     };
-    args.audit.record_result(node, entry, done, &mut steps.warnings)
+    args.audit.record_result(node, entry, result, &mut steps.warnings)
 }
 
 #[cfg(test)]

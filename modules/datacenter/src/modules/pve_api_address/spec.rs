@@ -1,6 +1,6 @@
-//! The table of `pve_api_address`.
+//! The options, return values and documentation of `pve_api_address`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -11,32 +11,32 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// A free IPv4 address in a network that all nodes share, or V(absent).
+    /// An unused IPv4 address in a network that all nodes share, or V(absent) to remove the cluster address.
     pub address: String,
-    /// All members with their facts, which have their addresses.
+    /// All members with their facts, from which their addresses are taken.
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// The migration network that is about to be set, which must not have the address.
+    /// The migration network that is about to be set. It must not contain the cluster address.
     pub migration_network: Option<String>,
-    /// Whether to wait until one member's API has answered at the address for five seconds.
+    /// Whether to wait until the API of the same member has responded at the address for five seconds.
     #[option(default = false)]
     pub wait: bool,
-    /// Checks that may fail, by id.
+    /// The IDs of checks whose failure is ignored.
     #[option(choices = ["address-ceph", "address-certificate"], default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for all of it, with the installation of keepalived.
+    /// Timeout in seconds for the whole task, including the installation of keepalived.
     #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -49,7 +49,7 @@ const TABLE: Spec = Spec {
         Ret::new(
             "holder",
             Kind::Str,
-            &["The member that answers this node at the address. It must be the same on all nodes."],
+            &["The member that responds when this node connects to the address. It must be the same on all nodes."],
         )
         .returned("with O(wait)"),
         CHECKS.returned("unless O(address=absent)"),
@@ -57,31 +57,35 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "keepalived gives the address to one member that has quorum and whose API answers, and moves it within seconds when that \
-         ends. The nodes send VRRP (IP protocol 112) to each other, and to nobody else.",
-        "If Proxmox VE's firewall is on, C(cluster.fw) gets rules for VRRP between the nodes, behind your own.",
-        "A node's own addresses and routes stay as they are. V(absent) leaves only the package.",
-        "The API shows the node's certificate with the address added, as C(pveproxy-ssl.pem), so its fingerprint changes. A timer \
-         follows Proxmox VE's renewals. A certificate of your own stays.",
-        "Run it on all members again when one has joined or left.",
+        "keepalived assigns the address to one member that has quorum and whose API responds, and moves it within \
+         seconds if that is no longer the case. The nodes send VRRP (IP protocol 112) only to each other.",
+        "If the Proxmox VE firewall is enabled, rules that allow VRRP between the nodes are added to C(cluster.fw), \
+         after your own rules.",
+        "A node's own addresses and routes are not changed. V(absent) removes everything except the keepalived \
+         package.",
+        "The API serves a copy of the node's certificate with the address added, stored as C(pveproxy-ssl.pem), so \
+         its fingerprint changes. A timer reissues it when Proxmox VE renews the node's certificate. A custom \
+         certificate is left unchanged.",
+        "Run the module again on all members after a node has joined or left the cluster.",
     ],
     seealso: &[SeeAlso::Link(
         "keepalived.conf(5)",
         "https://www.keepalived.org/manpage.html",
-        "The program that moves the address.",
+        "The daemon that moves the address between nodes.",
     )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_api_address",
-        "Give the API of a Proxmox VE cluster one address that follows a living node",
+        "Manage a virtual IP address for the API of a Proxmox VE cluster",
         &[
-            "Runs on every member. Checks first that the address is free and harms nothing, and changes nothing where it is not.",
+            "Run this module on every member. It first checks that the address is unused and causes no conflicts, \
+             and changes nothing if a check fails.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Remove the cluster's address; the role sddc.pve.datacenter shows how it is set up
+const EXAMPLES: &str = r#"- name: Remove the cluster address (see the role sddc.pve.datacenter for how to set it up)
   sddc.pve.pve_api_address:
     cluster_name: sddc-cluster
     address: absent

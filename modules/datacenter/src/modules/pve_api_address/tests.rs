@@ -1,4 +1,5 @@
-//! The cluster's address on a fake member: what is refused, what is written, and when the node may have it.
+//! Tests of `pve_api_address` on a fake member: which addresses are refused, which files are written, and when the node
+//! may hold the address.
 
 use ansible_module::Invocation;
 use fake::harness::{run_module, fields, invocation};
@@ -14,7 +15,7 @@ use tools::keepalived;
 
 use super::*;
 
-mod filtered;
+mod with_firewall;
 
 const SERVED: &str = address::certificate::SERVED;
 const NEIGHBOUR: &str = "ip -json neighbour show nud all to 10.88.0.20";
@@ -26,7 +27,8 @@ fn pem(content: &str) -> String {
     )
 }
 
-/// One of three, whose openssl writes all that it is asked for into the certificate, and whose API follows a reload.
+/// Returns a member of a three-node cluster. Its fake openssl writes its arguments and input into the certificate, and
+/// its API serves the new certificate after a reload.
 fn member() -> Fake {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -61,7 +63,7 @@ fn member() -> Fake {
     fake
 }
 
-fn wanted(more: Value) -> Invocation {
+fn invocation_with(overrides: Value) -> Invocation {
     let node = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.1{number}"));
         let addresses = json!([{"interface": "vmbr0", "address": address, "prefix": 24}]);
@@ -69,19 +71,19 @@ fn wanted(more: Value) -> Invocation {
     };
     let mut args =
         json!({"cluster_name": "oracle", "address": "10.88.0.20", "nodes": [node(3), node(1), node(2)]});
-    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    args.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
     invocation(&MODULE, args)
 }
 
-fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &wanted(more)))
+fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
+    fields(run_module(run, &fake.node(), &invocation_with(overrides)))
 }
 
 #[test]
-fn it_is_set_up_once_and_removed_wholly() {
+fn address_is_set_up_once_and_removed_completely() {
     let fake = member();
     let before = state(&fake);
-    assert!(run_module(run, &fake.node(), &with_check_mode(wanted(json!({})), true)).unwrap().changed);
+    assert!(run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap().changed);
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, json!({}));
@@ -108,14 +110,14 @@ fn it_is_set_up_once_and_removed_wholly() {
 }
 
 #[test]
-fn an_address_that_could_do_harm_changes_nothing() {
+fn unsafe_address_is_refused_without_changes() {
     let file = |path: &'static str, text: &'static str| Some((path, text));
-    for (more, file, text) in [
-        (json!({"address": "10.88.0.12"}), None, "10.88.0.12 is an address of pve2"),
+    for (overrides, file, text) in [
+        (json!({"address": "10.88.0.12"}), None, "10.88.0.12 is already assigned to pve2"),
         (json!({"address": "10.88.0.255"}), None, "the first or last address"),
-        (json!({"address": "10.99.0.20"}), None, "is in no network of pve1"),
-        (json!({"address": "fd00::20"}), None, "give an IPv4 address"),
-        (json!({"nodes": []}), None, "the addresses of the member pve1 are not known"),
+        (json!({"address": "10.99.0.20"}), None, "is not in any network of pve1"),
+        (json!({"address": "fd00::20"}), None, "specify an IPv4 address"),
+        (json!({"nodes": []}), None, "the addresses of member pve1 are unknown"),
         (json!({"migration_network": "10.88.0.0/24"}), None, "[ERROR address-migration]"),
         (
             json!({}),
@@ -131,13 +133,13 @@ fn an_address_that_could_do_harm_changes_nothing() {
         (
             json!({}),
             file("/etc/default/pveproxy", "LISTEN_IP=10.88.0.11\n"),
-            "/etc/default/pveproxy has LISTEN_IP",
+            "/etc/default/pveproxy contains LISTEN_IP",
         ),
     ] {
         let fake = member();
         file.into_iter().for_each(|(path, text)| fake.write(path, text));
         let before = state(&fake);
-        let result = call(&fake, more);
+        let result = call(&fake, overrides);
         assert!(
             result.contains_key("failed") && result["msg"].to_string().contains(text),
             "{text}: {}",
@@ -154,12 +156,12 @@ fn an_address_that_could_do_harm_changes_nothing() {
     assert!(
         call(&fake, json!({}))["msg"]
             .to_string()
-            .contains("10.88.0.20 is in use, by the network card 52:54:00:00:00:01")
+            .contains("10.88.0.20 is already in use by the host with MAC address 52:54:00:00:00:01")
     );
 }
 
 #[test]
-fn a_worker_that_still_shows_the_former_certificate_is_no_reason_to_start_again() {
+fn worker_serving_the_previous_certificate_does_not_cause_a_change() {
     let (fake, mut is_first) = (member(), true);
     call(&fake, json!({}));
     fake.on_https(move |_, _| {
@@ -175,7 +177,7 @@ fn a_worker_that_still_shows_the_former_certificate_is_no_reason_to_start_again(
 }
 
 #[test]
-fn a_certificate_of_the_administrator_stays() {
+fn custom_certificate_is_preserved() {
     let fake = member();
     fake.write(SERVED, pem("bought"));
     assert!(call(&fake, json!({}))["warnings"].to_string().contains("[address-certificate]"));
@@ -185,7 +187,7 @@ fn a_certificate_of_the_administrator_stays() {
 }
 
 #[test]
-fn the_certificate_follows_that_of_the_node_and_goes_when_the_node_has_left() {
+fn certificate_is_reissued_on_renewal_and_removed_after_leaving_the_cluster() {
     let fake = member();
     call(&fake, json!({}));
     let first = fake.machine().read(SERVED);
@@ -199,7 +201,7 @@ fn the_certificate_follows_that_of_the_node_and_goes_when_the_node_has_left() {
 }
 
 #[test]
-fn only_a_member_with_quorum_and_an_api_may_have_the_address() {
+fn only_a_member_with_quorum_and_a_running_api_may_hold_the_address() {
     for unit in ["corosync", "pveproxy", "pvedaemon"] {
         let fake = member();
         call(&fake, json!({}));
@@ -211,10 +213,10 @@ fn only_a_member_with_quorum_and_an_api_may_have_the_address() {
 }
 
 #[test]
-fn the_member_that_answers_is_known_by_its_certificate() {
+fn address_holder_is_identified_by_its_certificate() {
     let fake = member();
-    let silent = call(&fake, json!({"wait": true}))["msg"].to_string();
-    assert!(silent.contains("gave up waiting for a member's API at 10.88.0.20"), "{silent}");
+    let message = call(&fake, json!({"wait": true}))["msg"].to_string();
+    assert!(message.contains("gave up waiting for a member's API at 10.88.0.20"), "{message}");
     fake.write("/etc/pve/nodes/pve2/pveproxy-ssl.pem", pem("of pve2"));
     fake.on_https(|_, exchange| {
         let certificate = fingerprint_of_pem(&pem("of pve2")).unwrap().parse().unwrap();
@@ -225,19 +227,19 @@ fn the_member_that_answers_is_known_by_its_certificate() {
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
+fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
     let files = |fake: &Fake| [keepalived::CONF, SERVED].map(|path| fake.machine().read(path));
-    let whole = member();
-    call(&whole, json!({}));
+    let uninterrupted = member();
+    call(&uninterrupted, json!({}));
     for number in 1.. {
         let fake = member();
-        if killed_at(&fake, number, |node| run_module(run, node, &wanted(json!({})))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation_with(json!({})))).is_some() {
             assert!(number > 5);
             break;
         }
         let result = call(&fake, json!({}));
         assert!(!result.contains_key("failed"), "killed at {number}: {result:?}");
-        assert_eq!(files(&fake), files(&whole), "killed at {number}");
+        assert_eq!(files(&fake), files(&uninterrupted), "killed at {number}");
         assert!(
             fake.machine().units["sddc-pve-api-address.service"].active == "active",
             "killed at {number}"

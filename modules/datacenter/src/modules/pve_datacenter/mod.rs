@@ -1,5 +1,5 @@
-//! `pve_datacenter`: sets what belongs to a whole cluster, once it is sure that it would work: the network for migrations, who gets
-//! Proxmox VE's own mail, and the nightly backup.
+//! `pve_datacenter`: configures the migration network, email notifications and the nightly backup of a cluster, after
+//! checking that the settings would work.
 
 pub mod spec;
 
@@ -14,24 +14,24 @@ use module_support::steps::Steps;
 use tools::names;
 
 use crate::checks::{CHECKS, Subject};
-use crate::{Config, Setting, Wanted, backup, mail};
+use crate::{Config, Setting, DesiredSettings, backup, mail};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let wanted = wanted(&args)?;
+    let desired = desired_settings(&args)?;
     let mut steps = Steps::start(node);
-    let ended = look_and_apply(node, is_check, &args, &wanted, &mut steps);
-    steps.finish(node, ended)
+    let result = check_and_apply(node, is_check, &args, &desired, &mut steps);
+    steps.finish(node, result)
 }
 
-fn wanted(args: &Args) -> anyhow::Result<Wanted> {
+fn desired_settings(args: &Args) -> anyhow::Result<DesiredSettings> {
     let job = |storage: &str| {
-        let keep = args.backup_keep.as_deref().map(backup::retention).transpose()?;
+        let keep = args.backup_keep.as_deref().map(backup::normalise_retention).transpose()?;
         Ok(backup::Job {
             storage: storage.to_owned(),
             schedule: args.backup_schedule.trim().to_owned(),
@@ -39,38 +39,38 @@ fn wanted(args: &Args) -> anyhow::Result<Wanted> {
         })
     };
     let mail = match &args.mail {
-        None => Setting::Kept,
+        None => Setting::Unchanged,
         Some(mail) if mail["state"] == "absent" => Setting::Absent,
         Some(mail) => {
             let route: mail::Route = serde_json::from_value(mail.clone())?;
-            route.check()?;
-            Setting::Is(route)
+            route.validate()?;
+            Setting::Present(route)
         }
     };
-    Ok(Wanted {
+    Ok(DesiredSettings {
         migration: setting(args.migration_network.as_deref(), str::parse)?,
         mail,
         backup: setting(args.backup_storage.as_deref(), job)?,
     })
 }
 
-fn setting<T>(written: Option<&str>, read: impl Fn(&str) -> anyhow::Result<T>) -> anyhow::Result<Setting<T>> {
-    Ok(match written.map(str::trim) {
-        None | Some("") => Setting::Kept,
+fn setting<T>(input: Option<&str>, parse: impl Fn(&str) -> anyhow::Result<T>) -> anyhow::Result<Setting<T>> {
+    Ok(match input.map(str::trim) {
+        None | Some("") => Setting::Unchanged,
         Some("absent") => Setting::Absent,
-        Some(text) => Setting::Is(read(text)?),
+        Some(text) => Setting::Present(parse(text)?),
     })
 }
 
-fn look_and_apply(
+fn check_and_apply(
     node: &Node,
     is_check: bool,
     args: &Args,
-    wanted: &Wanted,
+    desired: &DesiredSettings,
     steps: &mut Steps,
 ) -> Result<Outcome, Failure> {
     settings::ensure_member(node, &args.cluster_name)?;
-    let (name, there) = (names::own_name(node)?, Config::read(node)?);
+    let (name, current) = (names::own_name(node)?, Config::read(node)?);
     let others: Vec<NodeFacts> = args
         .nodes
         .iter()
@@ -78,7 +78,7 @@ fn look_and_apply(
         .filter_map(|other| other.facts().cloned())
         .collect();
     let ignore = comma_list::split(&args.ignore);
-    let subject = Subject { node, name: &name, others: &others, there: &there, wanted };
+    let subject = Subject { node, name: &name, others: &others, current: &current, desired };
     let checks = steps.run(node, "check whether it would work", || match node.is_sequential() {
         true => Selection::ignoring(&ignore).run(CHECKS, &subject),
         false => Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject),
@@ -91,20 +91,20 @@ fn look_and_apply(
     }
     steps.warnings.extend(warning_lines(&checks));
 
-    let work = SettingsUpdate {
+    let update = SettingsUpdate {
         operation: "datacenter",
         cluster_name: &args.cluster_name,
         audit: args.audit,
         timeout: args.timeout,
         is_check,
     };
-    let mut lines = work.apply(node, steps, || Ok(Config::read(node)?.plan(wanted)))?;
-    let is_tested = args.test_mail && wanted.mail.value().is_some() && !is_check;
-    if is_tested && steps.attempt(node, "send a test message", || mail::test_once(node))? {
+    let mut lines = update.apply(node, steps, || Ok(Config::read(node)?.plan(desired)))?;
+    let should_test = args.test_mail && desired.mail.value().is_some() && !is_check;
+    if should_test && steps.attempt(node, "send a test message", || mail::test_once(node))? {
         lines.push(format!("send a test message from {name}"));
     }
-    let outcome = work.outcome(&lines, "the cluster's settings are as configured").with("checks", checks);
-    let changed = there.compared(wanted).into_iter().filter(|(_, (before, after))| before != after);
+    let outcome = update.outcome(&lines, "the cluster settings are up to date").with("checks", checks);
+    let changed = current.diff(desired).into_iter().filter(|(_, (before, after))| before != after);
     Ok(changed.fold(outcome, |outcome, (file, (before, after))| {
         outcome.diff(Diff::text(&format!("settings in {file}"), before, after))
     }))

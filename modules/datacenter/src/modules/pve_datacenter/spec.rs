@@ -1,6 +1,6 @@
-//! The table of `pve_datacenter`.
+//! The options, return values and documentation of `pve_datacenter`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -12,67 +12,71 @@ use module_support::shared_spec::{
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Network over which guests move, as in V(10.10.2.0/24), or V(absent). Whether that is encrypted stays as it is.
+    /// The network for guest migrations, such as V(10.10.2.0/24), or V(absent) to remove the setting. Whether
+    /// migrations are encrypted is not changed.
     pub migration_network: Option<String>,
-    /// Who gets all of Proxmox VE's notifications, by the target C(sddc-mail) and the matcher C(sddc-all). Needs Proxmox
-    /// VE 8.1.
+    /// Sends all Proxmox VE notifications by email, using the target C(sddc-mail) and the matcher C(sddc-all). Requires
+    /// Proxmox VE 8.1 or later.
     ///
-    /// Conditions that you add to the matcher stay. So does Proxmox VE's C(default-matcher), which mails C(root@pam).
+    /// Conditions that you add to the matcher are preserved, as is the built-in C(default-matcher), which sends mail to
+    /// C(root@pam).
     #[option(options = MAIL)]
     pub mail: Option<Value>,
-    /// Whether this node sends Proxmox VE's test message, unless it has done so with the same O(mail). The task fails if
-    /// the server refuses it.
+    /// Whether this node sends the Proxmox VE test message, unless it has already sent one with the same O(mail)
+    /// settings. The task fails if the server rejects the message.
     #[option(default = true)]
     pub test_mail: bool,
-    /// Storage to which the job C(sddc-nightly) backs up all guests. V(absent) removes the job, and no backup.
+    /// The storage to which the job C(sddc-nightly) backs up all guests. V(absent) removes the job but keeps existing
+    /// backups.
     ///
-    /// What you add to the job stays, such as guests that it leaves out.
+    /// Options that you add to the job, such as excluded guests, are preserved.
     pub backup_storage: Option<String>,
-    /// When the job runs, in the nodes' time zone, as in V(sat 21:30).
+    /// The schedule of the job in the nodes' time zone, such as V(sat 21:30).
     #[option(default = "02:00")]
     pub backup_schedule: String,
-    /// Which backups of each guest are kept, as in V(keep-last=3,keep-monthly=6) or V(keep-all=1). B(The job deletes all
-    /// others) on its storage that are not protected, whoever has made them.
+    /// Which backups of each guest are kept, such as V(keep-last=3,keep-monthly=6) or V(keep-all=1). B(The job deletes
+    /// all other backups) on its storage that are not protected, regardless of how they were created.
     ///
-    /// Without it, a job stays as it is, and a new one has V(keep-daily=7,keep-weekly=4). Required where the job begins
-    /// to use a storage that has backups.
+    /// If omitted, an existing job keeps its retention. A new job uses V(keep-daily=7,keep-weekly=4), unless the
+    /// storage has its own retention or is a Proxmox Backup Server. Required when the job would prune a new storage
+    /// that already contains backups.
     pub backup_keep: Option<String>,
-    /// All nodes with their facts, which have their addresses in the migration network.
+    /// All nodes with their facts, from which their addresses in the migration network are taken.
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// Checks that may fail, by id.
+    /// The IDs of checks whose failure is ignored.
     #[option(choices = ["migration-network", "mail-server", "backup-schedule", "backup-storage", "backup-shared"])]
     #[option(default = [])]
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for all changes. Each takes one or two.
+    /// Timeout in seconds for all changes. Each change takes one or two seconds.
     #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const MAIL: &[Opt] = &[
-    Opt::new("to", Kind::List, &["Addresses that get the mail."]).elements(Kind::Str).default("[]"),
-    Opt::new("sender", Kind::Str, &["Address that it comes from."]).default_text("root@localhost"),
-    Opt::new("server", Kind::Str, &["Name or address of the mail server."]).default_text("localhost"),
-    Opt::new("port", Kind::Int, &["Its port."]).range(PORTS).default("25"),
+    Opt::new("to", Kind::List, &["The recipient addresses."]).elements(Kind::Str).default("[]"),
+    Opt::new("sender", Kind::Str, &["The sender address."]).default_text("root@localhost"),
+    Opt::new("server", Kind::Str, &["The host name or IP address of the mail server."]).default_text("localhost"),
+    Opt::new("port", Kind::Int, &["The port of the mail server."]).range(PORTS).default("25"),
     Opt::new(
         "mode",
         Kind::Str,
-        &["Whether the connection is in clear text, switches to TLS, or begins with TLS."],
+        &["Whether the connection is unencrypted, is upgraded with STARTTLS, or uses TLS from the start."],
     )
     .choices(&["insecure", "starttls", "tls"])
     .default_text("insecure"),
-    Opt::new("login", Kind::Str, &["Login at the mail server."]),
-    Opt::new("password", Kind::Str, &["Its password."]).no_log(),
+    Opt::new("login", Kind::Str, &["The user name for the mail server."]),
+    Opt::new("password", Kind::Str, &["The password for the mail server."]).no_log(),
     Opt::new("state", Kind::Str, &["V(absent) removes the target and the matcher."])
         .choices(&["present", "absent"])
         .default_text("present"),
@@ -81,12 +85,12 @@ const MAIL: &[Opt] = &[
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Runs all checks, and says what would be changed. Sends no mail."],
+    check_mode_details: &["Runs all checks and reports what would be changed. Does not send mail."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("did", Kind::List, &["What was changed, or would be in check mode, one line each."])
+        Ret::new("did", Kind::List, &["The changes that were made, or would be made in check mode, one per line."])
             .elements(Kind::Str)
             .sample(r#"["migrate guests over 10.10.2.0/24", "back up all guests to nas at 02:00"]"#),
         CHECKS,
@@ -94,22 +98,24 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "What is not named stays as it is.",
-        "Each node checks for itself: run this in check mode on every member first, as the role C(sddc.pve.datacenter) does.",
+        "Settings that are not specified are left unchanged.",
+        "The checks apply only to the node that runs the module. Run it in check mode on every member first, as the \
+         role C(sddc.pve.datacenter) does.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Names guests without a recent backup.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_validate", "Reports guests without a recent backup.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_datacenter",
-        "Set the migration network, the mail and the nightly backup of a Proxmox VE cluster",
+        "Configure the migration network, email notifications and nightly backup of a Proxmox VE cluster",
         &[
-            "Checks first whether the settings would work on this node, and changes nothing where they would not.",
+            "Checks whether the settings would work on this node before applying them, and changes nothing if a \
+             check fails.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Back up all guests each night, and mail how it went
+const EXAMPLES: &str = r#"- name: Back up all guests every night and email the result
   sddc.pve.pve_datacenter:
     cluster_name: sddc-cluster
     migration_network: 10.10.2.0/24

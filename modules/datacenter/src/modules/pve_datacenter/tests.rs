@@ -1,4 +1,4 @@
-//! The cluster's settings are made over a fake `pvesh`, which keeps its files as the real one does.
+//! Tests of `pve_datacenter` against a fake `pvesh` that maintains its configuration files like the real one.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -15,10 +15,10 @@ use crate::overdue;
 
 const DAY: u64 = 86400;
 const PASSWORD: &str = "--pä ss";
-/// While it is there, the mail server refuses every message.
+/// While this file exists, the mail server rejects every message.
 const REFUSING: &str = "/refusing";
 
-/// Makes, changes or removes a section: a parameter replaces all lines of its key.
+/// Creates, updates or removes a section. A parameter replaces all lines with the same key.
 fn section(machine: &mut Machine, path: &str, head: &str, verb: &str, pairs: &[(&str, &str)]) {
     let text = machine.read(path);
     let (own, others): (Vec<&str>, Vec<&str>) =
@@ -48,10 +48,10 @@ fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> 
         ["cluster", "options"] => machine.write(DATACENTER, format!("migration: {}\n", value("migration"))),
         ["cluster", "backup", ..] => section(machine, backup::JOBS, "vzdump: sddc-nightly", words[0], &pairs),
         ["cluster", _, "matchers", ..] => {
-            section(machine, mail::TARGETS, "matcher: sddc-all", words[0], &pairs)
+            section(machine, mail::NOTIFICATIONS, "matcher: sddc-all", words[0], &pairs)
         }
         ["cluster", _, "endpoints", ..] => {
-            section(machine, mail::TARGETS, "smtp: sddc-mail", words[0], &pairs);
+            section(machine, mail::NOTIFICATIONS, "smtp: sddc-mail", words[0], &pairs);
             section(machine, mail::PASSWORDS, "smtp: sddc-mail", words[0], &pairs);
         }
         ["cluster", _, "targets", ..] if machine.path(REFUSING).exists() => return Err("535 bad login\n"),
@@ -65,7 +65,7 @@ fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> 
     Ok(String::new())
 }
 
-/// Every schedule is midnight.
+/// Emulates the calendar event parser, treating every valid schedule as daily at midnight.
 fn calendar(words: &[&str]) -> Result<String, &'static str> {
     let number = |word: &str| word.parse::<u64>().unwrap();
     let time = |moment: &&str| format!("{}\n", (number(moment) / DAY + number(words[1])) * DAY);
@@ -94,42 +94,42 @@ fn member() -> Fake {
             Err(stderr) => Output { code: Some(255), stdout: String::new(), stderr: stderr.to_owned() },
         }))
     });
-    // The first program lets pmxcfs show what follows from the files.
+    // Running any command makes the fake pmxcfs derive its state from the files.
     let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
     fake
 }
 
-fn all(more: Value) -> Invocation {
+fn invocation_with(overrides: Value) -> Invocation {
     let mail = json!({
         "to": ["b@example.org", "a@example.org"], "sender": "pve@example.org", "server": "10.88.0.25", "port": 587,
         "mode": "starttls", "login": "jane", "password": PASSWORD,
     });
     let mut args = json!({"cluster_name": "oracle", "migration_network": "10.88.0.11/24", "mail": mail, "backup_storage": "nas"});
-    args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    args.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
     invocation(&MODULE, args)
 }
 
-fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &all(more)))
+fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
+    fields(run_module(run, &fake.node(), &invocation_with(overrides)))
 }
 
 fn files(fake: &Fake) -> [String; 4] {
-    [DATACENTER, backup::JOBS, mail::TARGETS, mail::PASSWORDS].map(|path| fake.machine().read(path))
+    [DATACENTER, backup::JOBS, mail::NOTIFICATIONS, mail::PASSWORDS].map(|path| fake.machine().read(path))
 }
 
 #[test]
-fn all_of_it_is_set_once_and_the_password_is_in_no_command_line() {
+fn settings_are_applied_once_and_the_password_is_never_on_a_command_line() {
     let fake = member();
     let before = state(&fake);
-    let foretold = run_module(run, &fake.node(), &with_check_mode(all(json!({})), true)).unwrap();
-    let diff = format!("{:?}", foretold.diff);
-    assert!(foretold.changed && diff.contains("backup prune-backups: keep-daily=7,keep-weekly=4"), "{diff}");
+    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation_with(json!({})), true)).unwrap();
+    let diff = format!("{:?}", predicted.diff);
+    assert!(predicted.changed && diff.contains("backup prune-backups: keep-daily=7,keep-weekly=4"), "{diff}");
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, json!({}));
     let did = json!([
         "migrate guests over 10.88.0.0/24",
-        "send Proxmox VE's mail to b@example.org, a@example.org by 10.88.0.25",
+        "send Proxmox VE notifications to b@example.org, a@example.org via 10.88.0.25",
         "route notifications to the target sddc-mail",
         "back up all guests to nas at 02:00",
         "send a test message from pve1",
@@ -147,44 +147,45 @@ fn all_of_it_is_set_once_and_the_password_is_in_no_command_line() {
 }
 
 #[test]
-fn what_would_not_work_changes_nothing() {
+fn settings_that_would_not_work_are_refused_without_changes() {
     let far = json!([{"name": "pve2", "address": "10.88.0.12", "info": {"node": "pve2", "addresses": [
         {"interface": "nic1", "address": "10.88.0.12", "prefix": 24}
     ]}}]);
-    for (more, text) in [
+    for (overrides, text) in [
         (
             json!({"migration_network": "10.99.0.0/24"}),
             "[ERROR migration-network] pve1 has no address in 10.99.0.0/24",
         ),
         (json!({"migration_network": "10.88.0.11"}), "is an address"),
-        (json!({"nodes": far}), "[ERROR migration-network] pve1 can't reach ssh of pve2 at 10.88.0.12"),
+        (json!({"nodes": far}), "[ERROR migration-network] pve1 cannot reach the SSH port of pve2 at 10.88.0.12"),
         (
             json!({"mail": {"to": ["a@b.c"], "server": "10.88.0.25"}}),
-            "[ERROR mail-server] pve1 can't reach the mail server",
+            "[ERROR mail-server] pve1 cannot reach the mail server",
         ),
-        (json!({"mail": {"to": []}}), "nobody is named"),
-        (json!({"mail": {"to": ["a@b.c"], "login": "a", "password": "b\n\tc d"}}), "can't keep a password"),
+        (json!({"mail": {"to": []}}), "no mail recipient is specified"),
+        (json!({"mail": {"to": ["a@b.c"], "login": "a", "password": "b\n\tc d"}}), "cannot store a password"),
         (
             json!({"backup_storage": "nsa"}),
-            "no storage \"nsa\" (set it up for backups on all nodes, or name one of: local, nas, gone)",
+            "storage \"nsa\" does not exist (configure it for backups on all nodes, or choose one of: local, nas, \
+             gone)",
         ),
         (
             json!({"backup_storage": "disks"}),
-            "[ERROR backup-storage] the storage disks does not take backups",
+            "[ERROR backup-storage] storage disks does not allow backups",
         ),
-        (json!({"backup_storage": "far"}), "[ERROR backup-storage] the storage far is not enabled on pve1"),
-        (json!({"backup_storage": "gone"}), "pve1 can't read the storage gone: storage 'gone' is not online"),
-        (json!({"backup_storage": "local"}), "[ERROR backup-kept] the storage local has backups already"),
+        (json!({"backup_storage": "far"}), "[ERROR backup-storage] storage far is not enabled on pve1"),
+        (json!({"backup_storage": "gone"}), "pve1 cannot read storage gone: storage 'gone' is not online"),
+        (json!({"backup_storage": "local"}), "[ERROR backup-kept] storage local already contains backups"),
         (
             json!({"backup_schedule": "nightly"}),
-            "[ERROR backup-schedule] the schedule \"nightly\" is refused: unable to parse (",
+            "[ERROR backup-schedule] the schedule \"nightly\" was rejected: unable to parse (",
         ),
-        (json!({"backup_keep": "7"}), "does not say which backups are kept"),
+        (json!({"backup_keep": "7"}), "is not a valid backup retention"),
     ] {
         let fake = member();
         fake.write("/backups/pve1-local", r#"{"vmid": 100, "ctime": 1}"#);
         let before = state(&fake);
-        let result = call(&fake, more);
+        let result = call(&fake, overrides);
         assert!(
             result.contains_key("failed") && result["msg"].as_str().unwrap().contains(text),
             "{text}: {}",
@@ -195,27 +196,27 @@ fn what_would_not_work_changes_nothing() {
 }
 
 #[test]
-fn backups_that_exist_are_pruned_only_as_named() {
+fn existing_backups_are_pruned_only_with_an_explicit_retention() {
     let fake = member();
     fake.write("/backups/pve1-local", r#"{"vmid": 100, "ctime": 1}"#);
-    let named = call(&fake, json!({"backup_storage": "local", "backup_keep": "last=3"}));
-    assert!(named["warnings"][0].as_str().unwrap().starts_with("[backup-shared]"), "{named:?}");
+    let result = call(&fake, json!({"backup_storage": "local", "backup_keep": "last=3"}));
+    assert!(result["warnings"][0].as_str().unwrap().starts_with("[backup-shared]"), "{result:?}");
     call(&fake, json!({"backup_storage": "local", "backup_schedule": "03:00"}));
     let jobs = fake.machine().read(backup::JOBS);
     assert!(jobs.contains("\tprune-backups keep-last=3\n") && jobs.contains("\tschedule 03:00\n"), "{jobs}");
 }
 
 #[test]
-fn what_another_job_would_keep_is_pruned_only_as_named() {
+fn backups_of_another_job_are_pruned_only_with_an_explicit_retention() {
     let fake = member();
     fake.write(backup::JOBS, "vzdump: monthly\n\tstorage local\n");
     let refused = call(&fake, json!({"backup_storage": "local"}));
-    assert!(refused["msg"].to_string().contains("gets the backups of the job monthly"), "{refused:?}");
+    assert!(refused["msg"].to_string().contains("is also used by backup job monthly"), "{refused:?}");
     assert_eq!(call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"], true);
 }
 
 #[test]
-fn a_storage_with_a_retention_and_a_backup_server_decide_what_is_kept() {
+fn job_has_no_retention_if_the_storage_or_backup_server_controls_it() {
     for storage in
         ["dir: local\n\tpath /var/lib/vz\n\tprune-backups keep-monthly=12\n", "pbs: local\n\tserver x\n"]
     {
@@ -228,7 +229,7 @@ fn a_storage_with_a_retention_and_a_backup_server_decide_what_is_kept() {
 }
 
 #[test]
-fn what_was_disabled_by_hand_is_enabled_and_what_was_added_stays() {
+fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
     let fake = member();
     call(&fake, json!({}));
     section(
@@ -238,10 +239,10 @@ fn what_was_disabled_by_hand_is_enabled_and_what_was_added_stays() {
         "set",
         &[("enabled", "0"), ("exclude", "100")],
     );
-    section(&mut fake.machine(), mail::TARGETS, "smtp: sddc-mail", "set", &[("disable", "true")]);
+    section(&mut fake.machine(), mail::NOTIFICATIONS, "smtp: sddc-mail", "set", &[("disable", "true")]);
     section(
         &mut fake.machine(),
-        mail::TARGETS,
+        mail::NOTIFICATIONS,
         "matcher: sddc-all",
         "set",
         &[("target", "chat"), ("match-severity", "error")],
@@ -257,16 +258,16 @@ fn what_was_disabled_by_hand_is_enabled_and_what_was_added_stays() {
 }
 
 #[test]
-fn a_test_message_is_sent_until_the_server_takes_it_and_again_when_the_login_changes() {
+fn test_message_is_sent_until_accepted_and_again_when_the_credentials_change() {
     let fake = member();
     fake.write(REFUSING, "");
     for _ in 0..2 {
         let msg = call(&fake, json!({}))["msg"].to_string();
-        assert!(msg.contains("the mail server did not take the test message: 535 bad login"), "{msg}");
+        assert!(msg.contains("the mail server did not accept the test message: 535 bad login"), "{msg}");
     }
     std::fs::remove_file(fake.path(REFUSING)).unwrap();
     assert_eq!(call(&fake, json!({}))["did"], json!(["send a test message from pve1"]));
-    let mut other = all(json!({})).params["mail"].clone();
+    let mut other = invocation_with(json!({})).params["mail"].clone();
     other["password"] = json!("another");
     assert_eq!(call(&fake, json!({"mail": other}))["did"][1], "send a test message from pve1");
     call(&fake, json!({"mail": {"to": ["a@example.org"], "server": "10.88.0.25", "port": 587}}));
@@ -274,7 +275,7 @@ fn a_test_message_is_sent_until_the_server_takes_it_and_again_when_the_login_cha
 }
 
 #[test]
-fn a_port_that_proxmox_ve_takes_for_a_text_is_sent_again() {
+fn request_is_retried_when_proxmox_ve_treats_the_port_as_a_string() {
     let (fake, mut left) = (member(), 2);
     fake.on(move |_, cmd| {
         (left > 0 && cmd.line().contains("--port")).then(|| {
@@ -288,7 +289,7 @@ fn a_port_that_proxmox_ve_takes_for_a_text_is_sent_again() {
 }
 
 #[test]
-fn what_is_not_named_stays_and_what_is_absent_goes() {
+fn unspecified_settings_are_preserved_and_absent_ones_are_removed() {
     let fake = member();
     call(&fake, json!({}));
     assert_eq!(
@@ -303,22 +304,23 @@ fn what_is_not_named_stays_and_what_is_absent_goes() {
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
-    let whole = member();
-    call(&whole, json!({}));
+fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
+    let uninterrupted = member();
+    call(&uninterrupted, json!({}));
     for number in 1.. {
         let fake = member();
-        if killed_at(&fake, number, |node| run_module(run, node, &all(json!({})))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation_with(json!({})))).is_some() {
             assert!(number > 5);
             break;
         }
         assert!(call(&fake, json!({})).contains_key("changed"), "killed at {number}");
-        assert_eq!(files(&fake), files(&whole), "killed at {number}");
+        assert_eq!(files(&fake), files(&uninterrupted), "killed at {number}");
     }
 }
 
-/// What a check of the cluster finds of a job, where guests 100 to 103 have these backups: node, guest, age in days.
-fn overdue(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<String> {
+/// Returns the finding of the `backups-recent` check for a job on a node with guests 100 to 103. Each backup is given
+/// as node and storage, guest ID, and age in days.
+fn overdue_finding(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<String> {
     let fake = member();
     (100..104).for_each(|vmid| fake.machine().put_guest(vmid, "lxc", "pve1", "memory: 64\n"));
     fake.write(backup::JOBS, format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")));
@@ -326,15 +328,15 @@ fn overdue(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<Strin
     fake.write("/var/log/pve/tasks/active", tasks);
     fake.machine().begin_process(1);
     let today = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs() / DAY;
-    for place in ["pve1-nas", "pve1-local", "pve2-local"] {
-        let there = backups.iter().filter(|backup| backup.0 == place);
-        let there: Vec<String> = there
+    for location in ["pve1-nas", "pve1-local", "pve2-local"] {
+        let stored = backups.iter().filter(|backup| backup.0 == location);
+        let stored: Vec<String> = stored
             .map(|(_, vmid, age)| json!({"vmid": vmid, "ctime": (today - age) * DAY + 5}).to_string())
             .collect();
-        fake.write(&format!("/backups/{place}"), there.join(","));
+        fake.write(&format!("/backups/{location}"), stored.join(","));
     }
     let node = fake.node();
-    let found = overdue::look(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
+    let found = overdue::check_guests(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
     let found = formats::check::Selection::default().evaluate(&overdue::CHECK, found);
     assert_eq!(found.severity, formats::finding::Severity::Warning);
     let words = found.finding.split(' ');
@@ -347,16 +349,16 @@ fn overdue(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<Strin
 }
 
 #[test]
-fn guests_whose_last_backup_was_missed_are_named() {
+fn guests_with_a_missed_backup_are_reported() {
     let backups = [("pve1-nas", 100, 0), ("pve1-nas", 100, 9), ("pve1-nas", 101, 1), ("pve1-nas", 102, 3)];
-    let found = |job: &str, tasks: &str| overdue(job, &backups, tasks);
-    let named =
+    let found = |job: &str, tasks: &str| overdue_finding(job, &backups, tasks);
+    let reported =
         |guests: &str| Some(format!("guests without a recent backup on nas (job j, at 00:00): {guests}"));
-    let ended = "UPID:pve1:1:2:3:vzdump::root@pam: 1 6A61F1E0 OK\n";
-    assert_eq!(found("storage nas, all 1", ended), named("101 (last DATE) 102 (last DATE) 103 (none yet)"));
+    let finished = "UPID:pve1:1:2:3:vzdump::root@pam: 1 6A61F1E0 OK\n";
+    assert_eq!(found("storage nas, all 1", finished), reported("101 (last DATE) 102 (last DATE) 103 (none yet)"));
     let running = "UPID:pve1:1:2A:3:vzdump::root@pam: 0\n";
-    assert_eq!(found("storage nas, all 1, exclude 103", running), named("102 (last DATE)"));
-    assert_eq!(found("storage nas, pool web", ""), named("101 (last DATE)"));
+    assert_eq!(found("storage nas, all 1, exclude 103", running), reported("102 (last DATE)"));
+    assert_eq!(found("storage nas, pool web", ""), reported("101 (last DATE)"));
     assert_eq!(found("storage nas, vmid 100,200", "").unwrap(), "");
     for job in ["storage nas, all 1, enabled 0", "storage nas, all 1, node pve2", "storage nas, vmid 200"] {
         assert_eq!(found(job, ""), None, "{job}");
@@ -364,12 +366,12 @@ fn guests_whose_last_backup_was_missed_are_named() {
 }
 
 #[test]
-fn a_backup_on_the_disk_of_another_node_counts_and_a_storage_that_is_gone_is_not_taken_for_empty() {
+fn backups_on_another_node_count_and_an_offline_storage_is_not_treated_as_empty() {
     assert_eq!(
-        overdue("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "").unwrap(),
+        overdue_finding("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "").unwrap(),
         ""
     );
     let gone =
-        "the backups of job j are not known: pve1 can't read the storage gone: storage 'gone' is not online";
-    assert_eq!(overdue("storage gone, all 1", &[], "").unwrap(), gone);
+        "cannot list the backups of job j: pve1 cannot read storage gone: storage 'gone' is not online";
+    assert_eq!(overdue_finding("storage gone, all 1", &[], "").unwrap(), gone);
 }

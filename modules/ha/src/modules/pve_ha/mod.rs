@@ -1,4 +1,4 @@
-//! `pve_ha`: has guests of a cluster under high availability, with rules where they run, once it is sure that it would work.
+//! `pve_ha`: manages the HA resources and rules of a cluster, after checking that HA would work.
 
 pub mod spec;
 
@@ -16,68 +16,69 @@ use module_support::steps::Steps;
 use observe::gather::gather;
 use tools::names;
 
-use crate::checks::{CHECKS, OF_ALL_NODES, Subject};
-use crate::{Config, Plan, Wanted, places};
+use crate::checks::{CHECKS, CLUSTER_CHECKS, Subject};
+use crate::{Config, Plan, DesiredConfig, eligibility};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// How long each small program may take while the node is looked at.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for each command that runs while the node is inspected.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let resources: anyhow::Result<Vec<DesiredResource>> =
         args.resources.iter().map(DesiredResource::parse).collect();
-    let wanted = Wanted {
+    let desired = DesiredConfig {
         resources: resources?,
         rules: args.rules.clone(),
         shutdown_policy: args.shutdown_policy.clone(),
     };
-    wanted.check()?;
+    desired.validate()?;
     let mut steps = Steps::start(node);
-    let ended = look_and_apply(node, is_check, &args, &wanted, &mut steps);
-    steps.finish(node, ended)
+    let result = check_and_apply(node, is_check, &args, &desired, &mut steps);
+    steps.finish(node, result)
 }
 
-fn look_and_apply(
+fn check_and_apply(
     node: &Node,
     is_check: bool,
     args: &Args,
-    wanted: &Wanted,
+    desired: &DesiredConfig,
     steps: &mut Steps,
 ) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let there = steps.attempt(node, "read what is configured", || Config::read(node))?;
-    let plan = crate::plan(&there, wanted);
+    let current = steps.attempt(node, "read what is configured", || Config::read(node))?;
+    let plan = crate::plan(&current, desired);
     let releases: BTreeSet<u32> =
         args.nodes.iter().filter_map(|node| Some(node.facts()?.version.as_ref()?.major)).collect();
-    // The master may be a node of the older release, which knows no rules and would ignore them.
-    if releases.len() > 1 && plan.after.rules != there.rules {
-        let text = "nothing was changed: rules wait until all nodes have the same release. Finish sddc.pve.upgrade first";
+    // The HA master may be a node with the older release, which does not support rules and would ignore them.
+    if releases.len() > 1 && plan.after.rules != current.rules {
+        let text = "nothing was changed: HA rules cannot be changed until all nodes run the same release. Finish \
+             sddc.pve.upgrade first";
         return Err(Failure::new(text));
     }
-    if wanted.rules.iter().any(|rule| rule.avoids_nodes() && !rule.is_absent())
-        && plan.after.rules != there.rules
+    if desired.rules.iter().any(|rule| rule.avoids_nodes() && !rule.is_absent())
+        && plan.after.rules != current.rules
     {
-        ensure_avoiding_is_known(node, args)?;
+        ensure_negative_node_affinity_supported(node, args)?;
     }
-    let checks = steps.attempt(node, "check whether it would work", || look(node, args, &plan))?;
+    let checks = steps.attempt(node, "check whether it would work", || run_checks(node, args, &plan))?;
     let lines: Vec<&str> = plan.steps.iter().map(|step| step.line.as_str()).collect();
     let refusals = fatal_lines(&checks);
-    // Whoever takes something back need not wait until all is well.
-    if plan.is_daring() && !refusals.is_empty() {
-        let text = format!("nothing was changed: high availability would not work\n{}", refusals.join("\n"));
+    // Failed checks do not block changes that only remove something or reduce what HA has to do.
+    if plan.extends_ha() && !refusals.is_empty() {
+        let text = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
         return Err(Failure::new(text).with("checks", &checks).with("refusals", refusals));
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
     if !plan.steps.is_empty() && !is_check {
         args.audit.ensure_writable(node)?;
-        let done = steps.attempt(node, "change what differs", || crate::apply(node, wanted, deadline));
+        let result = steps.attempt(node, "change what differs", || crate::apply(node, desired, deadline));
         let entry = Entry {
             cluster: args.cluster_name.clone(),
             operation: "high_availability".to_owned(),
@@ -85,37 +86,38 @@ fn look_and_apply(
             duration: steps.elapsed(node),
             ..Entry::default()
         };
-        args.audit.record_result(node, entry, done, &mut steps.warnings)?;
+        args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
     let msg = match (lines.is_empty(), is_check) {
-        (true, _) => "high availability is as configured".to_owned(),
+        (true, _) => "the HA configuration is up to date".to_owned(),
         (_, true) => format!("it would {}", lines.join("; ")),
         (_, false) => format!("done: {}", lines.join("; ")),
     };
     let outcome = Outcome::new(!lines.is_empty(), msg);
-    let outcome = diffs(&there, &plan.after).into_iter().fold(outcome, Outcome::diff);
+    let outcome = diffs(&current, &plan.after).into_iter().fold(outcome, Outcome::diff);
     Ok(outcome.with("did", &lines).with("checks", checks).with("refusals", refusals))
 }
 
-/// An older manager would take the nodes to avoid for those to prefer.
-fn ensure_avoiding_is_known(node: &Node, args: &Args) -> anyhow::Result<()> {
-    let own = gather(node, TOOL_LIMIT);
+/// Fails unless all nodes support negative node affinity. An older manager would treat the nodes to avoid as the
+/// preferred nodes.
+fn ensure_negative_node_affinity_supported(node: &Node, args: &Args) -> anyhow::Result<()> {
+    let own = gather(node, COMMAND_TIMEOUT);
     for facts in args.nodes.iter().filter_map(|node| node.facts()).chain([&own]) {
         let Some(version) = facts.version.as_ref().map(|version| &version.manager) else { continue };
         let numbers: Vec<u32> = version.split(['.', '-', '~']).map_while(|word| word.parse().ok()).collect();
         ensure!(
             numbers[..] >= [9, 2, 6][..],
-            "nothing was changed: a rule with nodes to avoid needs pve-manager 9.2.6, and {} has {version}. Update it, or name \
-             the nodes that the resources may use",
+            "nothing was changed: a rule with nodes to avoid requires pve-manager 9.2.6, but {} has {version}. \
+             Update that node, or list the nodes that the resources may use instead",
             facts.node
         );
     }
     Ok(())
 }
 
-/// Makes all checks of high availability as it is to be.
-fn look(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
-    let facts = gather(node, TOOL_LIMIT);
+/// Runs all HA checks against the planned configuration.
+fn run_checks(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
+    let facts = gather(node, COMMAND_TIMEOUT);
     let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == args.cluster_name) else {
         let own = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
         bail!("this node is in cluster {own:?}, not in {:?}", args.cluster_name);
@@ -125,20 +127,20 @@ fn look(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
         facts: &facts,
         cluster,
         config: &plan.after,
-        rooms: places::rooms(&args.nodes),
-        timeout: TOOL_LIMIT,
+        capacities: eligibility::capacities(&args.nodes),
+        timeout: COMMAND_TIMEOUT,
     };
     let selection = Selection::ignoring(&args.ignore);
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     if !args.nodes.is_empty() {
-        let listed = cluster.nodes.iter().map(|node| node.name.as_str());
+        let members = cluster.nodes.iter().map(|node| node.name.as_str());
         let is_checked =
             |name: &str| args.nodes.iter().any(|node| node.name == name && node.facts().is_some());
-        let unchecked: Vec<&str> = listed.filter(|name| !is_checked(name)).collect();
-        found.extend(selection.run(OF_ALL_NODES, unchecked.as_slice()));
+        let unchecked: Vec<&str> = members.filter(|name| !is_checked(name)).collect();
+        findings.extend(selection.run(CLUSTER_CHECKS, unchecked.as_slice()));
     }
-    found.extend(selection.run(CHECKS, &subject));
-    Ok(found)
+    findings.extend(selection.run(CHECKS, &subject));
+    Ok(findings)
 }
 
 fn diffs(before: &Config, after: &Config) -> Vec<Diff> {

@@ -1,4 +1,4 @@
-//! High availability is set up over a fake `ha-manager`, which keeps its configuration as the real one does.
+//! Tests of `pve_ha` against a fake `ha-manager` that maintains its configuration like the real one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
-/// `ha-manager` and `pvesh`, as far as they write.
+/// Emulates the `ha-manager` and `pvesh` commands that change the configuration.
 fn manage(machine: &mut Machine, words: &[&str]) {
     let (path, kind, id, rest) = match words {
         ["pvesh", "set", "/cluster/options", "--ha", value] => {
@@ -29,10 +29,10 @@ fn manage(machine: &mut Machine, words: &[&str]) {
         other => panic!("{other:?}"),
     };
     let mut sections = parse(machine.read(path).as_bytes());
-    let there = sections.iter().position(|section| section.id == id).map(|at| sections.remove(at));
+    let existing = sections.iter().position(|section| section.id == id).map(|at| sections.remove(at));
     if let Some(rest) = rest {
         let new = || Section { kind: kind.to_owned(), id: id.to_owned(), values: BTreeMap::new() };
-        let mut section = there.unwrap_or_else(new);
+        let mut section = existing.unwrap_or_else(new);
         for pair in rest.chunks(2) {
             match pair[0] {
                 "--delete" => pair[1].split(',').for_each(|key| drop(section.values.remove(key))),
@@ -44,7 +44,8 @@ fn manage(machine: &mut Machine, words: &[&str]) {
     machine.write(path, render(&sections));
 }
 
-/// A member of a cluster of three with two guests, whose `ha-manager` can refuse everything.
+/// Returns a member of a three-node cluster with two guests, and a flag that makes its `ha-manager` reject every
+/// command.
 fn member() -> (Fake, Arc<AtomicBool>) {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -64,12 +65,12 @@ fn member() -> (Fake, Arc<AtomicBool>) {
         manage(machine, words);
         Some(Ok(Output { code: Some(0), ..Output::default() }))
     });
-    // The first program lets pmxcfs show what follows from the files.
+    // Running any command makes the fake pmxcfs derive its state from the files.
     let _ = gather(&fake.node(), Duration::from_secs(1));
     (fake, refuses)
 }
 
-fn all() -> Value {
+fn full_args() -> Value {
     json!({
         "cluster_name": "oracle",
         "resources": ["vm:100", {"name": "ct:101", "comment": "Müllers – DNS: 100 %", "max_restart": 2}],
@@ -83,40 +84,40 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 }
 
 #[test]
-fn all_of_it_is_set_up_once() {
+fn resources_rules_and_policy_are_applied_once() {
     let (fake, _) = member();
     let before = state(&fake);
-    let foretold = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, all()), true)).unwrap();
-    assert!(foretold.changed);
-    let paths: Vec<_> = foretold.diff.iter().filter_map(|diff| diff.after_header.as_deref()).collect();
+    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_args()), true)).unwrap();
+    assert!(predicted.changed);
+    let paths: Vec<_> = predicted.diff.iter().filter_map(|diff| diff.after_header.as_deref()).collect();
     assert_eq!(paths, [crate::RESOURCES, crate::RULES, formats::pmxcfs::DATACENTER]);
     assert_unchanged(&fake, &before);
 
-    let result = call(&fake, all());
+    let result = call(&fake, full_args());
     let did = json!([
         "set the shutdown policy to migrate",
         "add vm:100",
         "add ct:101 with comment Müllers – DNS: 100 %, max_restart 2",
-        "add rule apart: ct:101, vm:100 on a node each"
+        "add rule apart: ct:101, vm:100 on separate nodes"
     ]);
     assert_eq!(result["did"], did, "{result:?}");
-    let trail = std::fs::read_to_string(fake.path("/var/log/pve-cluster-audit.jsonl")).unwrap();
-    assert!(trail.contains("\"high_availability\""), "{trail}");
-    let again = call(&fake, all());
+    let audit_log = std::fs::read_to_string(fake.path("/var/log/pve-cluster-audit.jsonl")).unwrap();
+    assert!(audit_log.contains("\"high_availability\""), "{audit_log}");
+    let again = call(&fake, full_args());
     assert_eq!(
         (&again["changed"], &again["msg"]),
-        (&json!(false), &json!("high availability is as configured"))
+        (&json!(false), &json!("the HA configuration is up to date"))
     );
 }
 
 #[test]
-fn a_plan_that_would_not_work_changes_nothing() {
+fn plan_that_would_not_work_is_refused_without_changes() {
     let cases: [(&str, Value, &str); 4] = [
-        ("resources", json!(["vm:100", "vm:777"]), "[ERROR ha-rules] there is no guest vm:777"),
+        ("resources", json!(["vm:100", "vm:777"]), "[ERROR ha-rules] guest vm:777 does not exist"),
         (
             "rules",
             json!([{"name": "a1", "resources": ["vm:100"], "nodes": ["pve9"]}]),
-            "names pve9, which is not in the cluster",
+            "refers to pve9, which is not in the cluster",
         ),
         (
             "nodes",
@@ -126,18 +127,18 @@ fn a_plan_that_would_not_work_changes_nothing() {
         (
             "resources",
             json!(["vm:100", "ct:101", "vm:102"]),
-            "vm:102 can't start on pve1, pve2 without scsi0 on local",
+            "vm:102 cannot start on pve1, pve2 without scsi0 on local",
         ),
     ];
     for (key, value, text) in cases {
         let (fake, _) = member();
         fake.machine().put_guest(102, "qemu", "pve3", "scsi0: local:102/a.qcow2\n");
         let before = state(&fake);
-        let mut args = all();
+        let mut args = full_args();
         args[key] = value;
         let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
         assert!(
-            msg.starts_with("nothing was changed: high availability would not work\n") && msg.contains(text),
+            msg.starts_with("nothing was changed: HA would not work\n") && msg.contains(text),
             "{msg}"
         );
         assert_unchanged(&fake, &before);
@@ -145,15 +146,15 @@ fn a_plan_that_would_not_work_changes_nothing() {
 }
 
 #[test]
-fn what_makes_no_sense_is_reported_before_anything_is_looked_at() {
+fn invalid_arguments_are_reported_before_the_node_is_inspected() {
     let (fake, _) = member();
     for (key, value, text) in [
         ("resources", json!(["100"]), "\"100\" is not a resource"),
-        ("resources", json!(["vm:100", "vm:100"]), "named twice"),
-        ("resources", json!([{"name": "vm:100", "state": "absent"}]), "rule apart names it"),
+        ("resources", json!(["vm:100", "vm:100"]), "specified more than once"),
+        ("resources", json!([{"name": "vm:100", "state": "absent"}]), "rule apart refers to it"),
         ("rules", json!([{"name": "a1", "resources": ["vm:100"]}]), "needs either nodes"),
     ] {
-        let mut args = all();
+        let mut args = full_args();
         args[key] = value;
         let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
         assert!(msg.contains(text), "{msg}");
@@ -161,23 +162,23 @@ fn what_makes_no_sense_is_reported_before_anything_is_looked_at() {
 }
 
 #[test]
-fn a_check_that_is_ignored_is_a_warning_and_taking_away_needs_none() {
+fn failed_check_is_only_a_warning_when_ignored_or_when_removing_resources() {
     let (fake, _) = member();
     fake.machine().units.remove("watchdog-mux.service");
-    let mut args = all();
+    let mut args = full_args();
     assert_eq!(call(&fake, args.clone())["failed"], true);
     args["ignore"] = json!(["ha-services"]);
-    let done = call(&fake, args);
-    let warnings = done["warnings"].to_string();
+    let result = call(&fake, args);
+    let warnings = result["warnings"].to_string();
     assert!(warnings.contains("ignored: [ERROR ha-services] watchdog-mux is not installed"), "{warnings}");
-    let gone = json!([{"name": "vm:100", "state": "absent"}, {"name": "ct:101", "state": "absent"}]);
-    let done = call(&fake, json!({"cluster_name": "oracle", "resources": gone}));
-    assert_eq!(done["did"], json!(["remove vm:100", "remove ct:101"]), "{done:?}");
-    assert!(done["warnings"].to_string().contains("[ERROR ha-services]"));
+    let removed = json!([{"name": "vm:100", "state": "absent"}, {"name": "ct:101", "state": "absent"}]);
+    let result = call(&fake, json!({"cluster_name": "oracle", "resources": removed}));
+    assert_eq!(result["did"], json!(["remove vm:100", "remove ct:101"]), "{result:?}");
+    assert!(result["warnings"].to_string().contains("[ERROR ha-services]"));
 }
 
 #[test]
-fn what_was_not_written_is_reported_whatever_ha_manager_ends_with() {
+fn unapplied_change_is_reported_regardless_of_the_exit_code() {
     let (fake, refuses) = member();
     refuses.store(true, Ordering::SeqCst);
     let msg = call(&fake, json!({"cluster_name": "oracle", "resources": ["vm:100"]}))["msg"].to_string();
@@ -185,17 +186,17 @@ fn what_was_not_written_is_reported_whatever_ha_manager_ends_with() {
 }
 
 #[test]
-fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
-    let (whole, _) = member();
-    call(&whole, all());
-    let wanted = state(&whole);
+fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
+    let (uninterrupted, _) = member();
+    call(&uninterrupted, full_args());
+    let expected = state(&uninterrupted);
     for number in 1.. {
         let (fake, _) = member();
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, all()))).is_some() {
+        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, full_args()))).is_some() {
             assert!(number > 4);
             break;
         }
-        let result = call(&fake, all());
+        let result = call(&fake, full_args());
         assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
         let text = |state: &BTreeMap<std::path::PathBuf, String>| -> Vec<String> {
             state
@@ -204,17 +205,17 @@ fn killed_at_any_program_the_next_run_ends_as_one_that_was_not() {
                 .map(|(_, text)| text.clone())
                 .collect()
         };
-        assert_eq!(text(&state(&fake)), text(&wanted), "killed at {number}");
+        assert_eq!(text(&state(&fake)), text(&expected), "killed at {number}");
     }
 }
 
 #[test]
-fn nodes_to_avoid_are_not_given_to_a_manager_that_would_prefer_them() {
+fn negative_node_affinity_is_refused_on_an_older_manager() {
     let (fake, _) = member();
     let rule = json!({"name": "away", "resources": ["vm:100"], "nodes": ["pve2"], "affinity": "negative"});
     let args = json!({"cluster_name": "oracle", "resources": ["vm:100"], "rules": [rule]});
     let call = || fields(run_module(run, &fake.node(), &invocation(&MODULE, args.clone())));
-    assert!(call()["msg"].as_str().unwrap().contains("needs pve-manager 9.2.6, and pve1 has 9.1.10"));
+    assert!(call()["msg"].as_str().unwrap().contains("requires pve-manager 9.2.6, but pve1 has 9.1.10"));
     let packages = fake.machine().read("/var/lib/dpkg/status");
     fake.write("/var/lib/dpkg/status", packages.replace("9.1.10", "9.2.11"));
     assert_eq!(call()["did"][1], "add rule away: vm:100 preferably not on pve2");

@@ -1,4 +1,4 @@
-//! `pve_ha_disarm`: has high availability rest while quorum is at stake, and arms it again.
+//! `pve_ha_disarm`: disarms HA while quorum is at risk, and rearms it afterwards.
 
 pub mod spec;
 
@@ -14,18 +14,18 @@ use tools::names;
 use crate::disarm::{self, Disarmed};
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = match args.state {
-        State::Present => rest(node, is_check, &args, &mut steps),
-        State::Absent => arm(node, is_check, &args, &mut steps),
+    let result = match args.state {
+        State::Present => disarm_ha(node, is_check, &args, &mut steps),
+        State::Absent => rearm_ha(node, is_check, &args, &mut steps),
     };
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }
 
 fn entry(args: &Args, operation: &str, duration: f64) -> Entry {
@@ -37,14 +37,15 @@ fn entry(args: &Args, operation: &str, duration: f64) -> Entry {
     }
 }
 
-fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    // A reset that was interrupted leaves pmxcfs stopped, and the task after this one finishes it.
+    // An interrupted reset leaves pmxcfs stopped. This task must not fail in that case, because the next task finishes
+    // the reset.
     let is_leaving =
         !node.is_pmxcfs_mounted() && operation::unfinished(node)?.is_some_and(|journal| journal.kind == "reset");
     let conf = if is_leaving { None } else { observe::shared_conf(node)? };
     let Some(conf) = conf else {
-        return Ok(Outcome::unchanged("this node is not in a cluster, and has no quorum to lose")
+        return Ok(Outcome::unchanged("this node is not in a cluster, so it cannot lose quorum")
             .with("disarmed", false));
     };
     let cluster = conf.cluster_name().unwrap_or_default();
@@ -56,26 +57,26 @@ fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::
     if is_check {
         let is_needed = disarm::is_needed(node)?;
         let text = match is_needed {
-            true => "high availability would be disarmed",
-            false => "no node would reset itself without quorum",
+            true => "HA would be disarmed",
+            false => "no node would fence itself if quorum were lost",
         };
         return Ok(Outcome::new(is_needed, text).with("disarmed", false));
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let ended =
+    let result =
         steps.attempt(node, "disarm high availability", || disarm::disarm(node, args.lifetime, deadline));
-    let outcome = match ended {
+    let outcome = match result {
         Ok(Disarmed::NotNeeded) => {
-            let text = "no node would reset itself without quorum";
+            let text = "no node would fence itself if quorum were lost";
             return Ok(Outcome::unchanged(text).with("disarmed", false));
         }
-        Ok(Disarmed::ByOthers) => {
-            let text = "somebody else has disarmed high availability, and must arm it again";
+        Ok(Disarmed::Externally) => {
+            let text = "HA was already disarmed outside this collection and will not be rearmed automatically";
             return Ok(Outcome::unchanged(text).with("disarmed", true));
         }
-        Ok(Disarmed::Ours) => {
-            let text = format!("high availability is disarmed, for {} s at most", args.lifetime);
+        Ok(Disarmed::ByCollection) => {
+            let text = format!("HA is disarmed for at most {} s", args.lifetime);
             Ok(Outcome::changed(text).with("disarmed", true))
         }
         Err(error) => Err(error),
@@ -84,27 +85,28 @@ fn rest(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::
     args.audit.record_result(node, entry, outcome, &mut steps.warnings)
 }
 
-fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn rearm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     if is_check {
         let is_due = disarm::is_due(node);
-        let text = if is_due { "high availability would be armed" } else { "it was not disarmed from here" };
+        let text = if is_due { "HA would be rearmed" } else { "HA is not disarmed by this collection" };
         return Ok(Outcome::new(is_due, text).with("disarmed", is_due));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    // An audit trail that takes no line is no reason to leave it disarmed.
+    // The audit log is not checked first, because an unwritable log is no reason to leave HA disarmed.
     let has_armed = steps.attempt(node, "arm high availability", || disarm::arm(node, deadline))?;
-    // The node's timer or an administrator may have armed it before this task.
-    let frozen = disarm::left_frozen(node)
+    // Check for frozen resources in any case, because the node's timer or an administrator may have armed HA before
+    // this task.
+    let frozen = disarm::frozen_warning(node)
         .unwrap_or_else(|error| Some(format!("cannot check for frozen HA resources: {error:#}")));
     steps.warnings.extend(frozen);
     if !has_armed {
-        return Ok(Outcome::unchanged("it was not disarmed from here").with("disarmed", false));
+        return Ok(Outcome::unchanged("HA is not disarmed by this collection").with("disarmed", false));
     }
     let entry =
         Entry { result: "succeeded".to_owned(), ..entry(args, "arm_high_availability", steps.elapsed(node)) };
     module_support::audit::record_or_warn(node, entry, &mut steps.warnings);
-    Ok(Outcome::changed("high availability is armed again").with("disarmed", false))
+    Ok(Outcome::changed("HA has been rearmed").with("disarmed", false))
 }
 
 #[cfg(test)]

@@ -1,27 +1,28 @@
-//! The table of `pve_ha_disarm`.
+//! The options, return values and documentation of `pve_ha_disarm`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) releases all watchdogs of the cluster. V(absent) arms high availability again where this module
-    /// disarmed it.
+    /// V(present) disarms HA, which releases all watchdogs in the cluster. V(absent) rearms HA if this module disarmed
+    /// it.
     #[option(default = "present")]
     pub state: State,
-    /// Seconds after which the node arms high availability by itself, in case the controller dies.
+    /// The number of seconds after which the node rearms HA automatically, in case the controller fails.
     #[option(default = 900, range = 10..=3600)]
     pub lifetime: u64,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds until all watchdogs are released, or the manager is armed. It checks every 10 seconds.
+    /// Timeout in seconds for all watchdogs to be released, or for the manager to be armed. The manager processes
+    /// commands every 10 seconds.
     #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -33,41 +34,46 @@ pub enum State {
     Absent,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says whether there is anything to disarm or to arm."],
+    check_mode_details: &["Reports whether HA would be disarmed or rearmed."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("disarmed", Kind::Bool, &["Whether high availability is disarmed now."]),
+        Ret::new("disarmed", Kind::Bool, &["Whether HA is disarmed after the task."]),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "Guests keep running where they are, and none is started elsewhere meanwhile (C(ha-manager crm-command disarm-ha freeze)).",
-        "The node that disarms also arms: at the end of O(lifetime) and after a reboot, as soon as there is quorum and no operation of \
-         this collection runs there. Any other member arms with O(state=absent) too.",
-        "If a member with resources goes offline meanwhile, high availability stays disarmed until it is back, or until you arm it. Its \
-         resources then stay frozen: O(state=absent) warns of them, and says how to recover them.",
-        "A node in no cluster has no quorum to lose, and is left as it is.",
-        "Needs pve-ha-manager 5.1.3 on every node. Where somebody else has disarmed high availability, it stays so.",
+        "While HA is disarmed, guests keep running on their nodes, and no guest is recovered on another node \
+         (C(ha-manager crm-command disarm-ha freeze)).",
+        "The node that disarms HA also rearms it when O(lifetime) expires or after a reboot, as soon as the cluster \
+         has quorum and no operation of this collection is running on that node. Any other member can also rearm HA \
+         with O(state=absent).",
+        "If a member with HA resources goes offline while HA is disarmed, HA stays disarmed until that member \
+         returns or you arm HA manually. In the latter case, its resources stay frozen. O(state=absent) warns about \
+         them and explains how to recover them.",
+        "A standalone node cannot lose quorum and is left unchanged.",
+        "Requires pve-ha-manager 5.1.3 or later on every node. If HA was disarmed outside this collection, it stays \
+         disarmed.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_ha", "Sets up high availability."),
-        SeeAlso::Module("sddc.pve.pve_cluster_reset", "Refuses while losing quorum would reset the node."),
+        SeeAlso::Module("sddc.pve.pve_ha", "Configures HA resources and rules."),
+        SeeAlso::Module("sddc.pve.pve_cluster_reset", "Refuses to run while a loss of quorum would fence the node."),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_ha_disarm",
-        "Disarm high availability of a Proxmox VE cluster for a while",
+        "Temporarily disarm high availability in a Proxmox VE cluster",
         &[
-            "Releases all watchdogs of high availability before quorum may be lost, so that no node resets itself, and arms it again.",
+            "Releases all high availability (HA) watchdogs before an operation that may cause a loss of quorum, so \
+             that no node fences itself, and rearms HA afterwards.",
         ],
     )
 };
@@ -76,7 +82,7 @@ const EXAMPLES: &str = r"- name: Disarm high availability
   sddc.pve.pve_ha_disarm:
     cluster_name: sddc-cluster
 
-- name: Arm it again
+- name: Rearm high availability
   sddc.pve.pve_ha_disarm:
     cluster_name: sddc-cluster
     state: absent

@@ -1,4 +1,4 @@
-//! High availability is disarmed over a manager that takes up commands when somebody lets time pass.
+//! Tests of `pve_ha_disarm` against a fake HA manager that processes the commands to disarm and arm HA.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ fn manage(machine: &mut Machine, words: &[&str]) {
     machine.write(LRM, json!({"mode": "active", "state": lrm}).to_string());
 }
 
-/// A member that would reset itself.
+/// Returns a member with an active watchdog, which would fence itself without quorum.
 fn member() -> Fake {
     let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.write(
@@ -46,7 +46,7 @@ fn member() -> Fake {
             Ok(Output { code: Some(0), ..Output::default() })
         })
     });
-    seen(&fake);
+    refresh(&fake);
     fake
 }
 
@@ -64,19 +64,19 @@ fn is_clean(fake: &Fake) -> bool {
     !fake.path(HA_DISARMED).exists() && !fake.path(&ARM.path("service")).exists() && !timer.exists()
 }
 
-/// Has the other member go, and with it quorum, or come back.
-fn quorate(fake: &Fake, is_quorate: bool) {
+/// Takes the other member offline, which loses quorum, or brings it back online.
+fn set_quorate(fake: &Fake, is_quorate: bool) {
     fake.machine().online = if is_quorate { None } else { Some(BTreeSet::new()) };
-    seen(fake);
+    refresh(fake);
 }
 
-/// Any program makes pmxcfs show the new state.
-fn seen(fake: &Fake) {
+/// Runs a command, which makes the fake pmxcfs show the new state.
+fn refresh(fake: &Fake) {
     let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
 }
 
 #[test]
-fn it_is_disarmed_and_armed_once_and_nothing_is_left() {
+fn disarming_and_rearming_leaves_nothing_behind() {
     let fake = member();
     let before = state(&fake);
     let args = invocation(&MODULE, json!({"cluster_name": "oracle"}));
@@ -92,7 +92,7 @@ fn it_is_disarmed_and_armed_once_and_nothing_is_left() {
 }
 
 #[test]
-fn what_somebody_else_disarmed_stays_so() {
+fn externally_disarmed_ha_stays_disarmed() {
     let fake = member();
     manage(&mut fake.machine(), &["crm-command", "disarm-ha", "freeze"]);
     assert_eq!(call(&fake, "present")["disarmed"], true);
@@ -101,7 +101,7 @@ fn what_somebody_else_disarmed_stays_so() {
 }
 
 #[test]
-fn an_old_manager_is_refused_before_anything_changes_and_says_how_to_do_it_by_hand() {
+fn old_manager_is_refused_without_changes_and_with_manual_instructions() {
     let fake = member();
     fake.write(
         "/var/lib/dpkg/status",
@@ -114,7 +114,7 @@ fn an_old_manager_is_refused_before_anything_changes_and_says_how_to_do_it_by_ha
 }
 
 #[test]
-fn without_a_cluster_or_resources_nothing_is_done() {
+fn nothing_is_done_without_a_cluster_or_resources() {
     let alone = Fake::standalone("pve1", "10.88.0.11");
     let unused = member();
     unused.write("/etc/pve/ha/resources.cfg", "");
@@ -127,58 +127,58 @@ fn without_a_cluster_or_resources_nothing_is_done() {
 }
 
 #[test]
-fn a_manager_that_does_not_disarm_is_named_and_the_command_is_undone() {
+fn failure_to_disarm_is_reported_and_rolled_back() {
     let fake = member();
     fake.on(|_, cmd| {
         (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))
     });
     let result = call(&fake, "present");
     let msg = result["msg"].as_str().unwrap();
-    assert!(msg.contains("armed as before") && msg.contains("held on pve1"), "{msg}");
+    assert!(msg.contains("armed as before") && msg.contains("still active on pve1"), "{msg}");
     assert!(fake.calls().iter().any(|line| line == "ha-manager crm-command arm-ha"));
     assert!(is_clean(&fake));
 }
 
 #[test]
-fn a_run_that_was_cut_off_is_taken_up_without_quorum_and_armed_with_it() {
+fn interrupted_run_is_resumed_without_quorum_and_rearmed_once_quorum_returns() {
     let fake = member();
     call(&fake, "present");
-    quorate(&fake, false);
+    set_quorate(&fake, false);
     let result = call(&fake, "absent");
     let msg = result["msg"].as_str().unwrap();
-    assert!(msg.contains("tries again") && msg.contains("quorum"), "{msg}");
-    assert!(fake.machine().is_active("sddc-pve-arm-ha.service"), "nobody tries again");
-    // The next run: the unit must not arm in its midst.
+    assert!(msg.contains("retries every") && msg.contains("quorum"), "{msg}");
+    assert!(fake.machine().is_active("sddc-pve-arm-ha.service"), "the unit that retries is not running");
+    // The unit must not rearm HA during the next run.
     assert_eq!(call(&fake, "present")["disarmed"], true);
-    assert!(!fake.machine().is_active("sddc-pve-arm-ha.service"), "it would arm meanwhile");
-    quorate(&fake, true);
+    assert!(!fake.machine().is_active("sddc-pve-arm-ha.service"), "the unit could rearm HA during the run");
+    set_quorate(&fake, true);
     arm_as_unit(&fake.node()).unwrap();
     assert!(!is_disarmed(&fake) && is_clean(&fake));
 }
 
 #[test]
-fn without_quorum_a_node_that_would_reset_itself_is_refused() {
+fn disarming_is_refused_on_an_armed_node_without_quorum() {
     let fake = member();
-    quorate(&fake, false);
+    set_quorate(&fake, false);
     let msg = call(&fake, "present")["msg"].as_str().unwrap().to_owned();
     assert!(msg.contains("no quorum") && msg.contains("sddc.pve.recover"), "{msg}");
     assert!(is_clean(&fake));
 }
 
 #[test]
-fn at_boot_the_unit_waits_for_the_shared_files() {
+fn unit_waits_for_pmxcfs_at_boot() {
     let fake = member();
     call(&fake, "present");
     fake.machine().stop("pve-cluster.service");
     arm_as_unit(&fake.node()).unwrap_err();
-    assert!(fake.path(&ARM.path("service")).exists(), "nobody arms it any more");
+    assert!(fake.path(&ARM.path("service")).exists(), "the unit was removed before HA was rearmed");
     fake.machine().start("pve-cluster.service");
     arm_as_unit(&fake.node()).unwrap();
     assert!(!is_disarmed(&fake) && is_clean(&fake));
 }
 
 #[test]
-fn the_unit_waits_for_the_end_of_an_operation() {
+fn unit_waits_for_a_running_operation() {
     let fake = member();
     call(&fake, "present");
     let unit = |active: &str| fake::FakeUnit { active: active.into(), enabled: String::new() };
@@ -188,16 +188,16 @@ fn the_unit_waits_for_the_end_of_an_operation() {
 }
 
 #[test]
-fn killed_at_any_program_it_is_armed_again() {
+fn ha_is_rearmed_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
         let args = invocation(&MODULE, json!({"cluster_name": "oracle"}));
-        let is_over = killed_at(&fake, number, |node| run_module(run, node, &args)).is_some();
-        // What the unit runs in time, or at the next boot.
-        assert!(!is_disarmed(&fake) || ARM.is_scheduled(&fake.node()), "killed at {number}, nobody arms it");
+        let is_finished = killed_at(&fake, number, |node| run_module(run, node, &args)).is_some();
+        // Disarmed HA must always have the unit installed, which runs when the timer expires or at the next boot.
+        assert!(!is_disarmed(&fake) || ARM.is_scheduled(&fake.node()), "killed at {number}: rearming is not scheduled");
         arm_as_unit(&fake.node()).unwrap();
         assert!(!is_disarmed(&fake) && is_clean(&fake), "killed at {number}");
-        if is_over {
+        if is_finished {
             assert!(number > 3);
             break;
         }
@@ -205,7 +205,7 @@ fn killed_at_any_program_it_is_armed_again() {
 }
 
 #[test]
-fn it_stays_disarmed_while_a_member_that_may_run_its_guests_is_cut_off() {
+fn ha_stays_disarmed_while_a_member_with_resources_is_offline() {
     let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
     conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
@@ -214,22 +214,22 @@ fn it_stays_disarmed_while_a_member_that_may_run_its_guests_is_cut_off() {
         fake.write("/etc/pve/corosync.conf", conf.render());
         fake.write("/etc/corosync/corosync.conf", conf.render());
         fake.write("/etc/pve/.vmlist", json!({"ids": {"100": {"node": home, "type": "qemu"}}}).to_string());
-        seen(&fake);
+        refresh(&fake);
         assert_eq!(call(&fake, "present")["changed"], true);
         fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
-        seen(&fake);
+        refresh(&fake);
         let result = call(&fake, "absent");
         assert_eq!(!is_disarmed(&fake), is_armed, "{result:?}");
-        assert_eq!(result["msg"].to_string().contains("pve3 went offline without a watchdog"), !is_armed);
+        assert_eq!(result["msg"].to_string().contains("pve3 went offline without an active watchdog"), !is_armed);
         fake.machine().online = None;
-        seen(&fake);
+        refresh(&fake);
         call(&fake, "absent");
         assert!(!is_disarmed(&fake));
     }
 }
 
 #[test]
-fn resources_that_stay_frozen_after_arming_are_reported_with_what_recovers_them() {
+fn resources_still_frozen_after_arming_are_reported_with_a_remedy() {
     let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
     conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
@@ -238,10 +238,10 @@ fn resources_that_stay_frozen_after_arming_are_reported_with_what_recovers_them(
     fake.write("/etc/corosync/corosync.conf", conf.render());
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve3", "type": "qemu"}}}"#);
     fake.write(MANAGER, r#"{"service_status": {"vm:100": {"node": "pve3", "state": "freeze"}}}"#);
-    seen(&fake);
+    refresh(&fake);
     call(&fake, "present");
     fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
-    seen(&fake);
+    refresh(&fake);
     let refusal = call(&fake, "absent")["msg"].to_string();
     assert!(refusal.contains("arm-ha") && refusal.contains("--state ignored"), "{refusal}");
 
@@ -257,6 +257,6 @@ fn resources_that_stay_frozen_after_arming_are_reported_with_what_recovers_them(
         "{}",
         warnings()
     );
-    quorate(&fake, true);
+    set_quorate(&fake, true);
     assert_eq!(warnings(), "");
 }

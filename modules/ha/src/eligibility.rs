@@ -1,0 +1,289 @@
+//! Determines whether a guest can run on a given node, both for a migration and for HA recovery after its node has
+//! failed. A requirement is not checked if the node has not reported the relevant facts.
+
+use std::collections::BTreeMap;
+
+use formats::guest_config::{GuestConfig, IdMap, Volume};
+use formats::inventory::DesiredNode;
+use formats::mappings::Mappings;
+use formats::replication::{self, Job};
+use formats::capacity::NodeCapacity;
+use formats::{processor, storages};
+use host::Node;
+use tools::guests::Kind;
+
+/// What each node can offer to guests, according to the cluster configuration and the node's own facts.
+#[derive(Clone, Debug, Default)]
+pub struct NodeCapabilities {
+    /// The content of `storage.cfg`.
+    pub storages: String,
+    /// The replication jobs.
+    pub jobs: Vec<Job>,
+    /// The resource mappings, which give a device or directory the same name on all nodes.
+    pub mappings: Mappings,
+    /// The capacity that each node has reported, by node name.
+    pub capacities: BTreeMap<String, NodeCapacity>,
+}
+
+/// A guest and the node on which it is located.
+#[derive(Clone, Copy, Debug)]
+pub struct HostedGuest<'a> {
+    /// The guest ID.
+    pub vmid: u32,
+    /// Whether the guest is a VM or a container.
+    pub kind: Kind,
+    /// The guest's configuration.
+    pub config: &'a GuestConfig,
+    /// The node on which the guest is located.
+    pub home: &'a str,
+}
+
+/// Extracts the capacity of each node from the facts in a module's arguments. Nodes without facts are omitted.
+pub fn capacities(nodes: &[DesiredNode]) -> BTreeMap<String, NodeCapacity> {
+    nodes.iter().filter_map(|node| Some((node.name.clone(), NodeCapacity::from(node.facts()?)))).collect()
+}
+
+impl NodeCapabilities {
+    /// Reads the storages, replication jobs and mappings from the cluster configuration.
+    pub fn read(node: &Node, capacities: BTreeMap<String, NodeCapacity>) -> anyhow::Result<Self> {
+        Ok(Self {
+            storages: observe::storage_list(node)?,
+            jobs: observe::replicas::jobs(node)?,
+            mappings: observe::mappings(node)?,
+            capacities,
+        })
+    }
+
+    /// Returns what `node` lacks to accept the guest in a migration that also copies its local disks.
+    pub fn missing_for_migration(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
+        let config = guest.config;
+        // A storage that is also missing on the guest's own node prevents migration to any node, so it is not reported
+        // here.
+        let used = config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.home).is_some());
+        let mut missing: Vec<String> = used.filter_map(|id| self.missing_storage(id, node)).collect();
+        let devices = config.devices.iter().filter(|device| {
+            (self.mappings.for_device(device).is_some() || self.has_device(device, guest.home))
+                && !self.has_device(device, node)
+        });
+        missing.extend(devices.cloned());
+        missing.extend(self.missing_cpu_features(guest, guest.home, node));
+        missing.extend(self.missing_in_both_cases(guest, node));
+        missing
+    }
+
+    /// Returns what `node` lacks to start the guest after the guest's own node has failed. Disks and devices are
+    /// identified by their configuration keys.
+    pub fn missing_for_recovery(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
+        let config = guest.config;
+        let mut missing: Vec<String> =
+            config.volumes.iter().filter_map(|volume| self.missing_volume(guest, volume, node)).collect();
+        let devices = config.devices.iter().filter(|device| !self.has_device(device, node));
+        missing.extend(devices.map(|device| format!("{device} (local to {})", guest.home)));
+        missing.extend(self.missing_snippets(guest, node));
+        missing.extend(self.missing_in_both_cases(guest, node));
+        missing
+    }
+
+    /// Returns the cloud-init snippets that `node` lacks. A VM can migrate to such a node, but cannot be restarted
+    /// there (PVE/QemuServer.pm, `vm_start_nolock`).
+    pub fn missing_snippets(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
+        let has_drive = guest.config.volumes.iter().any(|volume| volume.is_regenerated);
+        let snippets = guest.config.snippets.iter().filter(|file| has_drive && !self.has_snippet(file, node));
+        snippets.cloned().collect()
+    }
+
+    /// Returns the CPU features that a VM with a passed-through host CPU would lose by migrating between the two nodes.
+    pub fn missing_cpu_features(&self, guest: HostedGuest<'_>, from: &str, to: &str) -> Option<String> {
+        let model = Some(&guest.config.cpu_type).filter(|model| processor::is_passed_through(model))?;
+        let cpu_of = |node: &str| self.capacities.get(node)?.processor.as_deref();
+        processor::missing_for_migration(model, cpu_of(from)?, cpu_of(to)?)
+    }
+
+    /// Returns whether a job replicates the guest's disks to `node`.
+    pub fn has_replica(&self, guest: HostedGuest<'_>, node: &str) -> bool {
+        replication::job_to(&self.jobs, guest.vmid, node).is_some()
+    }
+
+    /// Describes the problem with the job that replicates the guest to `node`, if there is one.
+    pub fn replication_problem(&self, guest: HostedGuest<'_>, node: &str) -> Option<String> {
+        let job = replication::job_to(&self.jobs, guest.vmid, node)?;
+        let problem = self.capacities.get(guest.home)?.stale_replicas.get(&job.id)?;
+        Some(format!("replication job {} {problem}", job.id))
+    }
+
+    /// Returns whether a storage is shared, or `None` if it is not enabled on `node`.
+    pub fn is_shared(&self, id: &str, node: &str) -> Option<bool> {
+        storages::used_by(&self.storages, node).into_iter().find(|(own, _)| own == id).map(|(_, is_shared)| is_shared)
+    }
+
+    /// Returns whether `node` has the device under the same mapping name or path.
+    pub fn has_device(&self, device: &str, node: &str) -> bool {
+        let path = device.strip_prefix("lxc.mount.entry: ").or_else(|| device.strip_prefix("args: "));
+        match self.mappings.for_device(device) {
+            Some(mapped) => mapped.is_available_on(node),
+            None => path.is_some_and(|path| storages::is_shared_path(&self.storages, node, path)),
+        }
+    }
+
+    fn missing_in_both_cases(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
+        let (config, unreported) = (guest.config, NodeCapacity::default());
+        let capacity = self.capacities.get(node).unwrap_or(&unreported);
+        let has = |bridge: &&String| capacity.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
+        let mut missing: Vec<String> = config.bridges.iter().filter(|bridge| !has(bridge)).cloned().collect();
+        missing.extend(config.hook_script.iter().filter(|script| !self.has_snippet(script, node)).cloned());
+        missing.extend(
+            capacity.processor.as_ref().and_then(|own| processor::missing_for_cpu_type(&config.cpu_type, own)),
+        );
+        // Proxmox VE does not start a VM with more CPUs than the node has (PVE/QemuServer.pm, `config_to_command`).
+        let cpus = capacity.cpus.filter(|cpus| guest.kind == Kind::Qemu && *cpus < config.cpus);
+        missing.extend(cpus.map(|cpus| format!("{} CPUs (the node has {cpus})", config.cpus)));
+        missing.extend(self.missing_id_range(guest, capacity));
+        missing
+    }
+
+    fn missing_storage(&self, id: &str, node: &str) -> Option<String> {
+        if self.is_shared(id, node).is_none() {
+            return Some(format!("storage {id}"));
+        }
+        let active = self.capacities.get(node)?.storages.as_ref()?;
+        (!active.contains_key(id)).then(|| format!("storage {id} (not active on that node)"))
+    }
+
+    fn missing_volume(&self, guest: HostedGuest<'_>, volume: &Volume, node: &str) -> Option<String> {
+        let name = format!("{} on {}", volume.key, volume.storage);
+        let Some(is_shared) = self.is_shared(&volume.storage, node) else { return Some(name) };
+        if self.missing_storage(&volume.storage, node).is_some() {
+            return Some(format!("{name} (the storage is not active on that node)"));
+        }
+        match (is_shared || volume.is_regenerated, volume.is_replicated && self.has_replica(guest, node)) {
+            (true, _) => None,
+            (false, true) => self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})")),
+            (false, false) => Some(name),
+        }
+    }
+
+    fn has_snippet(&self, volume: &str, node: &str) -> bool {
+        let storage = volume.split(':').next().unwrap_or_default();
+        let own = self.capacities.get(node).and_then(|capacity| capacity.snippets.as_ref());
+        self.missing_storage(storage, node).is_none()
+            && (self.is_shared(storage, node) == Some(true)
+                || own.is_none_or(|files| files.iter().any(|file| file == volume)))
+    }
+
+    /// Returns the first subordinate ID range that the guest needs and the node lacks. A container does not start
+    /// without it (newuidmap(1)).
+    fn missing_id_range(&self, guest: HostedGuest<'_>, capacity: &NodeCapacity) -> Option<String> {
+        let (own, other) = (self.capacities.get(guest.home)?.id_ranges.as_ref()?, capacity.id_ranges.as_ref()?);
+        let missing =
+            guest.config.id_maps.iter().find(|map| is_within(map, own) && !is_within(map, other))?;
+        let file = if missing.kind == 'g' { "/etc/subgid" } else { "/etc/subuid" };
+        Some(format!("root:{}:{} in {file}", missing.first, missing.count))
+    }
+}
+
+/// Returns whether the ranges, such as `u:100000:65536`, together cover all IDs of the map.
+fn is_within(map: &IdMap, ranges: &[String]) -> bool {
+    let ranges = || {
+        ranges.iter().filter_map(|range| {
+            let (first, count) = range.strip_prefix(map.kind)?.strip_prefix(':')?.split_once(':')?;
+            let first: u64 = first.parse().ok()?;
+            Some(first..first.saturating_add(count.parse().ok()?))
+        })
+    };
+    let (mut next, end) = (map.first, map.first.saturating_add(map.count));
+    while next < end {
+        let Some(range) = ranges().find(|range| range.contains(&next)) else { return false };
+        next = range.end;
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use formats::guest_config::parse;
+    use formats::capacity::StorageSpace;
+
+    use super::*;
+
+    /// Returns a cluster in which pve2 has all storages except `near`, and a replica of guest 100.
+    fn capabilities() -> NodeCapabilities {
+        let storages = "dir: local\n\tpath /a\n\nzfspool: tank\n\tpool tank\n\nnfs: nas\n\tserver x\n\nnfs: near\n\tserver x\n\tnodes \
+                        pve1\n";
+        let mappings = Mappings {
+            pci: "gpu\n\tmap id=10de:2204,node=pve1,path=0000:01:00.0\n\tmap id=10de:2204,node=pve2,path=0000:02:00.0\n\nnic\n\tmap \
+             id=8086:1,node=pve1,path=0000:03:00.0\n"
+                .into(),
+            directory: "data\n\tmap node=pve2,path=/srv\n".into(),
+            ..Mappings::default()
+        };
+        let jobs =
+            replication::jobs(b"local: 100-0\n\ttarget pve2\n\nlocal: 101-0\n\tdisable\n\ttarget pve2\n");
+        NodeCapabilities { storages: storages.to_owned(), jobs, mappings, capacities: BTreeMap::new() }
+    }
+
+    fn missing(capabilities: &NodeCapabilities, vmid: u32, config: &str) -> Vec<String> {
+        capabilities
+            .missing_for_recovery(HostedGuest { vmid, kind: Kind::Qemu, config: &parse(config), home: "pve1" }, "pve2")
+    }
+
+    #[test]
+    fn storages_and_devices_local_to_the_guests_node_are_missing() {
+        let everywhere = "scsi0: nas:100/a.qcow2\nscsi1: tank:vm-100-disk-1\nide2: nas:iso/a.iso,media=cdrom\nide3: \
+                          local:100/vm-100-cloudinit\nhostpci0: mapping=gpu,pcie=1\nvirtiofs0: dirid=data\n";
+        assert_eq!(missing(&capabilities(), 100, everywhere), [""; 0]);
+        let own = "scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n";
+        assert_eq!(
+            missing(&capabilities(), 100, own),
+            [
+                "scsi0 on near",
+                "hostpci0: 0000:01:00.0 (local to pve1)",
+                "hostpci1: mapping=nic (local to pve1)",
+                "usb0: host=1-2 (local to pve1)"
+            ]
+        );
+    }
+
+    #[test]
+    fn replication_does_not_cover_images_or_excluded_disks() {
+        let config = "scsi0: tank:a\nscsi1: tank:b,replicate=0\nide2: local:iso/a.iso,media=cdrom\n";
+        assert_eq!(missing(&capabilities(), 100, config), ["scsi1 on tank", "ide2 on local"]);
+    }
+
+    #[test]
+    fn disabled_or_stale_replication_does_not_count() {
+        let mut capabilities = capabilities();
+        assert_eq!(missing(&capabilities, 101, "rootfs: tank:subvol-101-disk-0\n"), ["rootfs on tank"]);
+        let stale_replicas = [("100-0".to_owned(), "has not created a replica yet".to_owned())].into();
+        capabilities.capacities.insert("pve1".to_owned(), NodeCapacity { stale_replicas, ..NodeCapacity::default() });
+        assert_eq!(
+            missing(&capabilities, 100, "scsi0: tank:a\n"),
+            ["scsi0 on tank (replication job 100-0 has not created a replica yet)"]
+        );
+    }
+
+    #[test]
+    fn start_requires_snippets_bridges_a_suitable_cpu_and_active_storages() {
+        let mut capabilities = capabilities();
+        let capacity = NodeCapacity {
+            interfaces: Some(vec!["vmbr0".to_owned()]),
+            snippets: Some(vec!["local:snippets/there.yml".to_owned()]),
+            processor: Some(vec!["GenuineIntel".to_owned()]),
+            storages: Some(["local", "nas"].map(|id| (id.to_owned(), StorageSpace::default())).into()),
+            ..NodeCapacity::default()
+        };
+        capabilities.capacities.insert("pve2".to_owned(), capacity);
+        let drive =
+            "ide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\ncicustom: vendor=local:snippets/there.yml,user=";
+        for (config, expected) in [
+            (&*format!("{drive}local:snippets/user.yml"), "local:snippets/user.yml"),
+            (&format!("{drive}nas:snippets/user.yml"), ""),
+            ("hookscript: local:snippets/hook.sh", "local:snippets/hook.sh"),
+            ("net0: virtio=1,bridge=vmbr7", "vmbr7"),
+            ("ide2: local:iso/cloudinit-seed.iso,media=cdrom", "ide2 on local"),
+            ("cpu: EPYC", "a CPU made by AuthenticAMD (cpu: EPYC)"),
+            ("scsi0: tank:a", "scsi0 on tank (the storage is not active on that node)"),
+        ] {
+            assert_eq!(missing(&capabilities, 100, config).concat(), expected);
+        }
+    }
+}
