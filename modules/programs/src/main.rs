@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         [_, command] if command == password::COMMAND => printed(password::restore_as_unit(&Node::real())),
         [_, command] if command == disarm::COMMAND => printed(disarm::arm_as_unit(&Node::real())),
         [_, command] if command == start::COMMAND => printed(start::at_boot(&Node::real())),
-        [_, command, part @ ..] if command == member::COMMAND => printed(member::act(&Node::real(), part)),
+        [_, command, part @ ..] if command == member::COMMAND => printed(member::run_step(&Node::real(), part)),
         [_, command, seconds @ ..] if command == shutdown::COMMAND && seconds.len() < 2 => {
             // Whoever reads the lines may be among the guests.
             let say = |line: String| _ = writeln!(std::io::stdout(), "{line}");

@@ -32,7 +32,7 @@ fn show_members(fake: &Fake, text: &str) {
 }
 
 fn stop_guests(fake: &Fake) -> anyhow::Result<String> {
-    member::act(&fake.node(), &["guests", "60", "0"].map(str::to_owned))
+    member::run_step(&fake.node(), &["guests", "60", "0"].map(str::to_owned))
 }
 
 fn failure<T>(result: anyhow::Result<T>) -> String {
@@ -51,7 +51,7 @@ fn a_shutdown_records_the_guests_although_the_members_are_unknown() {
         let fake = with_guest();
         show_members(&fake, members);
         stop_guests(&fake).unwrap();
-        let hold = Hold::in_force(&fake.node()).unwrap();
+        let hold = Hold::active(&fake.node()).unwrap();
         assert_eq!(Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), [100], "{members:?}");
         assert_eq!(Vec::from_iter(hold.members), ["pve1", "pve2"], "{members:?}");
     }

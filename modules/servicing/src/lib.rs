@@ -1,5 +1,5 @@
-//! Work on the nodes of a cluster that runs: out of service and back with their guests, updates, the major upgrade, and all of it off
-//! and on again.
+//! Servicing of a running cluster: node maintenance with guest migration, package updates, the major upgrade, and the
+//! shutdown and start of the whole cluster.
 
 pub mod maintenance;
 pub mod modules;

@@ -51,7 +51,7 @@ pub fn target(cluster_name: &str) -> String {
 
 /// Whether this node has begun to restore this archive, and no guest has been started since.
 pub fn has_begun(node: &Node, digest: &str) -> anyhow::Result<bool> {
-    Ok(Hold::in_force(node)?.archive.as_deref() == Some(digest))
+    Ok(Hold::active(node)?.archive.as_deref() == Some(digest))
 }
 
 /// Whether corosync runs, and pmxcfs as a member.

@@ -36,7 +36,7 @@ fn assert_restored(fake: &Fake, former: &Fake) {
     let members = |fake: &Fake| fake.machine().corosync_conf().unwrap().nodes();
     assert_eq!(members(fake), members(former));
     assert!(
-        fake.machine().is_active("corosync.service") && Hold::in_force(&fake.node()).unwrap().awaits_user
+        fake.machine().is_active("corosync.service") && Hold::active(&fake.node()).unwrap().awaits_user
     );
     assert_eq!(read(fake, &format!("{HELD_HA}/resources.cfg")), read(former, "/etc/pve/ha/resources.cfg"));
     assert!(

@@ -1,4 +1,4 @@
-//! Whether the guests of this node find their disks.
+//! Checks that the disks of this node's guests exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,23 +11,24 @@ use tools::{guests, pvesh, pvesm};
 
 use crate::maintenance::Stopped;
 
-/// Each storage whose server is gone takes some seconds.
-pub(super) const STORAGES: Duration = Duration::from_secs(120);
+/// Timeout for querying the storage status. Each storage whose server is unreachable adds several seconds.
+pub(super) const STORAGE_STATUS_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Deserialize)]
-struct Listed {
+struct ContentEntry {
     volid: String,
 }
 
-/// Guests that lack a disk, each with the reason. Only storages of the node itself are searched: an installation wipes no other.
-pub(super) fn lost(node: &Node, own: &str, all: &[Stopped]) -> anyhow::Result<Vec<(Stopped, String)>> {
+/// Returns the guests with a missing disk, each with the reason. Only the content of local storages is checked, because
+/// a reinstallation does not wipe shared ones.
+pub(super) fn guests_with_missing_disks(node: &Node, own: &str, all: &[Stopped]) -> anyhow::Result<Vec<(Stopped, String)>> {
     if all.is_empty() {
         return Ok(Vec::new());
     }
     let (active, shared) =
-        (pvesm::active(node, STORAGES)?, storages::shared(&observe::storage_list(node)?, own));
+        (pvesm::active(node, STORAGE_STATUS_TIMEOUT)?, storages::shared(&observe::storage_list(node)?, own));
     let mut content: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let mut fault = |Volume { storage, name, .. }: &Volume| -> anyhow::Result<Option<String>> {
+    let mut problem_with = |Volume { storage, name, .. }: &Volume| -> anyhow::Result<Option<String>> {
         if !active.contains_key(storage) {
             return Ok(Some(format!("storage {storage} is not active")));
         }
@@ -35,22 +36,22 @@ pub(super) fn lost(node: &Node, own: &str, all: &[Stopped]) -> anyhow::Result<Ve
             return Ok(None);
         }
         if !content.contains_key(storage) {
-            let listed: Vec<Listed> =
+            let entries: Vec<ContentEntry> =
                 pvesh::get(node, &format!("/nodes/{own}/storage/{storage}/content"), &[])?;
-            let names = listed.iter().map(|one| volume_name(&one.volid).to_owned());
+            let names = entries.iter().map(|one| volume_name(&one.volid).to_owned());
             content.insert(storage.clone(), names.collect());
         }
         Ok((!content[storage].contains(name)).then(|| format!("{name} is not on storage {storage}")))
     };
-    let mut lost = Vec::new();
+    let mut affected = Vec::new();
     for guest in all {
         let config = guests::config(node, own, guest.kind, guest.vmid)?;
         let needed = config.volumes.iter().filter(|volume| !volume.is_regenerated);
-        let faults =
-            needed.filter_map(|volume| fault(volume).transpose()).collect::<anyhow::Result<BTreeSet<_>>>()?;
-        if !faults.is_empty() {
-            lost.push((guest.clone(), Vec::from_iter(faults).join(", ")));
+        let problems =
+            needed.filter_map(|volume| problem_with(volume).transpose()).collect::<anyhow::Result<BTreeSet<_>>>()?;
+        if !problems.is_empty() {
+            affected.push((guest.clone(), Vec::from_iter(problems).join(", ")));
         }
     }
-    Ok(lost)
+    Ok(affected)
 }

@@ -1,5 +1,6 @@
-//! Keeps HA from moving guests back to a reinstalled node before it has its storage and networks. HA's maintenance mode can only be
-//! enabled for a node that is online already, so `failback` is switched off for the resources that would move, until the node is released.
+//! Prevents HA from moving guests back to a reinstalled node before its storage and networks are ready. HA maintenance
+//! mode can only be enabled for a node that is already online, so `failback` is instead disabled on the affected
+//! resources until the node is released.
 
 use std::collections::BTreeSet;
 
@@ -12,29 +13,30 @@ use tools::lrm::ManagerStatus;
 use tools::{ha_manager, pvesm, sdn};
 
 use super::TOOL_TIMEOUT;
-use super::disks::STORAGES;
+use super::disks::STORAGE_STATUS_TIMEOUT;
 use super::member::online;
 
-/// Has a file for each node, with the resources that wait for it, a line each.
+/// Directory with one file per node. Each file lists, one per line, the resources whose failback to that node is
+/// suspended.
 pub const HELD: &str = "/etc/pve/priv/sddc-pve/held-failback";
 
-/// The resources that HA would move as soon as a node is online.
+/// The resources that HA would move to a node as soon as it comes online.
 #[derive(Debug, Default)]
 pub struct Returning {
-    /// Those that can be held back.
+    /// Resources whose failback can be suspended.
     pub held: BTreeSet<String>,
-    /// Those in an HA group, whose own setting `nofailback` decides.
+    /// Resources in an HA group, whose failback is controlled by the group's `nofailback` setting.
     pub in_groups: Vec<String>,
 }
 
-/// Finds them for one node. Changes nothing.
+/// Returns the resources that HA would move to the node `name`. Changes nothing.
 pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
     let (config, guests, mut found) =
         (ha::Config::read(node)?, observe::all_guests(node)?, Returning::default());
     if config.resources.is_empty() {
         return Ok(found);
     }
-    let (rules, online, held) = (config.placement(), online(node)?, held_except(node, "")?);
+    let (rules, online, held) = (config.placement(), online(node)?, held_for_other_nodes(node, "")?);
     let manager = ManagerStatus::read(node)?;
     let up = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
     for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
@@ -43,15 +45,15 @@ pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
             guests.get(*host).is_some_and(|all| all.iter().any(|guest| guest.vmid.to_string() == resource.id))
         };
         let preferred = ha_config::candidate_nodes(&rules, &sid, &up);
-        // A resource in the error state does not move, and can't be changed.
+        // A resource in the error state does not move and cannot be modified.
         let can_move =
             online.iter().any(|host| is_at(&host.as_str())) && manager.state_of(&sid) != Some("error");
         if !can_move || !preferred.contains(&name) || preferred.iter().any(is_at) {
             continue;
         }
-        let is_off = |section: &Section| section.value("nofailback").is_some_and(|word| word != "0");
+        let forbids_failback = |section: &Section| section.value("nofailback").is_some_and(|word| word != "0");
         match resource.value("group") {
-            Some(id) if config.groups.iter().any(|group| group.id == id && is_off(group)) => {}
+            Some(id) if config.groups.iter().any(|group| group.id == id && forbids_failback(group)) => {}
             Some(_) => found.in_groups.push(sid),
             None if resource.value("failback") == Some("0") && !held.contains(&sid) => {}
             None => _ = found.held.insert(sid),
@@ -60,7 +62,7 @@ pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
     Ok(found)
 }
 
-/// Switches `failback` off for these resources until [`release`].
+/// Disables `failback` on these resources until [`release`] is called for the node.
 pub fn hold(node: &Node, name: &str, resources: &BTreeSet<String>) -> anyhow::Result<()> {
     if resources.is_empty() {
         return Ok(());
@@ -71,7 +73,7 @@ pub fn hold(node: &Node, name: &str, resources: &BTreeSet<String>) -> anyhow::Re
     resources.iter().try_for_each(|sid| ha_manager::set(node, sid, &["--failback", "0"], TOOL_TIMEOUT))
 }
 
-/// Switches it on again, unless a resource also waits for another node.
+/// Re-enables `failback` on the resources held for this node, except those that are also held for another node.
 pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
     let own = held_for(node, name)?;
     if own.is_empty() {
@@ -79,7 +81,7 @@ pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
     }
     ensure_ready(node, &own)?;
     let _lock = ClusterLock::acquire(node, "sddc-pve-failback", Deadline::after(node, 5 * TOOL_TIMEOUT))?;
-    let others = held_except(node, name)?;
+    let others = held_for_other_nodes(node, name)?;
     for sid in ha::Config::read(node)?.resources.iter().map(Section::sid) {
         if own.contains(&sid) && !others.contains(&sid) {
             ha_manager::set(node, &sid, &["--delete", "failback"], TOOL_TIMEOUT)?;
@@ -88,9 +90,9 @@ pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
     node.remove(&format!("{HELD}/{name}")).map(drop)
 }
 
-/// Whether these resources could start on this node.
+/// Fails unless this node has the SDN configuration and the storages that these resources need to start.
 fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()> {
-    ensure!(!sdn::is_outdated(node)?, "it has not loaded the SDN configuration");
+    ensure!(!sdn::is_outdated(node)?, "the node has not loaded the SDN configuration");
     let mut needed = BTreeSet::new();
     for (host, all) in observe::all_guests(node)? {
         for guest in all.iter().filter(|guest| resources.contains(&Kind::from_vmlist(&guest.kind).sid(guest.vmid))) {
@@ -98,14 +100,14 @@ fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()>
         }
     }
     if !needed.is_empty() {
-        let active = pvesm::active(node, STORAGES)?;
+        let active = pvesm::active(node, STORAGE_STATUS_TIMEOUT)?;
         needed.retain(|storage| !active.contains_key(storage));
     }
     ensure!(needed.is_empty(), "storage {} is not active", Vec::from_iter(needed).join(", "));
     Ok(())
 }
 
-/// The resources that wait for a node.
+/// Returns the resources whose failback to the node `name` is suspended.
 pub fn held_for(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
     Ok(node
         .pmxcfs()
@@ -116,7 +118,7 @@ pub fn held_for(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
         .collect())
 }
 
-fn held_except(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
+fn held_for_other_nodes(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
     let mut all = BTreeSet::new();
     for other in node.pmxcfs().list(HELD)?.iter().filter(|other| *other != name) {
         all.extend(held_for(node, other)?);

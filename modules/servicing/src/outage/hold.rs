@@ -1,6 +1,7 @@
-//! Keeps a node from starting guests at its boot, and remembers on the node's own disk which are to start instead. Proxmox VE starts all
-//! with `onboot` as soon as there is quorum, whether or not they ran before and their disks are there. The scheduler is held back
-//! with the guests, as Proxmox VE orders it after them: a backup job would get in the way of their start.
+//! Prevents a node from starting guests at boot, and records on its local disk which guests to start instead. Proxmox
+//! VE starts every guest with `onboot` as soon as there is quorum, even if it was not running before or its disks are
+//! unavailable. The scheduler is held back too, because Proxmox VE starts it after the guests and a backup job would
+//! interfere with their start.
 
 use std::collections::BTreeSet;
 
@@ -16,48 +17,49 @@ use crate::maintenance::Stopped;
 pub(super) const PATH: &str = "/var/lib/sddc-pve/held.json";
 const DROP_INS: &str = "/etc/systemd/system/pve-guests.service.d";
 const DROP_IN: &str = "/etc/systemd/system/pve-guests.service.d/sddc-pve-held.conf";
-/// The unit must become active all the same: it is the one that shuts guests down with the node, and can't be started by hand.
+/// Drop-in that turns the start of pve-guests.service into a no-op. The unit must still become active, because it shuts
+/// the guests down with the node and cannot be started manually.
 const NO_START: &str = "# sddc.pve.start starts the guests, and removes this file.\n[Service]\nExecStartPre=\nExecStart=\nExecStart=/bin/true\n";
 
 const SCHEDULER: &str = "pvescheduler";
 const LRM: &str = "pve-ha-lrm";
 
-/// What is still to be started on this node.
+/// The record of which guests this node still has to start, and what to wait for first.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Hold {
-    /// Form of this file.
+    /// Version of the file format.
     pub version: u32,
-    /// Guests that ran before a shutdown.
+    /// Guests that were running before the shutdown.
     pub guests: Vec<Stopped>,
-    /// Members that were online then.
+    /// Members that were online before the shutdown.
     pub members: BTreeSet<String>,
-    /// How many OSDs were up then.
+    /// Number of OSDs that were up before the shutdown.
     pub osds: u64,
-    /// The node was installed again: its guests with `onboot` start when the user says so.
+    /// The node was reinstalled, so its guests with `onboot` start only at the user's request.
     pub awaits_user: bool,
-    /// SHA-256 of the archive from which this node is restored.
+    /// SHA-256 of the archive from which this node is being restored.
     pub archive: Option<String>,
 }
 
-/// Whether a boot would start no guest.
+/// Returns whether the node is prevented from starting guests at boot.
 pub fn is_holding(node: &Node) -> bool {
     node.exists(DROP_IN)
 }
 
-/// On a node that is about to join, also keeps its LRM from starting HA guests until the release.
+/// On a node that is about to join, additionally prevents the LRM from starting HA guests until the node is released.
 pub fn hold_services(node: &Node) -> anyhow::Result<()> {
     hold_service(node, LRM)?;
     services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
     services::systemctl(node, &["stop", LRM, SCHEDULER], 4 * TOOL_TIMEOUT)
 }
 
-/// Whether [`hold_services`] still keeps the LRM from starting.
+/// Returns whether the LRM is still held by [`hold_services`].
 pub(super) fn is_lrm_held(node: &Node) -> bool {
     is_holding(node) && node.exists(&drop_in_of(LRM))
 }
 
-/// Keeps new jobs from starting, and ends the running ones.
+/// Stops the scheduler, which prevents new jobs and terminates the running ones.
 pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
     services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)
 }
@@ -66,7 +68,8 @@ fn drop_in_of(unit: &str) -> String {
     format!("/etc/systemd/system/{unit}.service.d/sddc-pve-held.conf")
 }
 
-/// The condition ends with the hold on the guests, whichever release of this collection ends that.
+/// Prevents a unit from starting while the guests are held. The condition tests for the guests' drop-in, so it lapses
+/// no matter which release of this collection removes that file.
 fn hold_service(node: &Node, unit: &str) -> anyhow::Result<()> {
     let text = format!(
         "# sddc.pve.start starts this service, and removes this file.\n[Unit]\nConditionPathExists=!{DROP_IN}\n"
@@ -76,19 +79,20 @@ fn hold_service(node: &Node, unit: &str) -> anyhow::Result<()> {
 }
 
 impl Hold {
-    /// That of this node.
+    /// Reads this node's record, if it has one.
     pub fn load(node: &Node) -> anyhow::Result<Option<Self>> {
         let parse =
             |bytes: Vec<u8>| serde_json::from_slice(&bytes).with_context(|| format!("cannot read {PATH:?}"));
         node.read_bytes(PATH)?.map(parse).transpose()
     }
 
-    /// The one in force, to add to. Guests that an earlier start has left off are not part of it.
-    pub fn in_force(node: &Node) -> anyhow::Result<Self> {
+    /// Returns the active hold so that it can be extended, or an empty one. Guests left over from an earlier start are
+    /// not included.
+    pub fn active(node: &Node) -> anyhow::Result<Self> {
         Ok(Self::load(node)?.filter(|_| is_holding(node)).unwrap_or_default())
     }
 
-    /// Puts it in force.
+    /// Saves the record and activates the hold.
     pub fn place(&self, node: &Node) -> anyhow::Result<()> {
         self.save(node)?;
         node.create_public_dir(DROP_INS)?;
@@ -103,7 +107,7 @@ impl Hold {
         node.write(PATH, &text, FileMode::Private).map(drop)
     }
 
-    /// Lets the next boot start guests as usual, and remembers only these, which have not started.
+    /// Lets the next boot start guests as usual. Only the guests in `left`, which have not started, stay on record.
     pub(super) fn release(node: &Node, left: Vec<Stopped>) -> anyhow::Result<()> {
         let mut has_changed = node.remove(DROP_IN)?;
         for unit in [SCHEDULER, LRM].into_iter().filter(|unit| node.exists(&drop_in_of(unit))) {

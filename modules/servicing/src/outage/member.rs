@@ -1,5 +1,5 @@
-//! A member's part of a shutdown. The leader asks for each by the ssh that Proxmox VE has between members, so these words stay the same in
-//! every release.
+//! The steps of a shutdown that run on each member. The leader invokes them over the SSH access that Proxmox VE sets up
+//! between members, so their arguments must stay the same in every release.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,58 +13,59 @@ use tools::{ceph, guests, mounts, names, pmxcfs, services, tasks};
 use super::hold::{self, Hold};
 use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
-use super::stopping::Stopping;
-use super::{LOOK, TOOL_TIMEOUT};
+use super::stopping::GuestShutdown;
+use super::{POLL_INTERVAL, TOOL_TIMEOUT};
 use crate::maintenance::{Stopped, running_guests};
 
-/// The program's word for it.
+/// The subcommand of the `pve` binary that runs one of these steps.
 pub const COMMAND: &str = "__shutdown";
-/// Who holds it has yet to report what the shutdown did.
-pub const REPORTING: &str = "/run/sddc-pve/shutdown.lock";
-/// Begins the line of an answer that lists the startup orders of the running guests.
-pub(super) const ORDERS: &str = "startup orders:";
-const OFF: &str = "sddc-pve-power-off.service";
-/// For that report.
-const LAST_WORDS: Duration = Duration::from_secs(10);
+/// Lock file held by the module until it has reported the result of the shutdown.
+pub const REPORT_LOCK: &str = "/run/sddc-pve/shutdown.lock";
+/// Prefix of the response line that lists the startup orders of the running guests.
+pub(super) const ORDERS_PREFIX: &str = "startup orders:";
+const POWER_OFF_UNIT: &str = "sddc-pve-power-off.service";
+/// Timeout for each of the waits that let the result be reported before the node powers off.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Does one part; returns what a person should know of it, a line each.
-pub fn act(node: &Node, words: &[String]) -> anyhow::Result<String> {
+/// Runs the step selected by `words`. Returns its response, or its notes for the administrator, one per line.
+pub fn run_step(node: &Node, words: &[String]) -> anyhow::Result<String> {
     let number = |word: &String| word.parse::<u64>().with_context(|| format!("{word:?} is not a number"));
     let after = |word: &String| anyhow::Ok(Deadline::after(node, Duration::from_secs(number(word)?)));
     match words {
-        [part] if part == "ready" => end_start(node)?,
-        [part, seconds, osds] if part == "guests" => {
+        [step] if step == "ready" => abort_start(node)?,
+        [step, seconds, osds] if step == "guests" => {
             return stop_guests(node, number(osds)?, after(seconds)?);
         }
-        [part, osds] if part == "record" => {
+        [step, osds] if step == "record" => {
             let own = names::own_name(node)?;
-            let (now, mut notes) = end_jobs(node, &own)?;
-            // Without a record the leader must not go on: a later one would lack the guests that are off by then.
-            remember(node, &now, number(osds)?)?;
+            let (running_guests, mut notes) = stop_jobs(node, &own)?;
+            // The leader must not continue unless this succeeds, because a later record would miss the guests that have
+            // been shut down by then.
+            record_guests(node, &running_guests, number(osds)?)?;
             let mut orders = BTreeSet::new();
-            for guest in now {
+            for guest in running_guests {
                 orders.insert(guests::config(node, &own, guest.kind, guest.vmid)?.startup.order());
             }
-            notes.push(orders.iter().fold(ORDERS.to_owned(), |line, order| format!("{line} {order}")));
+            notes.push(orders.iter().fold(ORDERS_PREFIX.to_owned(), |line, order| format!("{line} {order}")));
             return Ok(notes.join("\n"));
         }
-        [part, order, limit, seconds] if part == "order" => {
+        [step, order, limit, seconds] if step == "order" => {
             let own = names::own_name(node)?;
-            let mut stopping = Stopping::new(node, &own, after(seconds)?);
+            let mut stopping = GuestShutdown::new(node, &own, after(seconds)?);
             stopping.shut_down_order(number(order)?, after(limit)?)?;
             return Ok(stopping.notes.join("\n"));
         }
-        [part, age] if part == "status" => {
+        [step, age] if step == "status" => {
             return Ok(serde_json::to_string(&Status::own(node, number(age)?)?)?);
         }
-        [part, rest @ ..] if part == "off" => begin_power_off(node, rest)?,
-        [part, seconds, first] if part == "last" => power_off(node, first, after(seconds)?)?,
-        _ => bail!("{words:?} is not a part of a shutdown"),
+        [step, rest @ ..] if step == "off" => begin_power_off(node, rest)?,
+        [step, seconds, first] if step == "last" => power_off(node, first, after(seconds)?)?,
+        _ => bail!("{words:?} is not a valid shutdown step"),
     }
     Ok(String::new())
 }
 
-/// Why this is no moment to shut this node down.
+/// Returns the reasons why this node should not be shut down right now.
 pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut found =
         BTreeSet::from_iter(tasks::running(node)?.iter().map(|task| format!("a {} is running", task.kind)));
@@ -74,21 +75,22 @@ pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(Vec::from_iter(found))
 }
 
-/// A line for each running guest with a lock that would keep it from starting again.
+/// Returns a warning for each running guest with a lock that would prevent it from starting again.
 pub fn locked_guests(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     let mut lines = Vec::new();
     for (vmid, kind) in running_guests(node, own)? {
         let lock = guests::config(node, own, kind, vmid)?.lock.filter(|lock| lock != "backup");
         let title = Stopped { vmid, kind }.title();
         lines.extend(lock.map(|lock| {
-            format!("{title} on {own} is locked ({lock}). It is shut down like the others, but does not start again until it is unlocked")
+            format!("{title} on {own} is locked ({lock}). It will be shut down like the other guests, but will not start \
+                 again until it is unlocked")
         }));
     }
     Ok(lines)
 }
 
-/// The power may fail again while the cluster starts.
-fn end_start(node: &Node) -> anyhow::Result<()> {
+/// Aborts a start that is in progress. The power may fail again while the cluster is starting.
+fn abort_start(node: &Node) -> anyhow::Result<()> {
     AT_BOOT.stop(node)?;
     let is_starting = operation::unfinished(node)?.is_some_and(|journal| journal.kind == start::KIND);
     if is_starting
@@ -101,11 +103,11 @@ fn end_start(node: &Node) -> anyhow::Result<()> {
 
 fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<String> {
     let own = names::own_name(node)?;
-    let mut stopping = Stopping::new(node, &own, deadline);
-    let (now, mut notes) = end_jobs(node, &own)?;
-    // A full disk must not leave guests running until the power goes.
-    if let Err(error) = remember(node, &now, osds) {
-        notes.push(format!("the guests that run were not noted, so those with onboot will start: {error:#}"));
+    let mut stopping = GuestShutdown::new(node, &own, deadline);
+    let (running_guests, mut notes) = stop_jobs(node, &own)?;
+    // A full disk must not cause guests to keep running until the power is cut.
+    if let Err(error) = record_guests(node, &running_guests, osds) {
+        notes.push(format!("could not record the running guests, so those with onboot will start instead: {error:#}"));
     }
     stopping.notes = notes;
     stopping.shut_down_all()?;
@@ -113,36 +115,39 @@ fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<Str
     Ok(stopping.notes.join("\n"))
 }
 
-/// Ends scheduled jobs. Returns the guests that run then, and what the user should know.
-fn end_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
+/// Stops scheduled jobs and backups. Returns the guests that are running afterwards, and notes for the user.
+fn stop_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
     let mut notes = Vec::from_iter(
-        hold::stop_scheduler(node).err().map(|error| format!("the scheduler was not stopped: {error:#}")),
+        hold::stop_scheduler(node).err().map(|error| format!("could not stop the scheduler: {error:#}")),
     );
-    // As pve-guests.service does first: a backup locks its guest, and may have started one that was off.
+    // pve-guests.service also stops backups first. A backup locks its guest, and may have started a guest that was
+    // stopped.
     if tasks::running(node)?.iter().any(tasks::Task::is_backup) {
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
-        notes.push("a backup was stopped".to_owned());
+        notes.push("a running backup was stopped".to_owned());
     }
-    let now = Vec::from_iter(running_guests(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
-    Ok((now, notes))
+    let running_guests = Vec::from_iter(running_guests(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
+    Ok((running_guests, notes))
 }
 
-fn remember(node: &Node, now: &[Stopped], osds: u64) -> anyhow::Result<()> {
-    // Guests that the start is still trying count as running.
+fn record_guests(node: &Node, running_guests: &[Stopped], osds: u64) -> anyhow::Result<()> {
+    // Guests that the start is still retrying count as running.
     let mut hold =
-        if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::in_force(node)? };
-    hold.guests.retain(|guest| !now.contains(guest));
-    hold.guests.extend_from_slice(now);
-    // The record of the guests must not depend on this. Without the list, the start waits for all configured nodes.
-    hold.members.extend(online(node).unwrap_or_else(|_| configured(node)));
+        if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::active(node)? };
+    hold.guests.retain(|guest| !running_guests.contains(guest));
+    hold.guests.extend_from_slice(running_guests);
+    // Recording the guests must not fail because the member list is unreadable. In that case the start waits for all
+    // configured nodes.
+    hold.members.extend(online(node).unwrap_or_else(|_| configured_nodes(node)));
     hold.osds = hold.osds.max(osds);
-    Attempt::forget(node)?;
-    // In this order no boot finds guests held and nobody to start them.
+    Attempt::remove(node)?;
+    // The unit is installed first, so that the node can never boot with its guests held and nothing to start them.
     AT_BOOT.schedule_at_boot(node)?;
     hold.place(node)
 }
 
-/// A node hangs on its way down where a file system is mounted whose monitors are gone. pvestatd would mount it again.
+/// Unmounts Ceph file systems, because a node hangs during shutdown if their monitors are already down. pvestatd is
+/// stopped first, or it would mount them again.
 fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
     let Some(conf) = node.pmxcfs().read(ceph::CONF)?.map(|text| parse_global(&text)) else { return Ok(()) };
     let mounted = mounts::ceph_mounts(node, &conf.fsid, &conf.monitors)?;
@@ -157,29 +162,30 @@ pub(super) fn online(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(pmxcfs::members(node)?.online())
 }
 
-/// The nodes in corosync's own copy of its configuration, which does not need pmxcfs.
-fn configured(node: &Node) -> Vec<String> {
+/// Returns the nodes in the local copy of corosync.conf, which is readable without pmxcfs.
+fn configured_nodes(node: &Node) -> Vec<String> {
     let conf = node.read(LOCAL_CONF).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
     conf.unwrap_or_default().nodes().into_iter().map(|listed| listed.name).collect()
 }
 
-/// In a unit, so that the leader has its answer first.
+/// Starts the power-off in a transient unit, so that the leader receives the response first.
 fn begin_power_off(node: &Node, words: &[String]) -> anyhow::Result<()> {
-    if node.exists(&format!("/run/systemd/transient/{OFF}")) {
+    if node.exists(&format!("/run/systemd/transient/{POWER_OFF_UNIT}")) {
         return Ok(());
     }
-    let (unit, program) = (format!("--unit={OFF}"), operation::program_path());
+    let (unit, program) = (format!("--unit={POWER_OFF_UNIT}"), operation::program_path());
     let args =
         [&unit, "--description=sddc.pve: power off", "--collect", "--quiet", "--", &program, COMMAND, "last"];
     let args = args.into_iter().chain(words.iter().map(String::as_str));
     node.run_ok(&Cmd::new("systemd-run", args, TOOL_TIMEOUT)).map(drop)
 }
 
-/// `first` names the members that go before this one, with commas, or is "-". Whatever comes of the waits, the node goes.
+/// Powers this node off after the members in `first`, which is a comma-separated list or "-" for none. The node powers
+/// off even if a wait fails.
 fn power_off(node: &Node, first: &str, deadline: Deadline) -> anyhow::Result<()> {
-    let _ = operation::wait_until_unloaded(node, operation::UNIT, Deadline::after(node, LAST_WORDS));
-    let _ = node.lock(REPORTING, Deadline::after(node, LAST_WORDS));
-    let _ = deadline.wait(node, "other nodes to power off first", LOOK, || {
+    let _ = operation::wait_until_unloaded(node, operation::UNIT, Deadline::after(node, REPORT_TIMEOUT));
+    let _ = node.lock(REPORT_LOCK, Deadline::after(node, REPORT_TIMEOUT));
+    let _ = deadline.wait(node, "other nodes to power off first", POLL_INTERVAL, || {
         let is_on =
             first != "-" && online(node)?.iter().any(|name| first.split(',').any(|other| other == name));
         Ok(if is_on { Progress::Pending(first.to_owned()) } else { Progress::Done(()) })

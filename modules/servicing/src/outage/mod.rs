@@ -1,8 +1,8 @@
-//! Shuts the whole cluster down and starts it again, in the order of pveceph(1), "Shutdown Proxmox VE + Ceph HCI Cluster". The start
-//! also releases the guests of restored and reinstalled nodes.
+//! Shuts the whole cluster down and starts it again, in the order given in pveceph(1), "Shutdown Proxmox VE + Ceph HCI
+//! Cluster". The start also releases the guests of restored and reinstalled nodes.
 //!
-//! One node leads the shutdown, and needs no controller once it has begun. The start has no leader: each node waits for the cluster at
-//! its boot and starts its own guests, since the controller may be one of them.
+//! One node leads the shutdown and does not need the controller once it has begun. The start has no leader: at boot,
+//! each node waits for the cluster and starts its own guests, because the controller may be one of those guests.
 
 mod disks;
 pub mod failback;
@@ -26,4 +26,4 @@ use std::time::Duration;
 pub use hold::{Hold, hold_services, is_holding};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,5 +1,5 @@
-//! How far each member is with starting its guests. Members ask each other over ssh, so that the startup order holds across the
-//! cluster without a leader, also after a shutdown that had no quorum to write to /etc/pve.
+//! Tracks each member's progress in starting its guests. Members query each other over SSH, so the startup order is
+//! kept across the cluster without a leader, even after a shutdown that had no quorum and could not write to /etc/pve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,12 +15,12 @@ use tools::{member_ssh, names, services};
 use super::TOOL_TIMEOUT;
 use super::hold::{self, Hold};
 use super::member::{self, online};
-use super::start::{AT_BOOT, PATIENCE};
+use super::start::{AT_BOOT, BOOT_TIMEOUT};
 
 const PATH: &str = "/run/sddc-pve/start.json";
-/// How long a member that does not answer, or has not begun to start its guests, holds up the others.
-const IDLE: Duration = Duration::from_secs(120);
-const INTERVAL: Duration = Duration::from_secs(2);
+/// How long to wait for a member that does not respond or has not begun to start its guests.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// This node's latest attempt to start its guests.
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -28,9 +28,9 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct Attempt {
     /// Guests that have started or failed.
     pub(super) done: BTreeSet<u32>,
-    /// The order of the last guest that was started, and when its `up` delay ends.
+    /// The startup order of the most recently started guest, and the Unix time at which its `up` delay expires.
     pub(super) delay: (u64, u64),
-    /// When the attempt ended.
+    /// The Unix time at which the attempt finished.
     pub(super) ended: Option<u64>,
 }
 
@@ -40,30 +40,30 @@ impl Attempt {
         node.write(PATH, &serde_json::to_vec(self)?, FileMode::Private).map(drop)
     }
 
-    pub(super) fn forget(node: &Node) -> anyhow::Result<()> {
+    pub(super) fn remove(node: &Node) -> anyhow::Result<()> {
         node.remove(PATH).map(drop)
     }
 }
 
-/// What a member answers. Later releases must keep these fields.
+/// A member's response to a status query. Later releases must keep these fields.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Status {
-    /// It was installed again, and the user has not asked for its start.
+    /// The member was reinstalled, and the user has not yet requested its start.
     pub(super) awaits_user: bool,
-    /// Its start is running.
+    /// The member's start is in progress.
     is_starting: bool,
-    /// The lowest order that it has not finished.
+    /// The lowest startup order that the member has not finished.
     next_order: Option<u64>,
-    /// An `up` delay is running.
+    /// An `up` delay has not expired yet.
     is_delayed: bool,
-    /// The guests that it still has on record.
+    /// The guests that the member still has on record.
     pub(super) guests: Vec<u32>,
 }
 
 impl Status {
-    /// That of this node. An attempt that ended before the asking member began its own, `age` seconds ago, does not count: a guest
-    /// that failed then is about to be tried again.
+    /// Returns the status of this node. The querying member began its attempt `age` seconds ago. An attempt that
+    /// finished before then is ignored, because the guests that failed in it are about to be retried.
     pub(super) fn own(node: &Node, age: u64) -> anyhow::Result<Self> {
         let (own, hold, now) =
             (names::own_name(node)?, Hold::load(node)?.unwrap_or_default(), unix_seconds(node));
@@ -92,10 +92,11 @@ impl Status {
         })
     }
 
-    /// That of another member. One without a record has nothing to start, and needs no program to say so.
+    /// Queries the status of another member. A member without a record has nothing to start, and does not need the
+    /// `pve` binary to respond.
     pub(super) fn of(node: &Node, name: &str, age: Duration) -> anyhow::Result<Self> {
         let (program, age) = (operation::program_path(), age.as_secs().to_string());
-        let words = [
+        let args = [
             "test",
             "-e",
             hold::PATH,
@@ -110,25 +111,26 @@ impl Status {
             "status",
             &age,
         ];
-        let output = member_ssh::run(node, name, &words, TOOL_TIMEOUT)?;
+        let output = member_ssh::run(node, name, &args, TOOL_TIMEOUT)?;
         ensure!(output.is_success(), "{}", output.tail().replace('\n', " | "));
-        // A login script may print before the answer.
-        let answer = output.stdout.lines().rfind(|line| line.starts_with("{\"awaits_user\""));
-        Ok(answer
+        // A login script may print other output before the response.
+        let response = output.stdout.lines().rfind(|line| line.starts_with("{\"awaits_user\""));
+        Ok(response
             .map(serde_json::from_str)
             .transpose()
-            .context("its answer is not valid JSON")?
+            .context("the response is not valid JSON")?
             .unwrap_or_default())
     }
 }
 
-/// The other online members that may have guests to start, each with the lowest order that it may not have finished.
-pub(super) struct Others {
+/// The other online members that may have guests to start, each with the lowest startup order that it may not have
+/// finished.
+pub(super) struct OtherMembers {
     began: Duration,
     next: BTreeMap<String, u64>,
 }
 
-impl Others {
+impl OtherMembers {
     pub(super) fn find(node: &Node, own: &str) -> anyhow::Result<Self> {
         let (mut next, online) = (BTreeMap::new(), online(node)?);
         for (name, all) in
@@ -143,22 +145,23 @@ impl Others {
         Ok(Self { began: node.monotonic(), next })
     }
 
-    /// The member with the lowest order below this one.
-    pub(super) fn before(&self, order: u64) -> Option<(String, u64)> {
+    /// Returns the member with the lowest unfinished startup order below `order`, together with its order.
+    pub(super) fn lowest_before(&self, order: u64) -> Option<(String, u64)> {
         let first = self.next.iter().filter(|(_, next)| **next < order).min_by_key(|(_, next)| **next);
         first.map(|(name, next)| (name.clone(), *next))
     }
 
-    /// Waits until they have finished all lower orders. Returns a line for each member that was not waited for any longer.
-    pub(super) fn await_turn(
+    /// Waits until the other members have finished all lower startup orders. Returns a warning for each member for
+    /// which the wait timed out.
+    pub(super) fn await_lower_orders(
         &mut self,
         node: &Node,
         order: u64,
         deadline: Deadline,
     ) -> anyhow::Result<Vec<String>> {
         let (mut since, mut notes) = (node.monotonic(), Vec::new());
-        deadline.wait(node, "guests with a lower startup order on other nodes", INTERVAL, || {
-            while let Some((name, next)) = self.before(order) {
+        deadline.wait(node, "guests with a lower startup order on other nodes", POLL_INTERVAL, || {
+            while let Some((name, next)) = self.lowest_before(order) {
                 let (limit, why) = match Status::of(node, &name, node.monotonic() - self.began) {
                     Ok(status) if !status.awaits_user && status.next_order != Some(next) => {
                         self.next.remove(&name);
@@ -170,10 +173,10 @@ impl Others {
                         since = node.monotonic();
                         return Ok(Progress::Pending(name));
                     }
-                    // It may itself wait for missing members, and then for its storage.
-                    Ok(status) if status.is_starting && !status.awaits_user => (2 * PATIENCE + IDLE, "it makes no progress".to_owned()),
-                    Ok(_) => (IDLE, "its start is not running".to_owned()),
-                    Err(error) => (IDLE, format!("it does not answer: {error:#}")),
+                    // The member may itself be waiting for missing members, and then for its storage.
+                    Ok(status) if status.is_starting && !status.awaits_user => (2 * BOOT_TIMEOUT + IDLE_TIMEOUT, "it is making no progress".to_owned()),
+                    Ok(_) => (IDLE_TIMEOUT, "it is not starting its guests".to_owned()),
+                    Err(error) => (IDLE_TIMEOUT, format!("it does not respond: {error:#}")),
                 };
                 if node.monotonic() - since < limit {
                     return Ok(Progress::Pending(name));

@@ -1,4 +1,4 @@
-//! What a shutdown has changed for the whole cluster, and its undoing by the last node that starts HA guests.
+//! The record of the cluster-wide changes made by a shutdown. The last node to start its HA guests reverts them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 use tools::ceph;
 
 const LOCK: &str = "sddc-pve-outage";
-/// Below the 120 s after which a lock is anybody's.
-const ARMING: Duration = Duration::from_secs(100);
+/// Timeout for arming HA. It must stay below the 120 s after which a cluster lock expires.
+const ARM_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Each part is written down before it is done.
+/// The cluster-wide changes of a shutdown. Each change is recorded before it is made.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Outage {
     version: u32,
-    /// High availability was disarmed for it.
+    /// The shutdown disarmed HA.
     pub(super) is_disarmed: bool,
-    /// Ceph's flag `noout` was set for it.
+    /// The shutdown set the Ceph flag `noout`.
     pub(super) is_noout: bool,
-    /// Members on which guests may run, without a watchdog.
+    /// Members that may be running guests without a watchdog.
     pub(super) unwatched: BTreeSet<String>,
 }
 
@@ -36,7 +36,8 @@ impl Outage {
         node.pmxcfs().read_bytes(OUTAGE)?.map(parse).transpose()
     }
 
-    /// Changes the record, or a new one. Only the leader of a shutdown writes then, so it needs no lock.
+    /// Modifies the record, creating it if necessary. During a shutdown only the leader writes it, so the leader needs
+    /// no lock.
     pub(super) fn change(node: &Node, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
         let mut outage = Self { version: 1, ..Self::load(node)?.unwrap_or_default() };
         change(&mut outage);
@@ -44,8 +45,8 @@ impl Outage {
         node.write(OUTAGE, &serde_json::to_vec(&outage)?, FileMode::Private).map(drop)
     }
 
-    /// Notes that this member is about to start guests, unless the outage is over.
-    pub(super) fn note_start(node: &Node, own: &str, deadline: Deadline) -> anyhow::Result<()> {
+    /// Records that this member is about to start guests, unless the outage is over.
+    pub(super) fn record_start(node: &Node, own: &str, deadline: Deadline) -> anyhow::Result<()> {
         if !node.pmxcfs().exists(OUTAGE)? {
             return Ok(());
         }
@@ -56,7 +57,7 @@ impl Outage {
         }
     }
 
-    /// Undoes what the record says, and forgets it.
+    /// Reverts the recorded changes and deletes the record.
     pub(super) fn end(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         let lock = ClusterLock::acquire(node, LOCK, deadline)?;
         let Some(outage) = Self::load(node)? else { return Ok(()) };
@@ -65,7 +66,7 @@ impl Outage {
             lock.renew();
         }
         if outage.is_disarmed {
-            disarm::rearm(node, &outage.unwatched, deadline.within(node, ARMING))?;
+            disarm::rearm(node, &outage.unwatched, deadline.within(node, ARM_TIMEOUT))?;
         }
         node.remove(OUTAGE).map(drop)
     }

@@ -1,6 +1,6 @@
-//! Compares the two copies of a replicated guest's disks after a restore. Replication always runs from the node that has the guest's
-//! configuration, and rolls the target back (pve-storage `ZFSPoolPlugin.pm`, `volume_import`). If the guest moved after the archive was
-//! taken, that would destroy the newer copy.
+//! Compares the two copies of a replicated guest's disks after a restore. Replication always runs from the node that
+//! owns the guest's configuration, and rolls the target back (pve-storage `ZFSPoolPlugin.pm`, `volume_import`). If the
+//! guest was migrated after the archive was created, this would destroy the newer copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,25 +11,25 @@ use formats::section_config;
 use host::{Cmd, Node};
 use tools::member_ssh;
 
-/// Exact numbers, and snapshots from old to new (zfs-list(8)).
-const LIST: [&str; 9] =
+/// Arguments for `zfs` that print exact numbers and sort snapshots from oldest to newest (zfs-list(8)).
+const LIST_ARGS: [&str; 9] =
     ["list", "-H", "-p", "-t", "filesystem,volume,snapshot", "-o", "name,written", "-s", "createtxg"];
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a job would do to its target.
+/// Whether a replication job can run without destroying data on its target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The target has nothing that this node lacks.
+    /// The target has no data that is missing on this node.
     Safe,
     /// The target has newer data.
     TargetIsNewer,
-    /// The copies can't be compared, for this reason.
+    /// The copies cannot be compared, for the given reason.
     Unknown(String),
 }
 
 #[derive(Default)]
 struct Dataset {
-    /// Whether it has changed since its last snapshot (zfsprops(7), `written`).
+    /// Whether the dataset has changed since its last snapshot (zfsprops(7), `written`).
     has_changes: bool,
     snapshots: Vec<String>,
 }
@@ -42,12 +42,12 @@ impl Dataset {
 
 type Datasets = BTreeMap<String, Dataset>;
 
-/// The result for the guests of one node.
+/// The result of the comparison for the guests of one node.
 #[derive(Default)]
 pub(super) struct Comparison {
-    /// Their jobs, each with its verdict. `target` is the node that the job would write to.
+    /// The guests' replication jobs, each with its verdict. `target` is the node that the job would write to.
     pub(super) jobs: Vec<(Job, Verdict)>,
-    /// Guests whose disks were replicated by a job that the archive does not have.
+    /// Guests whose disks were replicated by a job that is not in the archive.
     pub(super) without_job: Vec<u32>,
 }
 
@@ -55,7 +55,8 @@ pub(super) struct Comparison {
 pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<Comparison> {
     let mut jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
     jobs.retain(|job| guests.contains(&job.vmid));
-    // Proxmox VE reverses the job of a guest that was moved to its target (PVE/ReplicationState.pm, `job_status`).
+    // Proxmox VE reverses the job of a guest that was moved to the job's target (PVE/ReplicationState.pm,
+    // `job_status`).
     for job in jobs.iter_mut().filter(|job| job.target == own) {
         job.target = job.source.clone().unwrap_or_else(|| own.to_owned());
     }
@@ -65,9 +66,9 @@ pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<
     if jobs.is_empty() && pools.is_empty() {
         return Ok(Comparison::default());
     }
-    let here = list(node, None, &pools);
+    let local = list(node, None, &pools);
     let has_replica = |vmid: &u32| {
-        here.iter().flatten().any(|(name, dataset)| is_of(name, *vmid) && dataset.is_replicated())
+        local.iter().flatten().any(|(name, dataset)| belongs_to(name, *vmid) && dataset.is_replicated())
     };
     let without_job = guests
         .iter()
@@ -75,28 +76,28 @@ pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<
         .filter(|vmid| jobs.iter().all(|job| job.vmid != *vmid) && has_replica(vmid))
         .collect();
     let targets = BTreeSet::from_iter(jobs.iter().map(|job| job.target.clone()));
-    let there = BTreeMap::from_iter(targets.iter().map(|name| (name, list(node, Some(name), &pools))));
-    let judge = |job: Job| {
-        let verdict = match (&here, &there[&job.target]) {
-            _ if job.target == own => Verdict::Unknown("the job does not record its other node".to_owned()),
+    let remote = BTreeMap::from_iter(targets.iter().map(|name| (name, list(node, Some(name), &pools))));
+    let evaluate = |job: Job| {
+        let verdict = match (&local, &remote[&job.target]) {
+            _ if job.target == own => Verdict::Unknown("the job does not record which node has the other copy".to_owned()),
             (Ok(source), Ok(target)) => verdict(&job, source, target),
             (Err(error), _) | (_, Err(error)) => Verdict::Unknown(format!("{error:#}")),
         };
         (job, verdict)
     };
-    Ok(Comparison { jobs: jobs.into_iter().map(judge).collect(), without_job })
+    Ok(Comparison { jobs: jobs.into_iter().map(evaluate).collect(), without_job })
 }
 
-/// As in rpool/data/vm-100-disk-0.
-fn is_of(dataset: &str, vmid: u32) -> bool {
+/// Returns whether the dataset is a disk of this guest, as rpool/data/vm-100-disk-0 is for guest 100.
+fn belongs_to(dataset: &str, vmid: u32) -> bool {
     dataset.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&vmid.to_string())
 }
 
 fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
-    let is_own = |name: &&String| is_of(name, job.vmid);
+    let is_own = |name: &&String| belongs_to(name, job.vmid);
     let mut pools = target.keys().filter(is_own).filter_map(|name| Some(name.rsplit_once('/')?.0));
     if let Some(pool) = pools.find(|pool| !source.contains_key(*pool)) {
-        return Verdict::Unknown(format!("the pool {pool} is not imported on its own node"));
+        return Verdict::Unknown(format!("pool {pool} is not imported on the guest's node"));
     }
     let is_newer = |name: &String| {
         let (copy, last) = (&target[name], target[name].snapshots.last());
@@ -106,28 +107,28 @@ fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
     if target.keys().filter(is_own).any(is_newer) {
         return Verdict::TargetIsNewer;
     }
-    // Each pool counts: one that is imported later may hold the newer copy.
+    // Every disk must be found on the target, because a pool that is imported later may hold the newer copy.
     let is_replicated = |name: &&String| source[*name].is_replicated();
     let is_incomplete =
         source.keys().filter(is_own).filter(is_replicated).any(|name| !target.contains_key(name));
     match is_incomplete || !target.keys().any(|name| is_own(&name)) {
         true => Verdict::Unknown(format!(
-            "{} lacks a copy of its disks, perhaps because a pool is not imported",
+            "a copy of the guest's disks is missing on {}, perhaps because a pool is not imported",
             job.target
         )),
         false => Verdict::Safe,
     }
 }
 
-/// These pools and their volumes, on another member or on this node.
+/// Lists these pools and their volumes on `member`, or on this node if `member` is `None`.
 fn list(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
     let output = match member {
-        Some(name) => member_ssh::run(node, name, &[&["zfs"], &LIST[..]].concat(), TIMEOUT)?,
-        None => node.run(&Cmd::new("zfs", LIST, TIMEOUT))?,
+        Some(name) => member_ssh::run(node, name, &[&["zfs"], &LIST_ARGS[..]].concat(), TIMEOUT)?,
+        None => node.run(&Cmd::new("zfs", LIST_ARGS, TIMEOUT))?,
     };
     ensure!(
         output.is_success(),
-        "ZFS can't be listed on {}: {}",
+        "cannot list the ZFS datasets on {}: {}",
         member.unwrap_or("this node"),
         output.tail().replace('\n', " | ")
     );
@@ -144,7 +145,7 @@ fn list(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Re
             None => {
                 let bytes: u64 = written
                     .parse()
-                    .with_context(|| format!("ZFS reports {written:?} as written to {name}"))?;
+                    .with_context(|| format!("ZFS reports the invalid value {written:?} for the property \"written\" of {name}"))?;
                 dataset.has_changes = bytes > 0;
             }
         }

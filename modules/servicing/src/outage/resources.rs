@@ -1,4 +1,5 @@
-//! The HA resources of guests during a shutdown or start, whether they are configured or still held back after a restore.
+//! Reads and changes the HA resources of guests during a shutdown or start, including those that are still held back
+//! after a restore.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,13 +11,13 @@ use tools::guests::Kind;
 use tools::ha_manager;
 use tools::lrm::ManagerStatus;
 
-use super::{LOOK, TOOL_TIMEOUT, hold, restored};
+use super::{POLL_INTERVAL, TOOL_TIMEOUT, hold, restored};
 use crate::maintenance::Stopped;
 
-/// The HA manager acts every ten seconds.
-const MANAGER_ROUNDS: Duration = Duration::from_secs(60);
+/// Timeout for the HA manager to react to a change. It runs every ten seconds.
+const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The guests that `qm` and `pct` hand over to HA at present (PVE/HA/Config.pm, `vm_is_ha_managed`).
+/// Returns the guests for which `qm` and `pct` currently forward requests to HA (PVE/HA/Config.pm, `vm_is_ha_managed`).
 pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
     let manager = ManagerStatus::read(node)?;
     if manager.is_disarmed() && !manager.is_frozen() {
@@ -25,7 +26,8 @@ pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
     Ok(ids(&ha::Config::read(node)?.resources, |state| state != "ignored"))
 }
 
-/// The guests of this node that its LRM starts as soon as it is released. Empty unless the LRM is held.
+/// Returns the guests that this node's LRM will start as soon as it is released. The list is empty unless the LRM is
+/// held.
 pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stopped>> {
     if !hold::is_lrm_held(node) {
         return Ok(Vec::new());
@@ -39,7 +41,7 @@ pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stop
         .collect())
 }
 
-/// The guests whose request state matches.
+/// Returns the HA guests whose request state satisfies `matches`.
 pub(super) fn in_state(node: &Node, matches: impl Fn(&str) -> bool) -> anyhow::Result<BTreeSet<u32>> {
     let mut all = ha::Config::read(node)?.resources;
     let held = Vec::from_iter(
@@ -57,22 +59,23 @@ fn ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
         .collect()
 }
 
-/// Sets a guest's request state to `stopped` if HA would start it. Returns whether it did. Starting the guest sets it back.
-pub(super) fn keep_off(node: &Node, guest: &Stopped) -> anyhow::Result<bool> {
+/// Sets a guest's request state to `stopped` if HA would otherwise start it, and returns whether the state was changed.
+/// Starting the guest reverts the change.
+pub(super) fn keep_stopped(node: &Node, guest: &Stopped) -> anyhow::Result<bool> {
     let is_started = in_state(node, |state| state == "started")?.contains(&guest.vmid);
     if is_started {
-        request(node, guest, "stopped")?;
+        request_state(node, guest, "stopped")?;
     }
     Ok(is_started)
 }
 
 /// Sets a guest's request state.
-pub(super) fn request(node: &Node, guest: &Stopped, state: &str) -> anyhow::Result<()> {
+pub(super) fn request_state(node: &Node, guest: &Stopped, state: &str) -> anyhow::Result<()> {
     let sid = guest.kind.sid(guest.vmid);
     if ha::Config::read(node)?.resources.iter().all(|resource| resource.sid() != sid) {
         return restored::set_state(node, guest.vmid, state);
     }
-    // Only `disabled` leads out of the error state (ha-manager(1), "Error Recovery").
+    // A resource leaves the error state only by being set to `disabled` (ha-manager(1), "Error Recovery").
     let is_in_error = || anyhow::Ok(ManagerStatus::read(node)?.state_of(&sid) == Some("error"));
     if is_in_error()? {
         ha_manager::set(node, &sid, &["--state", "disabled"], TOOL_TIMEOUT)?;
@@ -80,15 +83,15 @@ pub(super) fn request(node: &Node, guest: &Stopped, state: &str) -> anyhow::Resu
             return Ok(());
         }
         if ManagerStatus::read(node)?.is_disarmed() {
-            bail!("{sid} is in HA's error state, which it can't leave while HA is disarmed");
+            bail!("{sid} is in the HA error state, which it cannot leave while HA is disarmed");
         }
-        Deadline::after(node, MANAGER_ROUNDS).wait(
+        Deadline::after(node, MANAGER_TIMEOUT).wait(
             node,
             &format!("{sid} to leave the error state"),
-            LOOK,
+            POLL_INTERVAL,
             || {
                 Ok(if is_in_error()? {
-                    Progress::Pending("the HA manager has not acted".to_owned())
+                    Progress::Pending("the HA manager has not reacted yet".to_owned())
                 } else {
                     Progress::Done(())
                 })

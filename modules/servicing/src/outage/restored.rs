@@ -1,5 +1,6 @@
-//! What a restored cluster must not act on until it is released: HA resources and rules, scheduled jobs, and storage replication. The
-//! restore writes these files to other places, and the start puts them back.
+//! Holds back the configuration that a restored cluster must not act on until it is released: HA resources and rules,
+//! scheduled jobs, and storage replication. The restore writes these files to other locations, and the start moves them
+//! into place.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,15 +12,18 @@ use host::paths::HELD_HA;
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 
-/// Holds `jobs.cfg` and `vzdump.cron`. It exists from every restore until the release. Release 1.1.0 deletes [`HELD_HA`] as a whole.
+/// Directory for the held `jobs.cfg` and `vzdump.cron`. Every restore creates it, and it exists until the cluster is
+/// released. It is separate from [`HELD_HA`], which release 1.1.0 deletes as a whole.
 pub const HELD_JOBS: &str = "/etc/pve/priv/sddc-pve/held-jobs";
-/// Has an empty file for each replication job that a restore has disabled, until the guest's node has compared both copies.
+/// Directory with an empty file for each replication job that a restore has disabled. The file exists until the guest's
+/// node has compared both copies.
 pub const HELD_REPLICATION: &str = "/etc/pve/priv/sddc-pve/held-replication";
 const CRON: &str = "/etc/pve/vzdump.cron";
-/// A lock whose holder was killed expires after 120 s.
-const LOCK_TIME: Duration = Duration::from_secs(135);
+/// Timeout for taking a cluster lock. A lock whose holder was killed expires after 120 s.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 
-/// Each file, where it is held, and Proxmox VE's lock for it. Rules come first, so that no guest starts on a wrong node.
+/// The held files, each with the directory that holds it and its Proxmox VE lock. The rules come first, so that no
+/// guest starts on the wrong node.
 const FILES: [(&str, &str, &str); 4] = [
     (ha::RULES, HELD_HA, "domain-ha"),
     (ha::RESOURCES, HELD_HA, "domain-ha"),
@@ -31,7 +35,8 @@ fn held_path(path: &str, directory: &str) -> String {
     format!("{directory}/{}", path.rsplit('/').next().unwrap_or_default())
 }
 
-/// Rearranges the files of an archive (by absolute path; `None` for a directory). Returns what the user should know.
+/// Rearranges the files of an archive so that HA, jobs and replication are held back. `files` is keyed by absolute
+/// path, with `None` for a directory. Returns notes for the user.
 pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
     files.insert(HELD_JOBS.to_owned(), None);
     for (path, directory, _) in FILES {
@@ -39,19 +44,19 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
         else {
             continue;
         };
-        // The archive may have been taken between an earlier restore and its release.
-        let place = held_path(path, directory);
-        let earlier = files.remove(&place).flatten().unwrap_or_default();
-        files.insert(place, Some(merge(path, &earlier, &content)));
+        // The archive may have been created after an earlier restore, before the cluster was released.
+        let held_at = held_path(path, directory);
+        let earlier = files.remove(&held_at).flatten().unwrap_or_default();
+        files.insert(held_at, Some(merge(path, &earlier, &content)));
     }
     let Some(Some(content)) = files.get(replication::JOBS).cloned() else { return Vec::new() };
     let (original, mut notes) = (decode(&content), Vec::new());
     let (mut text, mut disabled) = (original.clone(), Vec::new());
     for job in section_config::sections(&original) {
-        // A job that is marked for removal runs although it is disabled, and deletes the copy on its target.
+        // A job that is marked for removal runs even if it is disabled, and deletes the copy on its target.
         if job.value("remove_job").is_some() {
             notes.push(format!(
-                "replication job {0} was being removed, and comes back disabled: run \"pvesr delete {0}\"",
+                "replication job {0} was being removed and is restored as disabled: run \"pvesr delete {0}\"",
                 job.id
             ));
         } else if !job.is_set("disable") {
@@ -64,15 +69,17 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
     files.insert(replication::JOBS.to_owned(), Some(encode(&text)));
     if !disabled.is_empty() {
         notes.push(format!(
-            "the replication jobs {} come back disabled, since a guest may have moved after the archive was taken. Import the ZFS \
-             pools on all nodes: sddc.pve.start then compares both copies, and enables each job that is safe",
+            "the replication jobs {} are restored as disabled, because a guest may have moved after the archive was \
+             created. Import the ZFS pools on all nodes. sddc.pve.start then compares both copies and enables each \
+             job that is safe",
             disabled.join(", ")
         ));
     }
     notes
 }
 
-/// Makes HA ignore these guests, whose node does not come back: it would recover them without a check of their disks.
+/// Makes HA ignore these guests, whose node is not being restored. HA would otherwise recover them without checking
+/// their disks.
 pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &[u32]) -> Option<String> {
     let content = files.get_mut(&held_path(ha::RESOURCES, HELD_HA))?.as_mut()?;
     let (mut text, mut ignored) = (decode(content), Vec::new());
@@ -87,11 +94,12 @@ pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &
         }
     }
     (!ignored.is_empty()).then(|| {
-        format!("the HA resources {} come back with the state ignored, since their node is gone: set it again once you have moved them", ignored.join(", "))
+        format!("the HA resources {} are restored in the state \"ignored\", because their node no longer exists: set \
+             their state again after you have moved them", ignored.join(", "))
     })
 }
 
-/// The held file with what has been configured since.
+/// Merges a held file with the entries that have been configured since the restore.
 fn merge(path: &str, held: &[u8], present: &[u8]) -> Vec<u8> {
     if held.is_empty() {
         return present.to_vec();
@@ -108,12 +116,12 @@ fn merge(path: &str, held: &[u8], present: &[u8]) -> Vec<u8> {
     })
 }
 
-/// Whether the cluster was restored, and has not been released.
+/// Returns whether the cluster was restored and has not been released yet.
 pub fn is_held(node: &Node) -> anyhow::Result<bool> {
     Ok(node.pmxcfs().exists(HELD_JOBS)? || node.pmxcfs().exists(HELD_HA)?)
 }
 
-/// The HA resources that are held back.
+/// Returns the HA resources that are held back.
 pub(super) fn resources(node: &Node) -> anyhow::Result<Vec<ha_config::Section>> {
     Ok(ha_config::parse(&node.pmxcfs().read_bytes(&held_path(ha::RESOURCES, HELD_HA))?.unwrap_or_default()))
 }
@@ -136,24 +144,24 @@ fn set_value(
     key: &str,
     value: Option<&str>,
 ) -> anyhow::Result<()> {
-    let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIME))?;
+    let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIMEOUT))?;
     let text = decode(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
     let section = section_config::find(&text, id)
-        .with_context(|| format!("{path} has no entry {id}: run this again"))?;
+        .with_context(|| format!("{path} has no entry {id}: run the playbook again"))?;
     let text = section_config::put(&text, &section_config::with_value(section.text, key, value));
     node.write(path, &encode(&text), FileMode::Private).map(drop)
 }
 
-/// Puts the held files back. What has been configured since the restore is kept.
+/// Moves the held files back into place, keeping anything that has been configured since the restore.
 pub(super) fn release(node: &Node) -> anyhow::Result<()> {
     for (path, directory, lock) in FILES {
-        let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIME))?;
-        let place = held_path(path, directory);
-        let Some(held) = node.pmxcfs().read_bytes(&place)? else { continue };
+        let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIMEOUT))?;
+        let held_at = held_path(path, directory);
+        let Some(held) = node.pmxcfs().read_bytes(&held_at)? else { continue };
         let present = node.pmxcfs().read_bytes(path)?.unwrap_or_default();
         node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;
         node.write(path, &merge(path, &held, &present), FileMode::Private)?;
-        node.remove(&place)?;
+        node.remove(&held_at)?;
     }
     for directory in [HELD_HA, HELD_JOBS] {
         node.remove_tree(directory).with_context(|| format!("cannot remove {directory:?}"))?;

@@ -1,5 +1,6 @@
-//! Which guests of this node start when the user asks for it: those that ran before a shutdown, or after a new installation those that
-//! start at boot or by HA and have their disks.
+//! Selects the guests that this node starts at the user's request. After a shutdown, these are the guests that were
+//! running. After a reinstallation, they are the guests that are started at boot or by HA, provided that their disks
+//! exist.
 
 use std::collections::BTreeSet;
 
@@ -14,23 +15,23 @@ use super::start::AT_BOOT;
 use super::{disks, resources};
 use crate::maintenance::Stopped;
 
-/// The decision.
+/// Which guests to start, which to keep stopped, and which replication jobs to enable.
 #[derive(Debug, Default)]
 pub struct Selection {
     /// The guests to start.
     pub guests: Vec<Stopped>,
-    /// Why others stay off, a line each.
+    /// Explanations of why other guests stay stopped, one per line.
     pub notes: Vec<String>,
     /// Guests that HA must not start either.
-    kept_off: Vec<Stopped>,
-    /// Guests whose newer disks are on another node, so that they must not start at the next boot either.
+    kept_stopped: Vec<Stopped>,
+    /// Guests with newer disks on another node, which must therefore not start at the next boot either.
     outdated: Vec<Stopped>,
     /// Replication jobs of a restored cluster, and whether to enable each.
     jobs: Vec<(Job, bool)>,
 }
 
 impl Selection {
-    /// Decides, and changes nothing.
+    /// Computes the selection without changing anything. The guests in `skip` stay stopped.
     pub fn of(node: &Node, own: &str, skip: &[u32]) -> anyhow::Result<Self> {
         let hold = Hold::load(node)?.unwrap_or_default();
         let mut selection = Self { guests: hold.guests, ..Self::default() };
@@ -40,14 +41,14 @@ impl Selection {
         let (skipped, guests): (Vec<_>, _) =
             selection.guests.drain(..).partition(|guest| skip.contains(&guest.vmid));
         selection.guests = guests;
-        selection.kept_off.extend(skipped);
+        selection.kept_stopped.extend(skipped);
         let waiting = resources::waiting_for_lrm(node, own)?;
-        selection.kept_off.extend(waiting.into_iter().filter(|guest| skip.contains(&guest.vmid)));
-        let of_ha = resources::in_state(node, |state| state == "started")?;
-        selection.kept_off.retain(|guest| of_ha.contains(&guest.vmid));
-        for guest in &selection.kept_off {
+        selection.kept_stopped.extend(waiting.into_iter().filter(|guest| skip.contains(&guest.vmid)));
+        let ha_guests = resources::in_state(node, |state| state == "started")?;
+        selection.kept_stopped.retain(|guest| ha_guests.contains(&guest.vmid));
+        for guest in &selection.kept_stopped {
             selection.notes.push(format!(
-                "the HA resource {} gets the state stopped, until you start it",
+                "the HA resource {} will be in the state \"stopped\" until you start it",
                 guest.kind.sid(guest.vmid)
             ));
         }
@@ -59,23 +60,24 @@ impl Selection {
         let here = Vec::from_iter(
             here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
-        let mut unfit = self.compare_replicas(node, own, &here)?;
-        self.outdated.extend(here.iter().filter(|guest| unfit.contains(&guest.vmid)).cloned());
-        for (guest, why) in disks::lost(node, own, &here)? {
-            self.notes.push(format!("{} on {own} stays off: {why}", guest.title()));
-            unfit.insert(guest.vmid);
+        let mut unstartable = self.compare_replicas(node, own, &here)?;
+        self.outdated.extend(here.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
+        for (guest, why) in disks::guests_with_missing_disks(node, own, &here)? {
+            self.notes.push(format!("{} on {own} stays stopped: {why}", guest.title()));
+            unstartable.insert(guest.vmid);
         }
-        // HA's request state overrides `onboot`. Resources that are in force are left to HA, which may know another copy.
-        let (of_ha, managed) =
+        // The HA request state overrides `onboot`. Resources that HA is already managing are left to HA, which may know
+        // of another copy.
+        let (ha_guests, managed) =
             (resources::in_state(node, |state| state != "ignored")?, resources::managed(node)?);
         let started = resources::in_state(node, |state| state == "started")?;
         for guest in here.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
-            let is_wanted = match of_ha.contains(&guest.vmid) {
+            let is_wanted = match ha_guests.contains(&guest.vmid) {
                 true => started.contains(&guest.vmid),
                 false => guests::config(node, own, guest.kind, guest.vmid)?.starts_on_boot,
             };
-            if unfit.contains(&guest.vmid) {
-                self.kept_off.push(guest);
+            if unstartable.contains(&guest.vmid) {
+                self.kept_stopped.push(guest);
             } else if is_wanted && !self.guests.contains(&guest) {
                 self.guests.push(guest);
             }
@@ -83,7 +85,7 @@ impl Selection {
         Ok(())
     }
 
-    /// Returns the guests whose newer disks are on another node.
+    /// Compares replicated disks after a restore, and returns the guests that have newer disks on another node.
     fn compare_replicas(
         &mut self,
         node: &Node,
@@ -96,7 +98,8 @@ impl Selection {
         let comparison = replicas::compare(node, own, &Vec::from_iter(here.iter().map(|guest| guest.vmid)))?;
         let (verdicts, was_enabled) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
         self.notes.extend(comparison.without_job.iter().map(|vmid| {
-            format!("guest {vmid} was replicated by a job that the archive does not have: another node may have a newer copy of its disks")
+            format!("guest {vmid} was replicated by a job that is not in the archive: another node may have a newer copy \
+                 of its disks")
         }));
         let outdated = BTreeSet::from_iter(
             verdicts
@@ -111,30 +114,31 @@ impl Selection {
             self.notes.extend(match &verdict {
                 Verdict::Safe => None,
                 Verdict::TargetIsNewer => Some(format!(
-                    "{title} on {own} stays off (onboot: 0), and job {id} disabled: {target} has a newer copy of its disks. To use that copy, run \
-                     \"mv /etc/pve/nodes/{own}/{directory}/{vmid}.conf /etc/pve/nodes/{target}/{directory}/\", then \"pvesr enable {id}\""
+                    "{title} on {own} stays stopped (onboot: 0) and job {id} stays disabled: {target} has a newer \
+                     copy of its disks. To use that copy, run \"mv /etc/pve/nodes/{own}/{directory}/{vmid}.conf \
+                     /etc/pve/nodes/{target}/{directory}/\", then \"pvesr enable {id}\""
                 )),
                 Verdict::Unknown(why) => Some(format!(
-                    "replication job {id} of {title} stays disabled: {why}. Once you are sure that {target} has no newer copy, which \
-                     the job would overwrite, run \"pvesr enable {id}\""
+                    "replication job {id} of {title} stays disabled: {why}. Make sure that {target} has no newer \
+                     copy, which the job would overwrite, then run \"pvesr enable {id}\""
                 )),
             });
-            let enables = verdict == Verdict::Safe && was_enabled.contains(&job.id);
-            self.jobs.push((job, enables));
+            let should_enable = verdict == Verdict::Safe && was_enabled.contains(&job.id);
+            self.jobs.push((job, should_enable));
         }
         Ok(outdated)
     }
 
-    /// Records the decision, so that the node starts these guests by itself from now on. It can be repeated.
+    /// Records the selection, so that the node starts these guests automatically from now on. This is idempotent.
     pub fn apply(&self, node: &Node) -> anyhow::Result<()> {
         let Some(hold) = Hold::load(node)? else { return Ok(()) };
-        for guest in &self.kept_off {
-            resources::keep_off(node, guest)?;
+        for guest in &self.kept_stopped {
+            resources::keep_stopped(node, guest)?;
         }
         for guest in &self.outdated {
             guests::disable_on_boot(node, guest.kind, guest.vmid)?;
         }
-        for (job, _) in self.jobs.iter().filter(|(_, enables)| *enables) {
+        for (job, _) in self.jobs.iter().filter(|(_, should_enable)| *should_enable) {
             restored::enable_replication(node, &job.id)?;
         }
         if hold.awaits_user {

@@ -1,5 +1,6 @@
-//! Starts this node's guests by ascending startup order, in step with the other members, and verifies that they run. A guest whose
-//! storage is late delays the later orders for a limited time. A guest that fails keeps no other one off.
+//! Starts this node's guests by ascending startup order, in step with the other members, and verifies that they are
+//! running. A guest whose storage is not yet active delays the later orders for a limited time. A guest that fails does
+//! not prevent others from starting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,21 +15,23 @@ use tools::guests::{self, Kind};
 use tools::lrm::ManagerStatus;
 use tools::{pvesm, sdn};
 
-use super::disks::STORAGES;
-use super::progress::{Attempt, Others};
-use super::{LOOK, TOOL_TIMEOUT, resources};
+use super::disks::STORAGE_STATUS_TIMEOUT;
+use super::progress::{Attempt, OtherMembers};
+use super::{POLL_INTERVAL, TOOL_TIMEOUT, resources};
 use crate::maintenance::{Stopped, running_guests};
 
-/// vzdump holds it while it runs (pve-manager `PVE/VZDump.pm`).
+/// The lock file that vzdump holds while it runs (pve-manager `PVE/VZDump.pm`).
 const VZDUMP_LOCK: &str = "/run/vzdump.lock";
-/// For a guest to be listed as running. An idle LRM first has to get its lock, which can take two minutes after a reset.
-const STARTING: Duration = Duration::from_secs(180);
-const STORAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// Timeout for a guest to be listed as running. An idle LRM first has to acquire its lock, which can take two minutes
+/// after a reset.
+const GUEST_START_TIMEOUT: Duration = Duration::from_secs(180);
+const STORAGE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Guests that do not run, each with the reason.
+/// Guests that are not running, each with the reason.
 pub(super) type Failures = Vec<(Stopped, String)>;
 
-/// Removes left-over backup locks unless a backup runs, as Proxmox VE does at boot (PVE/API2/Nodes.pm, `remove_locks_on_startup`).
+/// Removes stale backup locks unless a backup is running, as Proxmox VE does at boot (PVE/API2/Nodes.pm,
+/// `remove_locks_on_startup`).
 pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Result<()> {
     let node = run.node;
     let locked = || {
@@ -49,19 +52,19 @@ pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Resul
     };
     for guest in locked()? {
         run.warn(match guests::unlock(node, guest.kind, guest.vmid) {
-            Ok(()) => format!("a left-over backup lock was removed from {}", guest.title()),
-            Err(error) => format!("{} keeps a left-over backup lock: {error:#}", guest.title()),
+            Ok(()) => format!("a stale backup lock was removed from {}", guest.title()),
+            Err(error) => format!("could not remove a stale backup lock from {}: {error:#}", guest.title()),
         });
     }
     Ok(())
 }
 
-/// Makes one attempt for all guests. It waits up to `patience` for their storages.
+/// Makes one attempt to start each guest, waiting up to `storage_timeout` for their storages.
 pub(super) fn start_all(
     run: &mut Run<'_>,
     own: &str,
     all: &[Stopped],
-    patience: Duration,
+    storage_timeout: Duration,
 ) -> anyhow::Result<Failures> {
     let node = run.node;
     if all.is_empty() {
@@ -73,13 +76,13 @@ pub(super) fn start_all(
         orders.entry(config.startup.order()).or_default().insert(guest.vmid, (guest, config));
     }
     let (mut attempt, mut others, mut failures) =
-        (Attempt::default(), Others::find(node, own)?, Failures::new());
+        (Attempt::default(), OtherMembers::find(node, own)?, Failures::new());
     attempt.save(node)?;
-    let mut storages = Storages { active: BTreeSet::new(), deadline: Deadline::after(node, patience) };
+    let mut storages = Storages { active: BTreeSet::new(), deadline: Deadline::after(node, storage_timeout) };
     for (order, mut group) in orders {
-        if others.before(order).is_some() {
+        if others.lowest_before(order).is_some() {
             let notes = run.step("wait for lower startup orders on other nodes", |run| {
-                Ok((run.with_deadline_suspended(|run, _| others.await_turn(node, order, run.deadline))?, String::new()))
+                Ok((run.with_deadline_suspended(|run, _| others.await_lower_orders(node, order, run.deadline))?, String::new()))
             })?;
             notes.into_iter().for_each(|note| run.warn(note));
         }
@@ -107,29 +110,30 @@ pub(super) fn start_all(
         all.iter().filter(has_stopped).filter(|guest| failures.iter().all(|(other, _)| other != *guest)),
     );
     failures.extend(
-        stopped.into_iter().map(|guest| (guest.clone(), "it has stopped again after its start".to_owned())),
+        stopped.into_iter().map(|guest| (guest.clone(), "it stopped again after it was started".to_owned())),
     );
     Attempt { ended: Some(unix_seconds(node)), ..attempt }.save(node)?;
     Ok(failures)
 }
 
-/// Waits until the HA guests that the held LRM would start have their storages. Returns those that could not start at the deadline.
+/// Waits until the storages are active for the HA guests that the held LRM would start. Returns the guests that still
+/// cannot start at the deadline.
 pub(super) fn await_ha_guests(node: &Node, own: &str, deadline: Deadline) -> anyhow::Result<Failures> {
-    deadline.wait(node, "the storages of the HA guests", STORAGE_INTERVAL, || {
+    deadline.wait(node, "the storages of the HA guests", STORAGE_POLL_INTERVAL, || {
         let (waiting, mut unready) = (resources::waiting_for_lrm(node, own)?, Failures::new());
         if waiting.is_empty() {
             return Ok(Progress::Done(unready));
         }
         if sdn::is_outdated(node)? {
-            let why = "the LRM stays stopped, because this node has not loaded the SDN configuration";
+            let why = "the LRM stays stopped because this node has not loaded the SDN configuration";
             return Ok(Progress::Done(waiting.into_iter().map(|guest| (guest, why.to_owned())).collect()));
         }
-        let active = pvesm::active(node, STORAGES)?;
+        let active = pvesm::active(node, STORAGE_STATUS_TIMEOUT)?;
         for guest in waiting {
             let needed = guests::config(node, own, guest.kind, guest.vmid)?.storages;
             if let Some(storage) = needed.iter().find(|storage| !active.contains_key(*storage)) {
                 unready
-                    .push((guest, format!("the LRM stays stopped, because storage {storage} is not active")));
+                    .push((guest, format!("the LRM stays stopped because storage {storage} is not active")));
             }
         }
         let is_over = unready.is_empty() || deadline.is_expired(node);
@@ -137,14 +141,15 @@ pub(super) fn await_ha_guests(node: &Node, own: &str, deadline: Deadline) -> any
     })
 }
 
-/// Which storages are known to be active, and how long the others are waited for.
+/// The storages that are known to be active, and the deadline for the others.
 struct Storages {
     active: BTreeSet<String>,
     deadline: Deadline,
 }
 
 impl Storages {
-    /// The first guest whose storages are active. After the deadline it is the first of all, so that its start gives the reason.
+    /// Returns the first guest whose storages are active. After the deadline, returns the first guest regardless, so
+    /// that its failed start reports the reason.
     fn next_ready(
         &mut self,
         node: &Node,
@@ -160,9 +165,9 @@ impl Storages {
         if ready(&self.active) == first || deadline.is_expired(node) {
             return Ok(first);
         }
-        deadline.wait(node, "the guests' storages", STORAGE_INTERVAL, || {
-            // If one storage makes the query hang, the guests on the others must not wait for it.
-            let Ok(active) = pvesm::active(node, STORAGES) else {
+        deadline.wait(node, "the guests' storages", STORAGE_POLL_INTERVAL, || {
+            // If one storage makes the query hang, guests on other storages must not wait for it.
+            let Ok(active) = pvesm::active(node, STORAGE_STATUS_TIMEOUT) else {
                 self.deadline = Deadline::after(node, Duration::ZERO);
                 return Ok(Progress::Done(first));
             };
@@ -182,30 +187,31 @@ fn await_delay(run: &mut Run<'_>, until: u64) -> anyhow::Result<()> {
         return Ok(());
     }
     run.with_deadline_suspended(|_, _| {
-        delay.wait(node, "the startup delay of the previous guest", LOOK, || {
+        delay.wait(node, "the startup delay of the previous guest", POLL_INTERVAL, || {
             Ok(if delay.is_expired(node) { Progress::Done(()) } else { Progress::Pending(String::new()) })
         })
     })
 }
 
-/// Starts a guest, and waits until it runs. Returns false if there was nothing to start.
+/// Starts a guest and waits until it is running. Returns false if there was nothing to start.
 fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
     let (node, Stopped { vmid, kind }) = (run.node, guest);
     let Some(host) = host_of(node, guest)? else {
-        run.warn(format!("{} ran before, and no longer exists", guest.title()));
+        run.warn(format!("{} was running before the shutdown but no longer exists", guest.title()));
         return Ok(false);
     };
     let lock = guests::config(node, &host, *kind, *vmid)?.lock;
-    // A backup runs a stopped VM in a paused state, and stops it afterwards unless a start has resumed it (PVE/QemuServer.pm, `vm_start`).
+    // A backup starts a stopped VM in a paused state, and stops it afterwards unless a start has resumed it
+    // (PVE/QemuServer.pm, `vm_start`).
     let is_for_backup = host == own
         && lock.as_deref() == Some("backup")
         && guests::paused(node, TOOL_TIMEOUT)?.contains(vmid);
     let (is_running, is_managed) =
-        (!is_for_backup && runs(node, own, guest)?, resources::managed(node)?.contains(vmid));
+        (!is_for_backup && is_guest_running(node, own, guest)?, resources::managed(node)?.contains(vmid));
     if !is_running && !is_managed {
-        ensure!(host == own, "it has moved to {host}, and is off there");
+        ensure!(host == own, "it has moved to {host} and is stopped there");
         let output = guests::start(node, *kind, *vmid, run.deadline.remaining(node))?;
-        if !output.is_success() && !runs(node, own, guest)? {
+        if !output.is_success() && !is_guest_running(node, own, guest)? {
             let unlock = lock.map(|_| {
                 format!(" (if no task holds the lock, run \"{} unlock {vmid}\" on {own})", kind.program())
             });
@@ -213,31 +219,31 @@ fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> 
             bail!("{}{unlock}", output.tail().replace('\n', " | "));
         }
     }
-    // HA would also stop a running guest whose request state says so.
+    // The request state is corrected for a running guest too, because HA would otherwise stop it.
     if !is_running && is_managed || resources::in_state(node, |state| state == "stopped")?.contains(vmid) {
-        resources::request(node, guest, "started")?;
+        resources::request_state(node, guest, "started")?;
     }
     if is_running {
         return Ok(false);
     }
-    run.deadline.within(node, STARTING).wait(node, "it to run", LOOK, || {
-        if runs(node, own, guest)? {
+    run.deadline.within(node, GUEST_START_TIMEOUT).wait(node, "the guest to start", POLL_INTERVAL, || {
+        if is_guest_running(node, own, guest)? {
             return Ok(Progress::Done(true));
         }
-        let is_given_up = is_managed && ManagerStatus::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
-        ensure!(!is_given_up, "HA has failed to start it: see \"journalctl -u pve-ha-lrm\" on its node");
-        Ok(Progress::Pending("it is off".to_owned()))
+        let has_ha_given_up = is_managed && ManagerStatus::read(node)?.state_of(&kind.sid(*vmid)) == Some("error");
+        ensure!(!has_ha_given_up, "HA failed to start it: see \"journalctl -u pve-ha-lrm\" on its node");
+        Ok(Progress::Pending("it is still stopped".to_owned()))
     })
 }
 
 fn host_of(node: &Node, guest: &Stopped) -> anyhow::Result<Option<String>> {
-    let is_it =
+    let is_same_guest =
         |other: &formats::facts::Guest| other.vmid == guest.vmid && Kind::from_vmlist(&other.kind) == guest.kind;
-    Ok(observe::all_guests(node)?.into_iter().find(|(_, all)| all.iter().any(is_it)).map(|(name, _)| name))
+    Ok(observe::all_guests(node)?.into_iter().find(|(_, all)| all.iter().any(is_same_guest)).map(|(name, _)| name))
 }
 
-/// Whether it runs on the node that has it now. HA may have moved it.
-fn runs(node: &Node, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
+/// Returns whether the guest is running on its current node, to which HA may have moved it.
+fn is_guest_running(node: &Node, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
     Ok(match host_of(node, guest)? {
         Some(host) if host == own => guests::running(node, guest.kind, TOOL_TIMEOUT)?.contains(&guest.vmid),
         Some(host) => guests::state_on(node, &host, guest.kind, guest.vmid)? != "stopped",

@@ -1,8 +1,8 @@
-//! A member of three goes down and comes up again. The others answer over ssh, as far as they are asked.
+//! Tests of shutdown and start on one member of a three-node cluster. The SSH responses of the other members are faked.
 
-mod coming_up;
-mod going_down;
-mod releasing;
+mod guest_start;
+mod guest_shutdown;
+mod release;
 
 use std::sync::{Arc, OnceLock};
 
@@ -21,11 +21,11 @@ const VM_100: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 const CT_101: &str = "/etc/pve/nodes/pve1/lxc/101.conf";
 const CEPH: &str = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10";
 
-fn ended(code: i32, stdout: &str) -> Option<Result<Output, host::RunError>> {
+fn exited(code: i32, stdout: &str) -> Option<Result<Output, host::RunError>> {
     Some(Ok(Output { code: Some(code), stdout: stdout.to_owned(), stderr: String::new() }))
 }
 
-/// 100 and 101 run, and 102, which starts at a boot, is off.
+/// Returns a member on which guests 100 and 101 are running. Guest 102 has `onboot` but is stopped.
 fn member() -> Fake {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -42,7 +42,7 @@ fn member() -> Fake {
     drop(machine);
     fake.on(|machine, cmd| match (cmd.program.as_str(), cmd.args.get(1).map(String::as_str)) {
         ("ssh", _) if cmd.line().contains(" qm status ") => None,
-        ("ssh" | "systemd-run", _) => ended(0, ""),
+        ("ssh" | "systemd-run", _) => exited(0, ""),
         ("ha-manager", Some("vm:100")) => {
             machine.write(ha::RESOURCES, format!("vm: 100\n\tstate {}\n", cmd.args[3]));
             match cmd.args[3].as_str() {
@@ -50,15 +50,15 @@ fn member() -> Fake {
                 "started" if machine.guests.unstartable_elsewhere.is_empty() => machine.guests.running.push(100),
                 _ => {}
             }
-            ended(0, "")
+            exited(0, "")
         }
         ("ha-manager", Some("disarm-ha")) => {
             machine.write(STATUS, r#"{"disarm": {"mode": "ignore", "state": "disarmed"}}"#);
-            ended(0, "")
+            exited(0, "")
         }
         ("ha-manager", Some("arm-ha")) => {
             machine.write(STATUS, "{}");
-            ended(0, "")
+            exited(0, "")
         }
         _ => None,
     });
@@ -75,25 +75,25 @@ fn with_ha(fake: &Fake) {
     );
 }
 
-/// With a monitor on pve1 and on pve2.
+/// Adds Ceph, with monitors on pve1 and pve2.
 fn with_ceph(fake: &Fake, flags: &str) {
     fake.write(
         "/etc/pve/ceph.conf",
         "[global]\n\tmon_host = 10.88.0.11 10.88.0.12\n\n[mon.pve1]\n\n[mon.pve2]\n",
     );
-    for (question, answer) in [
+    for (query, answer) in [
         ("health --format json", r#"{"checks": {}}"#),
         ("status --format json", r#"{"osdmap": {"num_up_osds": 3}}"#),
         ("osd dump --format json", &format!(r#"{{"flags_set": [{flags}]}}"#)),
-        ("pg stat --format json", &groups("active+clean")),
+        ("pg stat --format json", &pg_stat("active+clean")),
         ("osd set noout", ""),
         ("osd unset noout", ""),
     ] {
-        fake.answer(&format!("{CEPH} {question}"), 0, answer);
+        fake.answer(&format!("{CEPH} {query}"), 0, answer);
     }
 }
 
-fn groups(state: &str) -> String {
+fn pg_stat(state: &str) -> String {
     json!({"pg_ready": true, "pg_summary": {"num_pg_by_state": [{"name": state, "num": 33}]}}).to_string()
 }
 
@@ -111,17 +111,17 @@ fn running(fake: &Fake) -> Vec<u32> {
     fake.machine().guests.running.clone()
 }
 
-/// Each of these words stands in a call after that of the one before.
-fn assert_in_order(fake: &Fake, words: &[&str]) {
+/// Asserts that calls ending with these suffixes were made in this order.
+fn assert_in_order(fake: &Fake, suffixes: &[&str]) {
     let calls = fake.calls();
     let mut rest = calls.iter();
-    for word in words {
-        assert!(rest.any(|line| line.ends_with(word)), "no {word:?} in its place: {calls:#?}");
+    for suffix in suffixes {
+        assert!(rest.any(|line| line.ends_with(suffix)), "no call ends with {suffix:?} at the expected position: {calls:#?}");
     }
 }
 
 #[test]
-fn the_cluster_goes_down_in_order_and_exactly_the_same_guests_come_back() {
+fn cluster_shuts_down_in_order_and_exactly_the_same_guests_start_again() {
     let fake = member();
     with_ha(&fake);
     with_ceph(&fake, "");
@@ -146,7 +146,7 @@ fn the_cluster_goes_down_in_order_and_exactly_the_same_guests_come_back() {
         &["root@10.88.0.13 /usr/local/lib/sddc-pve/0.1.0/pve __shutdown off 300 -", "last 300 pve3"],
     );
 
-    assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests are started");
+    assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests have been started");
     assert_eq!(running(&fake), [100, 101]);
     assert_in_order(&fake, &["pg stat --format json", "start 100", "start 101", "unset noout", " arm-ha"]);
     let left = read_tree(&fake.path("/")).into_keys().filter(|path| {
@@ -157,7 +157,7 @@ fn the_cluster_goes_down_in_order_and_exactly_the_same_guests_come_back() {
 }
 
 #[test]
-fn what_somebody_else_has_set_stays_set() {
+fn noout_and_disarmed_ha_are_kept_if_they_predate_the_shutdown() {
     let fake = member();
     with_ha(&fake);
     with_ceph(&fake, "\"noout\"");
@@ -170,13 +170,13 @@ fn what_somebody_else_has_set_stays_set() {
 }
 
 #[test]
-fn a_member_that_is_offline_is_a_refusal_unless_it_is_forced() {
+fn shutdown_with_an_offline_member_is_refused_unless_forced() {
     let fake = member();
     fake.machine().online = Some(["pve2".to_owned()].into());
     fake.node().sleep(Duration::ZERO);
     let refused = shut_down(&fake, false);
     assert!(
-        refused["msg"].to_string().contains("pve3 not online") && running(&fake) == [100, 101],
+        refused["msg"].to_string().contains("not online and may be running guests: pve3") && running(&fake) == [100, 101],
         "{refused:?}"
     );
     assert!(!fake.path(OUTAGE).exists());
@@ -184,9 +184,9 @@ fn a_member_that_is_offline_is_a_refusal_unless_it_is_forced() {
 }
 
 #[test]
-fn a_member_without_the_program_ends_a_shutdown_but_not_one_on_battery() {
+fn member_without_the_binary_aborts_a_shutdown_unless_on_battery() {
     let fake = member();
-    fake.on(|_, cmd| ended(127, "not found").filter(|_| cmd.line().contains("root@10.88.0.13 /usr/local")));
+    fake.on(|_, cmd| exited(127, "not found").filter(|_| cmd.line().contains("root@10.88.0.13 /usr/local")));
     let failed = shut_down(&fake, false);
     assert!(
         failed["msg"].to_string().contains("no guest was shut down: pve3") && running(&fake) == [100, 101],
@@ -199,7 +199,7 @@ fn a_member_without_the_program_ends_a_shutdown_but_not_one_on_battery() {
 }
 
 #[test]
-fn a_shutdown_that_was_killed_is_finished_by_the_next_and_never_by_a_start() {
+fn killed_shutdown_is_finished_by_the_next_shutdown_but_never_by_a_start() {
     for is_repeated in [true, false] {
         let fake = member();
         let mut is_first = true;
@@ -212,30 +212,30 @@ fn a_shutdown_that_was_killed_is_finished_by_the_next_and_never_by_a_start() {
             assert_eq!(shut_down(&fake, false)["changed"], true);
         }
         assert_eq!(start(&fake, &[])["started"], json!([100, 101]));
-        let ends = fake.calls().iter().filter(|line| line.starts_with("systemd-run")).count();
-        assert_eq!(ends, 1 + usize::from(is_repeated));
+        let power_offs = fake.calls().iter().filter(|line| line.starts_with("systemd-run")).count();
+        assert_eq!(power_offs, 1 + usize::from(is_repeated));
     }
 }
 
 #[test]
-fn high_availability_is_not_armed_over_missing_data_or_beside_a_member_that_may_run_guests() {
+fn ha_is_not_armed_while_data_is_unavailable_or_an_offline_member_may_run_guests() {
     let fake = member();
     with_ha(&fake);
     with_ceph(&fake, "");
     fake.on(|_, cmd| {
-        ended(255, "closed").filter(|_| cmd.line().contains("10.88.0.13") && cmd.line().contains(" guests "))
+        exited(255, "closed").filter(|_| cmd.line().contains("10.88.0.13") && cmd.line().contains(" guests "))
     });
     assert!(shut_down(&fake, false)["warnings"].to_string().contains("pve3: closed"));
-    fake.answer(&format!("{CEPH} pg stat --format json"), 0, &groups("unknown"));
-    assert!(start(&fake, &[])["msg"].to_string().contains("33 placement groups of Ceph are not active"));
-    fake.answer(&format!("{CEPH} pg stat --format json"), 0, &groups("active+undersized"));
+    fake.answer(&format!("{CEPH} pg stat --format json"), 0, &pg_stat("unknown"));
+    assert!(start(&fake, &[])["msg"].to_string().contains("33 Ceph placement groups are not active"));
+    fake.answer(&format!("{CEPH} pg stat --format json"), 0, &pg_stat("active+undersized"));
     fake.machine().online = Some(["pve2".to_owned()].into());
-    assert!(start(&fake, &[])["msg"].to_string().contains("pve3 went offline without a watchdog"));
+    assert!(start(&fake, &[])["msg"].to_string().contains("pve3 went offline without an active watchdog"));
     assert!(!fake.calls().iter().any(|line| line.ends_with(" arm-ha")) && running(&fake) == [100, 101]);
 }
 
 #[test]
-fn a_guest_that_does_not_start_stays_on_record_until_it_is_skipped() {
+fn guest_that_fails_to_start_stays_on_record_until_it_is_skipped() {
     let fake = member();
     shut_down(&fake, false);
     fake.answer("qm start 100", 255, "no storage");
@@ -249,7 +249,7 @@ fn a_guest_that_does_not_start_stays_on_record_until_it_is_skipped() {
 }
 
 #[test]
-fn after_a_restore_only_the_user_starts_guests_and_not_those_without_their_disks() {
+fn after_a_restore_guests_start_only_on_request_and_only_if_their_disks_exist() {
     let fake = member();
     fake.machine().guests.running.clear();
     Hold { awaits_user: true, ..Hold::default() }.place(&fake.node()).unwrap();
@@ -267,14 +267,14 @@ fn after_a_restore_only_the_user_starts_guests_and_not_those_without_their_disks
     let result = start(&fake, &[]);
     assert_eq!(
         result["warnings"],
-        json!(["VM 102 on pve1 stays off: vm-102-disk-0.raw is not on storage local"])
+        json!(["VM 102 on pve1 stays stopped: vm-102-disk-0.raw is not on storage local"])
     );
     assert!(running(&fake) == [100, 101] && !is_holding(&fake.node()) && !fake.path(HELD_HA).exists());
     assert_eq!(fake.machine().read(ha::RESOURCES), "ct: 101\n\tstate started\n");
 }
 
 #[test]
-fn a_shutdown_and_a_start_that_are_killed_anywhere_end_with_the_same_guests() {
+fn shutdown_and_start_killed_at_any_point_end_with_the_same_guests_running() {
     for number in 1.. {
         let fake = member();
         with_ha(&fake);
@@ -283,19 +283,19 @@ fn a_shutdown_and_a_start_that_are_killed_anywhere_end_with_the_same_guests() {
         let is_off = killed_at(&fake, number, |node| run_module(pve_shutdown::run, node, &off)).is_some();
         if !is_off {
             let result = shut_down(&fake, false);
-            assert!(result.contains_key("changed"), "at {number}: {result:?}");
+            assert!(result.contains_key("changed"), "killed at {number}: {result:?}");
         }
-        assert!(running(&fake).is_empty(), "at {number}");
+        assert!(running(&fake).is_empty(), "killed at {number}");
         let on = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
         let is_on = killed_at(&fake, number, |node| run_module(pve_start::run, node, &on)).is_some();
         let result = start(&fake, &[]);
-        assert!(result.contains_key("changed"), "at {number}: {result:?}");
+        assert!(result.contains_key("changed"), "killed at {number}: {result:?}");
         assert_eq!(
             (running(&fake), fake.machine().read(STATUS)),
             (vec![100, 101], "{}".to_owned()),
-            "at {number}"
+            "killed at {number}"
         );
-        assert!(!is_holding(&fake.node()) && !fake.path(OUTAGE).exists(), "at {number}");
+        assert!(!is_holding(&fake.node()) && !fake.path(OUTAGE).exists(), "killed at {number}");
         if is_off && is_on {
             assert!(number > 10, "{number}");
             break;

@@ -1,14 +1,16 @@
-//! The messages of Proxmox's checklists as findings, each with an id by which a person accepts it. Pure.
+//! Converts the messages of the Proxmox upgrade checklists into findings, each with an ID by which the administrator
+//! can accept it. Pure.
 
 use formats::finding::{Finding, Severity, Status};
 use tools::upgrade_checklist::{Level, Message};
 
 use super::releases::{Release, Topic};
 
-/// Words of a message that make its id.
-const WORDS: usize = 5;
+/// The number of words of a message that are used to derive its ID.
+const ID_WORDS: usize = 5;
 
-/// A warning stops the upgrade as a failure does: most of what leaves a node unbootable is only a warning there.
+/// Converts messages into findings. A warning blocks the upgrade just as a failure does, because the checklist reports
+/// most problems that leave a node unbootable only as warnings.
 pub(super) fn findings(
     release: &Release,
     program: &str,
@@ -28,16 +30,17 @@ pub(super) fn findings(
     messages.iter().filter_map(finding).collect()
 }
 
-/// Whether a message of a checklist may have this id.
+/// Returns whether a checklist message can have this ID.
 pub(super) fn has_id(release: &Release, id: &str) -> bool {
     [release.checklist, release.backup_checklist].iter().any(|program| id.starts_with(&format!("{program}-")))
         || release.topics.iter().any(|topic| topic.id == Some(id))
 }
 
-/// That of its topic; else its first plain words, as in `pve8to9-storage-enabled-but-not-active`.
+/// Returns the ID of the message's topic. A message without a topic gets an ID from its first alphabetic words, such as
+/// `pve8to9-storage-enabled-but-not-active`.
 fn id(release: &Release, program: &str, Message { level, text }: &Message) -> Option<String> {
     let is_about = |topic: &&Topic| {
-        topic.words.iter().any(|part| text.contains(part))
+        topic.fragments.iter().any(|part| text.contains(part))
             && (topic.id.is_none() || topic.is_failure == (*level == Level::Fail))
     };
     if let Some(topic) = release.topics.iter().find(is_about) {
@@ -46,7 +49,7 @@ fn id(release: &Release, program: &str, Message { level, text }: &Message) -> Op
     let words = text.split(' ').map(|word| word.trim_end_matches(['.', ',', ':', '!', '?']));
     let plain =
         words.filter(|word| !word.is_empty() && word.chars().all(|letter| letter.is_ascii_alphabetic()));
-    // The first words of a failure may be those of a warning.
-    let end = if *level == Level::Fail { "-failure" } else { "" };
-    Some(format!("{program}-{}{end}", plain.take(WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
+    // Failures get a suffix, because a failure and a warning may begin with the same words.
+    let suffix = if *level == Level::Fail { "-failure" } else { "" };
+    Some(format!("{program}-{}{suffix}", plain.take(ID_WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
 }

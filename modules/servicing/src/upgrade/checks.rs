@@ -1,4 +1,5 @@
-//! What prevents the upgrade of this node: our own checks, and those of Proxmox's checklist. Changes nothing but apt's lists.
+//! The pre-checks for upgrading this node: this collection's own checks and those of the Proxmox upgrade checklist.
+//! They change nothing except APT's package lists.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,41 +19,41 @@ use super::sources::{self, Files};
 use super::{TOOL_TIMEOUT, ceph, checklist, install};
 use crate::maintenance::{self, update};
 
-/// What is asked.
+/// The parameters of the pre-checks.
 #[derive(Clone, Copy)]
-pub struct Question<'a> {
-    /// The release that is wanted.
+pub struct Parameters<'a> {
+    /// The target release.
     pub release: &'static Release,
-    /// The release of Ceph that is wanted in its place, where Proxmox VE stays as it is.
+    /// The target Ceph release, if only Ceph is upgraded and Proxmox VE keeps its release.
     pub only_ceph: Option<u32>,
-    /// Ids of findings that a person accepts.
+    /// IDs of the findings that the administrator has accepted.
     pub accepted: &'a [String],
-    /// All nodes, with what each has for guests.
+    /// All nodes, each with its capacity for guests.
     pub nodes: &'a [DesiredNode],
-    /// How this node would go out of service.
-    pub leaving: &'a maintenance::Request,
-    /// For each program that reads from the network or looks into guests.
-    pub limit: Duration,
+    /// The request with which this node would be taken out of service.
+    pub maintenance: &'a maintenance::Request,
+    /// Timeout for each program that uses the network or inspects guests.
+    pub timeout: Duration,
 }
 
-/// What the checks look at.
+/// The data that the checks evaluate.
 pub struct Subject<'a> {
     node: &'a Node,
-    asked: Question<'a>,
+    parameters: Parameters<'a>,
     sources: Files,
-    /// What the upgrade would change, or why apt can't say.
-    rehearsed: anyhow::Result<Vec<Change>>,
-    /// What each of Proxmox's checklists says.
-    listed: Vec<(&'static str, anyhow::Result<Vec<Message>>)>,
+    /// The package changes from a dry run of the upgrade, or the error that APT reported.
+    dry_run: anyhow::Result<Vec<Change>>,
+    /// The messages of each Proxmox upgrade checklist.
+    checklist_results: Vec<(&'static str, anyhow::Result<Vec<Message>>)>,
 }
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// Those of [`CHECKS`] that an upgrade of Ceph alone needs too: it installs whatever apt has.
-const OF_PACKAGES: [&str; 3] = ["up-to-date", "held-packages", "space"];
+/// The IDs of the [`CHECKS`] that also apply to a Ceph-only upgrade, because it installs all pending updates.
+const PACKAGE_CHECKS: [&str; 3] = ["up-to-date", "held-packages", "space"];
 
-/// Our own checks.
-const CHECKS: &[Check<Look>] = &[
+/// This collection's own checks.
+const CHECKS: &[Check<CheckFn>] = &[
     Check::mandatory(
         "release",
         "The node runs a Proxmox VE version from which the upgrade is supported.",
@@ -89,7 +90,7 @@ const CHECKS: &[Check<Look>] = &[
         "new-packages",
         "With the new sources, APT would install the new release without removing essential packages.",
         "Add or correct the source given in the message, or remove the conflicting package.",
-        would_arrive,
+        installs_new_release,
     ),
     Check::warning(
         "removed-packages",
@@ -115,7 +116,7 @@ const CHECKS: &[Check<Look>] = &[
         "UEFI cannot start a copy of GRUB that the upgrade would leave outdated.",
         "Mirror the EFI partitions, or remove the boot loader. Alternatively, accept this finding and [copy \
          the new boot loader](../collection/roles/upgrade/README.md#the-boot-loader) before the reboot.",
-        keeps_loaders,
+        updates_efi_loaders,
     ),
     Check::error(
         "backup-server",
@@ -129,7 +130,7 @@ const CHECKS: &[Check<Look>] = &[
         "The name of each NIC in use can be pinned.",
         "Pin the names as described under \"Overriding Network Device Names\" in the Proxmox VE manual, and \
          reboot. A custom `.link` file must set `Name=` and must not set `NamePolicy=`.",
-        keeps_names,
+        keeps_nic_names,
     ),
     Check::error(
         "network-at-boot",
@@ -141,7 +142,7 @@ const CHECKS: &[Check<Look>] = &[
         "guests",
         "The node's guests can be moved, and the cluster can operate without the node.",
         "See the refusals of [`maintenance`](#maintenance).",
-        can_leave,
+        can_enter_maintenance,
     ),
     Check::warning(
         "ha-groups",
@@ -154,41 +155,41 @@ const CHECKS: &[Check<Look>] = &[
         "The Proxmox upgrade checklist, such as C(pve8to9), runs to completion. Each warning or failure that \
          it reports is an error with its own ID.",
         "Run `pve8to9 --full` on the node, and fix what it reports.",
-        has_listed,
+        checklists_completed,
     ),
 ];
 
-/// What is checked, Ceph included.
+/// Returns the descriptions of all checks, including the Ceph checks.
 pub fn all() -> Vec<Check> {
     [check::describe(CHECKS), check::describe(ceph::checks::CHECKS)].concat()
 }
 
-/// Fails for an id that nothing has: a misspelt one would accept nothing.
+/// Fails if an accepted ID is unknown, because a misspelt ID would silently accept nothing.
 pub fn ensure_known(release: &Release, accepted: &[String]) -> anyhow::Result<()> {
     let is_own = |id: &&String| !checklist::has_id(release, id) && *id != install::OLD_LOADER;
     let own: Vec<String> = accepted.iter().filter(is_own).cloned().collect();
     Selection::ignoring(&own).ensure_known(&all())
 }
 
-/// All findings.
-pub fn look(node: &Node, asked: Question<'_>) -> anyhow::Result<Vec<Finding>> {
-    let Question { release, only_ceph, accepted, nodes, limit, .. } = asked;
-    let (to, is_alone) = (only_ceph.unwrap_or(release.ceph), only_ceph.is_some());
-    let of_ceph = Selection::ignoring(accepted)
-        .run(ceph::checks::CHECKS, &ceph::checks::Subject { node, to, is_alone, nodes, limit });
+/// Runs all applicable checks and returns their findings.
+pub fn evaluate(node: &Node, parameters: Parameters<'_>) -> anyhow::Result<Vec<Finding>> {
+    let Parameters { release, only_ceph, accepted, nodes, timeout, .. } = parameters;
+    let (to, is_ceph_only) = (only_ceph.unwrap_or(release.ceph), only_ceph.is_some());
+    let ceph_findings = Selection::ignoring(accepted)
+        .run(ceph::checks::CHECKS, &ceph::checks::Subject { node, to, is_ceph_only, nodes, timeout });
     let sources = sources::read(node)?;
-    if is_alone {
-        let only = OF_PACKAGES.map(str::to_owned);
-        let subject = Subject { node, asked, sources, rehearsed: Ok(Vec::new()), listed: Vec::new() };
+    if is_ceph_only {
+        let only = PACKAGE_CHECKS.map(str::to_owned);
+        let subject = Subject { node, parameters, sources, dry_run: Ok(Vec::new()), checklist_results: Vec::new() };
         let selection = Selection { only: Some(&only), ..Selection::ignoring(accepted) };
-        return Ok([selection.run(CHECKS, &subject), of_ceph].concat());
+        return Ok([selection.run(CHECKS, &subject), ceph_findings].concat());
     }
-    let rehearsed = sources::rehearse(node, &sources::for_release(&sources, release), limit);
-    let list = |program| (program, tools::upgrade_checklist::run(node, program, true, limit));
-    let listed = super::checklists(node, release)?.into_iter().map(list).collect();
-    let subject = Subject { node, asked, sources, rehearsed, listed };
-    let mut found = [Selection::ignoring(accepted).run(CHECKS, &subject), of_ceph].concat();
-    for (program, messages) in &subject.listed {
+    let dry_run = sources::simulate_upgrade(node, &sources::for_release(&sources, release), timeout);
+    let list = |program| (program, tools::upgrade_checklist::run(node, program, true, timeout));
+    let checklist_results = super::checklists(node, release)?.into_iter().map(list).collect();
+    let subject = Subject { node, parameters, sources, dry_run, checklist_results };
+    let mut found = [Selection::ignoring(accepted).run(CHECKS, &subject), ceph_findings].concat();
+    for (program, messages) in &subject.checklist_results {
         found.extend(checklist::findings(
             release,
             program,
@@ -200,11 +201,11 @@ pub fn look(node: &Node, asked: Question<'_>) -> anyhow::Result<Vec<Finding>> {
 }
 
 fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Release { major, least, .. } = subject.asked.release;
+    let Release { major, min_manager_version: least, .. } = subject.parameters.release;
     let version = packages::pve_version(subject.node)?.context("pve-manager is not installed")?;
-    let finding = format!("pve-manager is {}, and the upgrade to {major} begins at {least}", version.manager);
+    let finding = format!("pve-manager {} is installed, and the upgrade to Proxmox VE {major} requires at least {least}", version.manager);
     if version.major + 1 < *major {
-        return Finding::failed(finding, "one major release at a time");
+        return Finding::failed(finding, "upgrade one major release at a time");
     }
     match packages::missing(subject.node, &[format!("pve-manager>={least}")])?.is_empty() {
         true => Finding::passed(finding),
@@ -215,44 +216,44 @@ fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let has_suite =
         |suite: &str| sources::entries(&subject.sources).any(|one| one.suites.contains(&suite.into()));
-    let is_alone = subject.asked.only_ceph.is_some();
-    let offered = sources::of_ceph(&subject.sources);
+    let is_ceph_only = subject.parameters.only_ceph.is_some();
+    let offered = sources::newest_ceph(&subject.sources);
     let is_ceph_ahead = ceph::installed(subject.node)?.is_some_and(|own| offered > Some(own));
-    let is_ahead = !is_alone && !has_suite(subject.asked.release.old_suite);
-    if is_ahead || is_ceph_ahead && (is_alone || ceph::is_here(subject.node)?) {
-        return Finding::skipped("its sources are those of a later release already");
+    let is_ahead = !is_ceph_only && !has_suite(subject.parameters.release.old_suite);
+    if is_ahead || is_ceph_ahead && (is_ceph_only || ceph::has_daemons(subject.node)?) {
+        return Finding::skipped("the package sources already point to a later release");
     }
-    let due = update::find_updates(subject.node, subject.asked.limit)?;
+    let due = update::find_updates(subject.node, subject.parameters.timeout)?;
     let names: Vec<&str> = due.packages.iter().map(|change| change.name.as_str()).collect();
     match names.is_empty() {
         true => Finding::passed(""),
         false => {
-            Finding::failed(format!("updates are pending: {}", some(&names)), "run sddc.pve.update first")
+            Finding::failed(format!("updates are pending: {}", abbreviate(&names)), "run sddc.pve.update first")
         }
     }
 }
 
 fn has_no_holds(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let held = packages::held(subject.node)?;
-    let problems: Vec<String> = held.iter().map(|name| format!("{name} is held")).collect();
-    Finding::failed_if_any(&problems, "\"apt-mark unhold PACKAGE\" releases one")
+    let problems: Vec<String> = held.iter().map(|name| format!("{name} is on hold")).collect();
+    Finding::failed_if_any(&problems, "release each package with \"apt-mark unhold PACKAGE\"")
 }
 
-/// MiB for the packages of Ceph alone.
-const SPACE_OF_CEPH: [(&str, u64); 2] = [("/", 1 << 10), ("/var/cache/apt", 512)];
-/// MiB for the packages as they are fetched and unpacked, and for a kernel with its initramfs.
-const SPACE: [(&str, u64); 3] = [("/", 5 << 10), ("/var/cache/apt", 2 << 10), ("/boot", 300)];
+/// The free space in MiB that a Ceph-only upgrade requires.
+const CEPH_SPACE_MIB: [(&str, u64); 2] = [("/", 1 << 10), ("/var/cache/apt", 512)];
+/// The free space in MiB that is required to download and unpack the packages, and for a kernel with its initramfs.
+const SPACE_MIB: [(&str, u64); 3] = [("/", 5 << 10), ("/var/cache/apt", 2 << 10), ("/boot", 300)];
 
 fn has_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut problems = Vec::new();
-    let places = if subject.asked.only_ceph.is_some() { &SPACE_OF_CEPH[..] } else { &SPACE };
+    let places = if subject.parameters.only_ceph.is_some() { &CEPH_SPACE_MIB[..] } else { &SPACE_MIB };
     for &(path, needed) in places {
         let free = tools::mounts::free_kib(subject.node, path)? >> 10;
         if free < needed {
-            problems.push(format!("{free} MiB are free for {path}, and the upgrade needs {needed}"));
+            problems.push(format!("{path} has {free} MiB free, but the upgrade requires {needed} MiB"));
         }
     }
-    Finding::failed_if_any(&problems, "\"apt-get autoremove --purge\" and \"apt-get clean\" make room")
+    Finding::failed_if_any(&problems, "free up space with \"apt-get autoremove --purge\" and \"apt-get clean\"")
 }
 
 fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -260,76 +261,78 @@ fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let is_known = |uri: &String| {
         let is_vendor = |origin: &String| origin.starts_with("Debian") || origin.starts_with("Proxmox");
         [".debian.org", ".proxmox.com"].iter().any(|domain| host_of(uri).ends_with(domain))
-            || origins.iter().any(|(place, origin)| shown(place) == shown(uri) && is_vendor(origin))
+            || origins.iter().any(|(place, origin)| without_credentials(place) == without_credentials(uri) && is_vendor(origin))
     };
     let uris = sources::entries(&subject.sources).flat_map(|source| source.uris);
-    let foreign: BTreeSet<String> = uris.filter(|uri| !is_known(uri)).map(|uri| shown(&uri)).collect();
-    let problems: Vec<String> = foreign.iter().map(|place| format!("{place} is a third party's")).collect();
-    let Release { major, suite, .. } = subject.asked.release;
+    let third_party: BTreeSet<String> = uris.filter(|uri| !is_known(uri)).map(|uri| without_credentials(&uri)).collect();
+    let problems: Vec<String> = third_party.iter().map(|place| format!("{place} is a third-party package source")).collect();
+    let Release { major, suite, .. } = subject.parameters.release;
     let hint = format!(
-        "ask the vendor whether its packages work with Proxmox VE {major}; an accepted source is switched to {suite} too"
+        "ask the vendor whether its packages work with Proxmox VE {major}; if you accept this finding, the source is \
+         switched to {suite} too"
     );
     Finding::failed_if_any(&problems, &hint)
 }
 
-/// Host and path, without a login.
-fn shown(uri: &str) -> String {
+/// Returns the host and path of a URI, without any credentials.
+fn without_credentials(uri: &str) -> String {
     host_and_path(uri).rsplit('@').next().unwrap_or_default().to_owned()
 }
 
-fn would_arrive(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let release = subject.asked.release;
+fn installs_new_release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let release = subject.parameters.release;
     let unfinished = packages::unfinished(subject.node)?;
     if !unfinished.is_empty() {
-        let finding = format!("packages are half configured: {}", unfinished.join(", "));
-        return Finding::failed(finding, "\"dpkg --configure -a\" finishes their installation");
+        let finding = format!("these packages are half-configured: {}", unfinished.join(", "));
+        return Finding::failed(finding, "finish their installation with \"dpkg --configure -a\"");
     }
-    match &subject.rehearsed {
+    match &subject.dry_run {
         Ok(changes) => Finding::failed_if_any(
-            &install::faults(subject.node, release, changes)?,
-            "a source of Debian, Proxmox VE or Ceph is missing, or a package of another vendor is in the way",
+            &install::package_problems(subject.node, release, changes)?,
+            "add the missing Debian, Proxmox VE or Ceph package source, or remove the conflicting third-party \
+             package",
         ),
         Err(error) => Finding::failed(
-            format!("apt fails with the sources of {}: {error:#}", release.suite),
-            "correct the source that it names, or switch it off",
+            format!("APT fails with the package sources for {}: {error:#}", release.suite),
+            "correct or disable the source given in the error",
         ),
     }
 }
 
 fn removes_nothing(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Ok(changes) = &subject.rehearsed else { return Finding::skipped("apt can't say") };
+    let Ok(changes) = &subject.dry_run else { return Finding::skipped("APT could not simulate the upgrade") };
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
     let removed: Vec<&str> = removed.filter(|name| !name.starts_with("lib")).collect();
     match removed.is_empty() {
-        true => Finding::passed(format!("{} packages change", changes.len())),
-        false => Finding::failed(format!("the upgrade removes {}", removed.join(", ")), ""),
+        true => Finding::passed(format!("{} packages will change", changes.len())),
+        false => Finding::failed(format!("the upgrade will remove {}", removed.join(", ")), ""),
     }
 }
 
 fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some(pinned) = reboot_required::pinned_kernel(subject.node)? {
-        let finding = format!("kernel {pinned} is pinned, and would boot the new release");
-        return Finding::failed(finding, "unpin it, as \"Host Bootloader\" in the manual of Proxmox VE says");
+        let finding = format!("kernel {pinned} is pinned and would be used to boot the new release");
+        return Finding::failed(finding, "unpin it as described under \"Host Bootloader\" in the Proxmox VE manual");
     }
     match packages::versions(subject.node, &["linux-image-amd64"])?.is_empty() {
         true => Finding::passed(""),
-        false => Finding::failed("Debian's kernel linux-image-amd64 is installed", "remove that package"),
+        false => Finding::failed("the Debian kernel package linux-image-amd64 is installed", "remove that package"),
     }
 }
 
 fn has_grub_disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    if let Some((fault, remedy)) =
-        grub::grub_pc_conflict(subject.node, subject.rehearsed.as_deref().unwrap_or_default())
+    if let Some((problem, remedy)) =
+        grub::grub_pc_conflict(subject.node, subject.dry_run.as_deref().unwrap_or_default())
     {
-        return Finding::failed(fault, remedy);
+        return Finding::failed(problem, remedy);
     }
     Finding::failed_if_any(grub::install_device_problem(subject.node)?.as_slice(), grub::INSTALL_DEVICE_REMEDY)
 }
 
-fn keeps_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn updates_efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let lines = efi::unmaintained_loaders(subject.node)?;
     let hint = format!(
-        "{}; or accept this, and copy the new loader when the upgrade stops before the reboot",
+        "{}; or accept this finding and copy the new boot loader when the upgrade stops before the reboot",
         efi::REMEDY
     );
     Finding::failed_if_any(&lines, &hint)
@@ -338,77 +341,80 @@ fn keeps_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn has_no_backup_server(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match super::has_backup_server(subject.node)? {
         true => Finding::failed(
-            "Proxmox Backup Server is installed here, and gets its next major release too",
-            "prepare it as its own upgrade guide says, have the backups that you rely on elsewhere too, and accept this",
+            "Proxmox Backup Server is installed on this node and would also be upgraded to its next major release",
+            "prepare it according to its own upgrade guide, keep a copy of important backups elsewhere, and accept \
+             this finding",
         ),
         false => Finding::passed(""),
     }
 }
 
-fn keeps_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let cards = nic_names::inspect(subject.node)?;
-    if !cards.problems.is_empty() {
-        let hint = "pin the names as \"Overriding Network Device Names\" in the manual of Proxmox VE says, and reboot";
-        return Finding::failed_if_any(&cards.problems, hint);
+fn keeps_nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let nics = nic_names::inspect(subject.node)?;
+    if !nics.problems.is_empty() {
+        let hint = "pin the names as described under \"Overriding Network Device Names\" in the Proxmox VE manual, and \
+             reboot";
+        return Finding::failed_if_any(&nics.problems, hint);
     }
-    let names: Vec<&str> = cards.pinnable.iter().map(|card| card.name.as_str()).collect();
-    Finding::passed(if names.is_empty() { String::new() } else { format!("pins {}", names.join(", ")) })
+    let names: Vec<&str> = nics.pinnable.iter().map(|nic| nic.name.as_str()).collect();
+    Finding::passed(if names.is_empty() { String::new() } else { format!("these NIC names will be pinned: {}", names.join(", ")) })
 }
 
 fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     const FILE: &str = "/etc/network/interfaces";
     let text = subject.node.read(FILE)?.unwrap_or_default();
     if subject.node.read(&format!("{FILE}.new"))?.is_some_and(|staged| staged != text) {
-        let finding = format!("{FILE}.new has changes that the reboot would apply");
-        return Finding::failed(finding, "apply or revert them under System, Network");
+        let finding = format!("{FILE}.new has pending changes that the reboot would apply");
+        return Finding::failed(finding, "apply or revert them under System > Network in the web interface");
     }
-    let is_stuck = |line: &str| {
+    let blocks_boot = |line: &str| {
         line.trim().starts_with("post-up") && line.contains("restart frr") && !line.contains("is-active")
     };
-    match text.lines().any(is_stuck) {
+    match text.lines().any(blocks_boot) {
         true => Finding::failed(
-            format!("a post-up line of {FILE} restarts FRR, which then hangs the boot"),
-            "let that line restart FRR only where it is active already",
+            format!("a post-up line in {FILE} restarts FRR, which would make the boot hang"),
+            "change that line to restart FRR only if it is already active",
         ),
         false => Finding::passed(""),
     }
 }
 
-fn can_leave(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let mut facts = maintenance::gather_facts(subject.node, subject.asked.nodes, &maintenance::Action::Leave)?;
-    // Whoever is out of service now goes first, and is back by this node's turn.
+fn can_enter_maintenance(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let mut facts = maintenance::gather_facts(subject.node, subject.parameters.nodes, &maintenance::Action::Leave)?;
+    // A node that is currently out of service is upgraded first, and will be back in service before this node is
+    // upgraded.
     facts.in_maintenance.clear();
     facts.out_of_service.clear();
-    match maintenance::plan(&facts, subject.asked.leaving) {
+    match maintenance::plan(&facts, subject.parameters.maintenance) {
         Ok(plan) => Finding::passed(plan.report.join("; ")),
-        Err(faults) => {
-            let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
-            Finding::failed_if_any(&faults, "the variables pve_maintenance_* apply")
+        Err(problems) => {
+            let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
+            Finding::failed_if_any(&problems, "see the pve_maintenance_* variables, which also apply to the upgrade")
         }
     }
 }
 
 fn has_no_groups(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let groups = ha::Config::read(subject.node)?.groups;
-    if groups.is_empty() || !subject.asked.release.converts_ha_groups {
+    if groups.is_empty() || !subject.parameters.release.converts_ha_groups {
         return Finding::passed("");
     }
     let names: Vec<&str> = groups.iter().map(|group| group.id.as_str()).collect();
     Finding::failed(
-        format!("the groups {} of high availability become rules after the last node", names.join(", ")),
-        "change none until then; scripts that manage groups stop working",
+        format!("the HA groups {} will be converted to rules after the last node is upgraded", names.join(", ")),
+        "do not change any group until then, and adapt scripts that manage groups, which will stop working",
     )
 }
 
-fn has_listed(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    if let Some(error) = subject.listed.iter().find_map(|(_, messages)| messages.as_ref().err()) {
+fn checklists_completed(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if let Some(error) = subject.checklist_results.iter().find_map(|(_, messages)| messages.as_ref().err()) {
         bail!("{error:#}");
     }
     Finding::passed("")
 }
 
-/// The first few.
-fn some(names: &[&str]) -> String {
+/// Joins the first few names and counts the rest.
+fn abbreviate(names: &[&str]) -> String {
     const SHOWN: usize = 8;
     match names.len().saturating_sub(SHOWN) {
         0 => names.join(", "),

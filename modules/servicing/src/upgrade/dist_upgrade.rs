@@ -1,4 +1,4 @@
-//! Has apt bring packages to another major version, be it of Proxmox VE or of Ceph.
+//! Runs APT to upgrade the packages to another major version of Proxmox VE or Ceph.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use operation::Run;
 use tools::apt::{self, Change};
 use tools::{apt_get, packages};
 
-/// dpkg is not stopped for a deadline that has just passed.
-const GRACE: Duration = Duration::from_secs(120);
+/// Extra time beyond the deadline, so that dpkg is not killed just after the deadline has passed.
+const GRACE_PERIOD: Duration = Duration::from_secs(120);
 
-/// Says so where a package would have another major version than this after the changes.
-pub(super) fn unreached(
+/// Returns a message if the package would not have this major version after the changes.
+pub(super) fn version_mismatch(
     node: &Node,
     name: &str,
     major: u32,
@@ -20,30 +20,30 @@ pub(super) fn unreached(
 ) -> anyhow::Result<Option<String>> {
     let after = match changes.iter().find(|change| change.name == name) {
         Some(change) => change.to.clone(),
-        // One whose script has failed is there, and apt will say why it is not configured.
+        // A package whose maintainer script failed counts as present. APT will report why it is not configured.
         None => packages::unpacked_version(node, name)?,
     };
     Ok(match after {
         Some(version) if packages::major(&version) == Some(major) => None,
-        Some(version) => Some(format!("{name} would be {version}, not {major}")),
+        Some(version) => Some(format!("{name} would have version {version} instead of major version {major}")),
         None => Some(format!("{name} would be missing")),
     })
 }
 
-/// Has apt install all that is left, unless there are `faults` in what it would change. `settle` follows each run of dpkg, also one that
-/// fails: whoever repairs that needs an apt that reads its sources.
+/// Installs all remaining packages, unless `problems` objects to the changes. `fix_sources` is called after every
+/// run of dpkg, even a failed one, because repairing the failure requires an APT that can read its sources.
 pub(super) fn complete(
     run: &Run<'_>,
-    settle: impl Fn(&Node) -> anyhow::Result<()>,
-    faults: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
+    fix_sources: impl Fn(&Node) -> anyhow::Result<()>,
+    problems: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
 ) -> anyhow::Result<((), String)> {
-    let limit = || run.deadline.remaining(run.node) + GRACE;
-    // It fails for packages that wait for others which were not unpacked yet. apt takes those up, or fails in turn.
-    let taken_up = apt_get::configure_pending(run.node, limit()).err().map(|error| format!("{error:#}"));
-    settle(run.node)?;
-    let faults = faults(run.node, &apt::remaining_changes(run.node, limit())?)?;
-    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    let limit = || run.deadline.remaining(run.node) + GRACE_PERIOD;
+    // This fails for packages whose dependencies have not been unpacked yet. APT then installs those, or fails itself.
+    let configure_error = apt_get::configure_pending(run.node, limit()).err().map(|error| format!("{error:#}"));
+    fix_sources(run.node)?;
+    let problems = problems(run.node, &apt::remaining_changes(run.node, limit())?)?;
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
     let installed = apt::complete_upgrade(run.node, limit());
-    let settled = settle(run.node);
-    installed.and(settled).map(|()| ((), taken_up.unwrap_or_default()))
+    let sources_fixed = fix_sources(run.node);
+    installed.and(sources_fixed).map(|()| ((), configure_error.unwrap_or_default()))
 }

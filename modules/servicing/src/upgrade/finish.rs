@@ -1,4 +1,5 @@
-//! The end of an upgrade: what is left for a person on a node and in the cluster, and what high availability does by itself.
+//! The end of an upgrade: the remaining manual steps for a node and for the cluster, and the wait for HA to convert its
+//! groups.
 
 use std::time::Duration;
 
@@ -8,48 +9,49 @@ use super::record::Record;
 use super::releases::Release;
 use super::{ceph, checklist, conffiles};
 
-/// The manager tries once a minute.
-const LOOK: Duration = Duration::from_secs(2);
+/// The poll interval. The HA manager attempts the conversion once a minute.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What a person should see to on this node, which has the new release.
-pub fn left_on_node(node: &Node, release: &Release, limit: Duration) -> anyhow::Result<Vec<String>> {
-    let mut left = Vec::new();
+/// Returns the manual steps that remain on this node after its upgrade.
+pub fn manual_steps_on_node(node: &Node, release: &Release, limit: Duration) -> anyhow::Result<Vec<String>> {
+    let mut steps = Vec::new();
     for program in super::checklists(node, release)? {
         match tools::upgrade_checklist::run(node, program, false, limit) {
             Ok(messages) => {
                 let found = checklist::findings(release, program, &messages, &[]);
-                left.extend(found.iter().map(|found| format!("{program}: {}", found.finding)));
+                steps.extend(found.iter().map(|found| format!("{program}: {}", found.finding)));
             }
-            Err(error) => left.push(format!("Run {program} yourself, which failed here: {error:#}")),
+            Err(error) => steps.push(format!("Run {program} manually, because it failed here: {error:#}")),
         }
     }
-    for offered in conffiles::offered(node)? {
-        left.push(format!("Compare {offered} with the file that was kept, then delete it."));
+    for offered in conffiles::unmerged(node)? {
+        steps.push(format!("Compare {offered} with the file that was kept, then delete it."));
     }
-    Ok(left)
+    Ok(steps)
 }
 
-/// The node is back in service. Returns whether it had an upgrade under way.
+/// Closes the upgrade once the node is back in service. Returns whether an upgrade was in progress.
 pub fn close(node: &Node) -> anyhow::Result<bool> {
-    super::ensure_not_under_way(node)?;
-    Record::forget(node)
+    super::ensure_not_in_progress(node)?;
+    Record::remove(node)
 }
 
-/// What a person should see to once, when all nodes have the new release.
-pub fn left_in_cluster(node: &Node, release: &Release) -> anyhow::Result<Vec<String>> {
-    let left = release.afterwards.iter().copied().chain(ceph::old_keys(node)?);
-    Ok(left.map(str::to_owned).collect())
+/// Returns the manual steps that remain for the cluster after all nodes have been upgraded.
+pub fn manual_steps_in_cluster(node: &Node, release: &Release) -> anyhow::Result<Vec<String>> {
+    let steps = release.manual_steps.iter().copied().chain(ceph::insecure_keys_step(node)?);
+    Ok(steps.map(str::to_owned).collect())
 }
 
-/// Waits until the HA manager has turned its groups into rules. It does once all nodes are online with the new release and none is in
-/// maintenance mode; without resources no manager is active (PVE/HA/Manager.pm, `try_persistent_group_migration`).
+/// Waits until the HA manager has converted its groups to rules. It does so once all nodes are online with the new
+/// release and none is in maintenance mode. Without HA resources, no manager is active (PVE/HA/Manager.pm,
+/// `try_persistent_group_migration`).
 pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> anyhow::Result<()> {
-    let what = "high availability to turn its groups into rules (its master logs why it does not)";
-    deadline.wait(node, what, LOOK, || {
+    let what = "HA to convert its groups to rules (the log of the HA master shows the reason)";
+    deadline.wait(node, what, POLL_INTERVAL, || {
         let config = ha::Config::read(node)?;
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
             true => Progress::Done(()),
-            false => Progress::Pending(format!("{} has {} groups", ha::GROUPS, config.groups.len())),
+            false => Progress::Pending(format!("{} still contains {} group(s)", ha::GROUPS, config.groups.len())),
         })
     })
 }

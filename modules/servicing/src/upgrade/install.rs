@@ -1,5 +1,5 @@
-//! Installs the next release on this node. Until all packages are fetched, a failure gives the node its old sources again. After that
-//! there is only the way forward: what failed or was cut off goes on.
+//! Installs the next release on this node. Until all packages have been downloaded, a failure restores the old package
+//! sources. After that point a rollback is impossible, and a failed or interrupted upgrade is resumed.
 
 use anyhow::{Context, ensure};
 use formats::check::Check;
@@ -13,15 +13,15 @@ use tools::apt::{self, Change};
 use tools::upgrade_checklist::Level;
 use tools::{nic_names, efi, packages, reboot_required, systemd_boot};
 
-use super::dist_upgrade::{complete, unreached};
+use super::dist_upgrade::{complete, version_mismatch};
 use super::record::{Record, Stage};
 use super::releases::{self, Release};
 use super::{TOOL_TIMEOUT, ceph, checklist, conffiles, sources};
 use crate::maintenance::update;
 
-/// The mark that holds the request.
+/// The journal mark that stores the request.
 const MARK: &str = "upgrade";
-/// The id of a GRUB that is still the old one when the reboot is due.
+/// The ID of the finding that a copy of GRUB is still outdated when the reboot is due.
 pub(super) const OLD_LOADER: &str = "old-efi-loader";
 
 /// Describes the refusal to reboot after the installation, for the documentation.
@@ -33,7 +33,7 @@ pub const REFUSALS: &[Check] = &[Check::error(
     (),
 )];
 
-/// The upgrade that is wanted.
+/// The requested upgrade of one node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Request {
@@ -41,13 +41,13 @@ pub struct Request {
     pub cluster_name: String,
     /// This node's name.
     pub own: String,
-    /// The release that it leads to.
+    /// The target major release.
     pub to: u32,
-    /// Ids of findings that a person accepts.
+    /// IDs of the findings that the administrator has accepted.
     pub accepted: Vec<String>,
 }
 
-/// What the operation is about.
+/// Returns the target of the operation, as recorded in its journal.
 pub fn target(own: &str) -> String {
     format!("Proxmox VE on {own}")
 }
@@ -80,7 +80,8 @@ impl Operation for Request {
         install(run, release, &mut record)
     }
 
-    /// Goes on where dpkg had begun. Before that it is undone, so that the cluster is checked again before there is no way back.
+    /// Resumes the upgrade if dpkg had already started. Otherwise the upgrade is rolled back, so that the cluster is
+    /// checked again before the point of no return.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
         match Record::load(run.node)?.filter(|record| record.stage != Stage::Fetching) {
             Some(mut record) => install(run, releases::find(record.to)?, &mut record).map(Some),
@@ -94,27 +95,27 @@ impl Operation for Request {
             return Ok(false);
         }
         sources::write(run.node, &record.sources)?;
-        Record::forget(run.node)?;
+        Record::remove(run.node)?;
         if let Err(error) = apt::refresh(run.node, run.deadline.remaining(run.node)) {
-            run.warn(format!("apt has its old sources again, and can't read their lists: {error:#}"));
+            run.warn(format!("the old package sources were restored, but APT cannot refresh their package lists: {error:#}"));
         }
         Ok(true)
     }
 }
 
-/// Why these changes would not leave a node of that release.
-pub(super) fn faults(node: &Node, release: &Release, changes: &[Change]) -> anyhow::Result<Vec<String>> {
-    let mut faults: Vec<String> =
-        update::essential_removals(changes).iter().map(|name| format!("apt would remove {name}")).collect();
-    let mut wanted =
+/// Returns the reasons why these changes would not result in a complete installation of the release.
+pub(super) fn package_problems(node: &Node, release: &Release, changes: &[Change]) -> anyhow::Result<Vec<String>> {
+    let mut problems: Vec<String> =
+        update::essential_removals(changes).iter().map(|name| format!("APT would remove {name}")).collect();
+    let mut required =
         vec![("proxmox-ve", release.major), ("pve-manager", release.major), ("base-files", release.debian)];
-    if ceph::is_here(node)? {
-        wanted.push((ceph::PACKAGE, release.ceph));
+    if ceph::has_daemons(node)? {
+        required.push((ceph::PACKAGE, release.ceph));
     }
-    for (name, major) in wanted {
-        faults.extend(unreached(node, name, major, changes)?);
+    for (name, major) in required {
+        problems.extend(version_mismatch(node, name, major, changes)?);
     }
-    Ok(faults)
+    Ok(problems)
 }
 
 fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<()> {
@@ -126,10 +127,10 @@ fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     run.step("fetch the packages", |run| {
         apt::refresh(run.node, run.deadline.remaining(run.node))?;
         let (changes, _) = apt::pending_updates(run.node, TOOL_TIMEOUT)?;
-        let faults = faults(run.node, release, &changes)?;
-        ensure!(faults.is_empty(), "{}", faults.join("; "));
+        let problems = package_problems(run.node, release, &changes)?;
+        ensure!(problems.is_empty(), "{}", problems.join("; "));
         apt::download_updates(run.node, run.deadline.remaining(run.node))?;
-        Ok(((), format!("{} packages change", changes.len())))
+        Ok(((), format!("{} packages will change", changes.len())))
     })?;
     run.step("pass the point of no return", |run| {
         record.save(run.node, Stage::Installing).map(|()| ((), String::new()))
@@ -137,13 +138,13 @@ fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
 }
 
 fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<Value> {
-    let settle_sources = |node: &Node| {
-        sources::write(node, &sources::without_newcomers(&sources::read(node)?, &record.sources)).map(drop)
+    let fix_sources = |node: &Node| {
+        sources::write(node, &sources::disable_new_enterprise_sources(&sources::read(node)?, &record.sources)).map(drop)
     };
     run.step("pin the names of the network cards", |run| Ok(((), nic_names::pin(run.node)?.join(", "))))?;
     run.step("install the packages", |run| {
-        complete(run, settle_sources, |node, changes| faults(node, release, changes))
-            .context("do not reboot this node. Remove the cause, then run sddc.pve.upgrade again")
+        complete(run, fix_sources, |node, changes| package_problems(node, release, changes))
+            .context("do not reboot this node. Fix the cause, then run sddc.pve.upgrade again")
     })?;
     run.step("take the maintainers' configuration files", |run| {
         Ok(((), conffiles::adopt(run.node, release)?.join(", ")))
@@ -154,12 +155,12 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
         })?;
     }
     run.step("check that the node can boot", |run| {
-        let text = "do not reboot this node before that is repaired, then run sddc.pve.upgrade again";
+        let text = "do not reboot this node. Fix the following problem, then run sddc.pve.upgrade again";
         let detail = ensure_bootable(run.node, release).context(text)?;
         if let Some(accepted) = ensure_loaders(run.node, release, &record.accepted).context(text)? {
             run.warn(accepted);
         }
-        // Updated services restart; who is to be rebooted must be a member again before.
+        // Upgraded services restart, and the node must have rejoined the cluster before it is rebooted.
         observe::wait_until_writable(run.node, run.deadline)?;
         Ok(((), detail))
     })?;
@@ -167,31 +168,31 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     Ok(Value::Null)
 }
 
-/// What a node needs to come back from its reboot, and to let somebody in.
+/// Verifies that the node will boot and accept SSH logins afterwards. Returns the detail for the step.
 fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
     let unfinished = packages::unfinished(node)?;
-    ensure!(unfinished.is_empty(), "packages are not configured: {}", unfinished.join(", "));
-    let faults = faults(node, release, &[])?;
-    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    ensure!(unfinished.is_empty(), "these packages are not configured: {}", unfinished.join(", "));
+    let problems = package_problems(node, release, &[])?;
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
     node.run_ok(&Cmd::new("sshd", ["-t"], TOOL_TIMEOUT))?;
-    let kernel = reboot_required::next_kernel(node)?.context("/boot has no kernel of Proxmox VE")?;
+    let kernel = reboot_required::next_kernel(node)?.context("there is no Proxmox VE kernel in /boot")?;
     ensure!(node.exists(&format!("/boot/initrd.img-{kernel}")), "kernel {kernel} has no initramfs in /boot");
     if node.exists("/etc/kernel/proxmox-boot-uuids") {
         // The firmware may boot from any of these partitions.
         node.run_ok(&Cmd::new("proxmox-boot-tool", ["refresh"], 5 * TOOL_TIMEOUT))?;
     }
-    Ok(format!("kernel {kernel} boots next"))
+    Ok(format!("the next boot will use kernel {kernel}"))
 }
 
-/// What only shows with the new packages: a loader that was not renewed, and the checklist's failures about booting. Returns
-/// why the checklist did not run, where that is accepted.
+/// Checks for problems that only appear with the new packages: an outdated boot loader, and boot-related failures in
+/// the checklist. If the checklist did not complete and that finding is accepted, returns the reason.
 fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow::Result<Option<String>> {
     let program = release.checklist;
-    let listed = tools::upgrade_checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
-    let mut silence =
-        listed.as_ref().err().map(|error| format!("{program} did not run to its end: {error:#}"));
-    let refused = silence.take_if(|_| !accepted.iter().any(|id| id == "checklist"));
-    let mut messages = listed.unwrap_or_default();
+    let result = tools::upgrade_checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
+    let mut checklist_error =
+        result.as_ref().err().map(|error| format!("{program} did not run to completion: {error:#}"));
+    let refused = checklist_error.take_if(|_| !accepted.iter().any(|id| id == "checklist"));
+    let mut messages = result.unwrap_or_default();
     messages.retain(|message| {
         let text = message.text.to_lowercase();
         message.level == Level::Fail && (text.contains("boot") || text.contains("grub"))
@@ -202,7 +203,7 @@ fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow
         let lines =
             match efi::outdated_loaders(node) {
                 Ok(places) => Vec::from_iter(places.iter().map(|place| {
-                    format!("{place} is not the new GRUB: put the new one there, or remove it")
+                    format!("{place} is not the new version of GRUB: replace it with the new version, or remove it")
                 })),
                 Err(error) => vec![format!("could not check the EFI partitions: {error:#}")],
             };
@@ -211,8 +212,8 @@ fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow
     let fatal = fatal_lines(&found);
     ensure!(
         fatal.is_empty(),
-        "{}. If the node boots in spite of one, add its id to pve_upgrade_accept",
+        "{}. If the node can boot despite a finding, add its ID to pve_upgrade_accept",
         fatal.join("; ")
     );
-    Ok(silence)
+    Ok(checklist_error)
 }

@@ -1,5 +1,6 @@
-//! From one major release of Proxmox VE to the next: what prevents it, Ceph's release before it, and the packages of one node. What
-//! differs between releases is data, in [`releases`]. Guests and the reboot are the business of [`super::maintenance`].
+//! The upgrade from one major release of Proxmox VE to the next: the pre-checks, the preceding Ceph upgrade, and the
+//! package installation on one node. Everything that differs between releases is data in [`releases`]. Guests and the
+//! reboot are handled by [`super::maintenance`].
 
 pub mod ceph;
 mod checklist;
@@ -24,14 +25,15 @@ pub use record::{Stage, stage};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The major release that is installed.
+/// Returns the installed major release of Proxmox VE.
 pub fn installed(node: &Node) -> anyhow::Result<u32> {
-    let text = "pve-manager is not installed, or is held or half configured: \"dpkg --configure -a\" finishes an installation";
+    let text = "pve-manager is not installed, is on hold or is half-configured: to finish an interrupted installation, run \
+         \"dpkg --configure -a\"";
     Ok(packages::pve_version(node)?.context(text)?.major)
 }
 
-/// Refuses where an upgrade has begun and the node does not run the new release yet.
-pub fn ensure_not_under_way(node: &Node) -> anyhow::Result<()> {
+/// Fails if an upgrade has begun and the node is not yet running the new release.
+pub fn ensure_not_in_progress(node: &Node) -> anyhow::Result<()> {
     match stage(node)? {
         None | Some(Stage::Rebooted) => Ok(()),
         Some(_) => bail!("the upgrade of this node is not finished: run sddc.pve.upgrade first"),
@@ -42,8 +44,8 @@ fn has_backup_server(node: &Node) -> anyhow::Result<bool> {
     Ok(packages::unpacked_version(node, "proxmox-backup-server")?.is_some())
 }
 
-/// Proxmox's programs that check this node.
+/// Returns the Proxmox upgrade checklist programs that apply to this node.
 fn checklists(node: &Node, release: &releases::Release) -> anyhow::Result<Vec<&'static str>> {
-    let of_backups = has_backup_server(node)?.then_some(release.backup_checklist);
-    Ok([release.checklist].into_iter().chain(of_backups).collect())
+    let backup_checklist = has_backup_server(node)?.then_some(release.backup_checklist);
+    Ok([release.checklist].into_iter().chain(backup_checklist).collect())
 }

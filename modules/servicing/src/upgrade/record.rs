@@ -1,4 +1,5 @@
-//! How far the upgrade of this node has come. It outlives the operation, since a reboot and the return of the guests follow it.
+//! The record of this node's upgrade progress. It outlives the operation, which is followed by a reboot and the return
+//! of the guests.
 
 use std::collections::BTreeMap;
 
@@ -7,33 +8,33 @@ use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
 
-/// How far a node is.
+/// The stage that a node's upgrade has reached.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// The sources are switched, and no package has changed: it can be undone.
+    /// The package sources have been switched but no package has changed, so the upgrade can be rolled back.
     #[default]
     Fetching,
-    /// dpkg has begun. There is no way back.
+    /// dpkg has started, so the upgrade can no longer be rolled back.
     Installing,
-    /// All is installed, and the old system still runs.
+    /// All packages are installed, but the old system is still running.
     Installed,
-    /// The new system runs; the node is still to return to service.
+    /// The new system is running, but the node has not yet returned to service.
     Rebooted,
 }
 
-/// An upgrade that has begun.
+/// The state of an upgrade in progress.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(super) struct Record {
-    /// Form of this file.
+    /// Version of the file format.
     pub(super) version: u32,
-    /// The release that it leads to.
+    /// The target major release.
     pub(super) to: u32,
     pub(super) stage: Stage,
-    /// Ids of findings that a person accepts.
+    /// IDs of the findings that the administrator has accepted.
     pub(super) accepted: Vec<String>,
-    /// Every file of package sources as it was before.
+    /// The original content of every package source file, by path.
     pub(super) sources: BTreeMap<String, String>,
 }
 
@@ -41,37 +42,37 @@ fn path() -> String {
     format!("{STATE_DIR}/upgrade.json")
 }
 
-/// Is gone after a boot.
-fn sign() -> String {
+/// Returns the path of a marker file that disappears when the node reboots.
+fn reboot_marker() -> String {
     format!("{RUNTIME_DIR}/upgraded")
 }
 
 impl Record {
     pub(super) fn load(node: &Node) -> anyhow::Result<Option<Self>> {
         let read =
-            |text: String| serde_json::from_str(&text).with_context(|| format!("{:?} is damaged", path()));
+            |text: String| serde_json::from_str(&text).with_context(|| format!("{:?} is corrupt", path()));
         node.read(&path())?.map(read).transpose()
     }
 
     pub(super) fn save(&mut self, node: &Node, stage: Stage) -> anyhow::Result<()> {
         if stage == Stage::Installed {
             node.create_private_dir(RUNTIME_DIR)?;
-            node.write(&sign(), b"", FileMode::Private)?;
+            node.write(&reboot_marker(), b"", FileMode::Private)?;
         }
         (self.version, self.stage) = (1, stage);
         node.create_private_dir(STATE_DIR)?;
         node.write(&path(), &serde_json::to_vec(self)?, FileMode::Private).map(drop)
     }
 
-    pub(super) fn forget(node: &Node) -> anyhow::Result<bool> {
+    pub(super) fn remove(node: &Node) -> anyhow::Result<bool> {
         node.remove(&path())
     }
 }
 
-/// How far this node is; `None` before and after its upgrade.
+/// Returns the stage of this node's upgrade, or `None` if no upgrade is in progress.
 pub fn stage(node: &Node) -> anyhow::Result<Option<Stage>> {
     Ok(Record::load(node)?.map(|record| match record.stage {
-        Stage::Installed if !node.exists(&sign()) => Stage::Rebooted,
+        Stage::Installed if !node.exists(&reboot_marker()) => Stage::Rebooted,
         stage => stage,
     }))
 }

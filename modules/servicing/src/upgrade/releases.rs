@@ -1,61 +1,62 @@
-//! What differs from one major upgrade to the next. A further release is a further entry of [`RELEASES`]. Pure.
+//! The data that differs between major upgrades. To support another release, add an entry to [`RELEASES`]. Pure.
 
 use anyhow::Context;
 
-/// A major release of Proxmox VE, and the way to it from the one before.
+/// A major release of Proxmox VE, and how to upgrade to it from the previous one.
 #[derive(Debug)]
 pub struct Release {
-    /// Its number.
+    /// The major version number.
     pub major: u32,
-    /// Debian's number below it.
+    /// The major version of Debian on which the release is based.
     pub debian: u32,
-    /// Debian's suite before it.
+    /// The Debian suite of the previous release.
     pub old_suite: &'static str,
-    /// Debian's suite with it.
+    /// The Debian suite of this release.
     pub suite: &'static str,
-    /// The oldest pve-manager from which it is reached.
-    pub least: &'static str,
-    /// The release of Ceph that both have.
+    /// The oldest pve-manager version from which the upgrade is supported.
+    pub min_manager_version: &'static str,
+    /// The Ceph release that is available for both the previous release and this one.
     pub ceph: u32,
-    /// Components of package sources that are spelt otherwise.
+    /// Repository components that were renamed, as pairs of the old and the new name.
     pub components: &'static [(&'static str, &'static str)],
-    /// Proxmox's program that checks a node before and after.
+    /// The Proxmox checklist program that checks a node before and after the upgrade.
     pub checklist: &'static str,
-    /// The same of a Proxmox Backup Server on the node.
+    /// The checklist program for a Proxmox Backup Server that is installed on the node.
     pub backup_checklist: &'static str,
-    /// What these programs say, by a part of each message.
+    /// The known messages of these programs, recognised by fragments of their text.
     pub topics: &'static [Topic],
-    /// Configuration files for which Proxmox's guide recommends the maintainer's version.
+    /// Configuration files for which the Proxmox upgrade guide recommends the maintainer's version.
     pub conffiles: &'static [Conffile],
-    /// Whether groups of high availability become rules.
+    /// Whether the release converts HA groups to rules.
     pub converts_ha_groups: bool,
-    /// What the guide leaves to a person when all nodes are done.
-    pub afterwards: &'static [&'static str],
+    /// The manual steps from the upgrade guide that remain after all nodes have been upgraded.
+    pub manual_steps: &'static [&'static str],
 }
 
-/// Messages of the checklist about one thing.
+/// A group of checklist messages about the same subject.
 #[derive(Debug)]
 pub struct Topic {
-    /// A message has one of these.
-    pub words: &'static [&'static str],
-    /// The id by which it is accepted; `None` where the upgrade itself sees to it, or has a check of its own.
+    /// Text fragments. A message belongs to the topic if it contains any of them.
+    pub fragments: &'static [&'static str],
+    /// The ID by which the finding is accepted, or `None` if the upgrade handles the problem or has its own check for
+    /// it.
     pub id: Option<&'static str>,
-    /// Whether the id is one of failures, or one of warnings and notices. It is never both.
+    /// Whether the ID applies to failures, as opposed to warnings and notices. It never applies to both.
     pub is_failure: bool,
 }
 
-/// A configuration file that is replaced unless a person has changed a setting in it.
+/// A configuration file that is replaced unless the administrator has changed a setting in it.
 #[derive(Debug)]
 pub struct Conffile {
-    /// Where it is.
+    /// The absolute path of the file.
     pub path: &'static str,
-    /// Settings that the package came with, without blanks.
+    /// The settings that the package shipped, with whitespace removed.
     pub shipped: &'static [&'static str],
-    /// Settings that Proxmox VE adds, by how they begin. They are carried over.
+    /// Prefixes of the settings that Proxmox VE adds. These settings are carried over.
     pub added: &'static [&'static str],
-    /// What stands before and after those in the new file.
+    /// The text that precedes and follows the carried-over settings in the new file.
     pub frame: (&'static str, &'static str),
-    /// A program that fails where the file is not valid.
+    /// A command that fails if the file is invalid.
     pub test: &'static [&'static str],
 }
 
@@ -64,7 +65,7 @@ const RELEASES: &[Release] = &[Release {
     debian: 13,
     old_suite: "bookworm",
     suite: "trixie",
-    least: "8.4.1",
+    min_manager_version: "8.4.1",
     ceph: 19,
     components: &[("pvetest", "pve-test")],
     checklist: "pve8to9",
@@ -98,7 +99,7 @@ const RELEASES: &[Release] = &[Release {
         Conffile {
             path: "/etc/lvm/lvm.conf",
             shipped: &[],
-            // pve-manager's debian/postinst, which knows its own lines by that comment.
+            // From debian/postinst of pve-manager, which recognises its own lines by the comment in `frame`.
             added: &["global_filter=[\"r|/dev/zd.*|\"", "scan_lvs=0"],
             frame: ("devices {\n# added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n", "}\n"),
             test: &["lvmconfig", "--validate"],
@@ -121,23 +122,24 @@ const RELEASES: &[Release] = &[Release {
         },
     ],
     converts_ha_groups: true,
-    afterwards: &[
-        "Reload the web interface in each browser, without its cache.",
-        "Give roles that had VM.Monitor the privileges Sys.Audit or VM.GuestAgent.*; sddc.pve.access does that for its own logins.",
+    manual_steps: &[
+        "Force a reload of the web interface in every browser to bypass the cache.",
+        "Grant Sys.Audit or VM.GuestAgent.* to roles that had VM.Monitor. sddc.pve.access does this for the API \
+         tokens that it manages.",
         "Virtual machines keep their old QEMU machine version until they are stopped and started.",
     ],
 }];
 
-const fn handled(words: &'static [&'static str]) -> Topic {
-    Topic { words, id: None, is_failure: false }
+const fn handled(fragments: &'static [&'static str]) -> Topic {
+    Topic { fragments, id: None, is_failure: false }
 }
 
-const fn named(id: &'static str, words: &'static [&'static str]) -> Topic {
-    Topic { words, id: Some(id), is_failure: false }
+const fn named(id: &'static str, fragments: &'static [&'static str]) -> Topic {
+    Topic { fragments, id: Some(id), is_failure: false }
 }
 
-const fn failure(id: &'static str, words: &'static [&'static str]) -> Topic {
-    Topic { words, id: Some(id), is_failure: true }
+const fn failure(id: &'static str, fragments: &'static [&'static str]) -> Topic {
+    Topic { fragments, id: Some(id), is_failure: true }
 }
 
 /// Returns the IDs of the checklist messages that any release recognises.
@@ -145,10 +147,10 @@ pub fn topic_ids() -> impl Iterator<Item = &'static str> {
     RELEASES.iter().flat_map(|release| release.topics).filter_map(|topic| topic.id)
 }
 
-/// The release of this number.
+/// Returns the release with this major version.
 pub fn find(major: u32) -> anyhow::Result<&'static Release> {
     RELEASES.iter().find(|release| release.major == major).with_context(|| {
         let known: Vec<String> = RELEASES.iter().map(|release| release.major.to_string()).collect();
-        format!("this collection knows no upgrade to Proxmox VE {major}, only to {}", known.join(", "))
+        format!("this collection does not support an upgrade to Proxmox VE {major}, only to {}", known.join(", "))
     })
 }

@@ -1,4 +1,5 @@
-//! The package sources of a node for another release. Each entry stays in its file, with its mirror, options and remarks.
+//! Rewrites a node's package sources for another release. Each entry stays in its file and keeps its mirror, options
+//! and comments.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,13 +12,13 @@ use tools::apt_dry_run::DryRun;
 
 use super::releases::Release;
 
-/// Texts by their paths.
+/// The content of package source files, by path.
 pub(super) type Files = BTreeMap<String, String>;
 
-/// Has the keys of all releases, where `proxmox-release-SUITE.gpg` has one.
+/// The keyring with the keys of all releases, whereas `proxmox-release-SUITE.gpg` contains only one.
 const KEYRING: &str = "/usr/share/keyrings/proxmox-archive-keyring.gpg";
 
-/// All files of sources.
+/// Reads all package source files.
 pub(super) fn read(node: &Node) -> anyhow::Result<Files> {
     let mut files = Files::new();
     for path in apt::source_files(node)? {
@@ -26,7 +27,7 @@ pub(super) fn read(node: &Node) -> anyhow::Result<Files> {
     Ok(files)
 }
 
-/// Writes those that differ, and returns their paths.
+/// Writes the files whose content differs, and returns their paths.
 pub(super) fn write(node: &Node, files: &Files) -> anyhow::Result<Vec<String>> {
     let mut changed = Vec::new();
     for (path, text) in files {
@@ -39,32 +40,33 @@ pub(super) fn write(node: &Node, files: &Files) -> anyhow::Result<Vec<String>> {
     Ok(changed)
 }
 
-/// The entries that are in use.
+/// Returns the enabled entries.
 pub(super) fn entries(files: &Files) -> impl Iterator<Item = Source> {
     files.iter().flat_map(|(path, text)| apt_sources::parse(path, text)).filter(|source| source.is_enabled)
 }
 
-/// The release of Ceph that an address offers, as `…/debian/ceph-reef`.
-fn ceph_of(uri: &str) -> Option<u32> {
+/// Returns the Ceph release that a URI such as `…/debian/ceph-reef` provides.
+fn ceph_release_of(uri: &str) -> Option<u32> {
     release::number(host_and_path(uri).rsplit('/').next()?.strip_prefix("ceph-")?)
 }
 
-/// The newest release of Ceph that an entry in use offers.
-pub(super) fn of_ceph(files: &Files) -> Option<u32> {
-    entries(files).flat_map(|source| source.uris).filter_map(|uri| ceph_of(&uri)).max()
+/// Returns the newest Ceph release that an enabled entry provides.
+pub(super) fn newest_ceph(files: &Files) -> Option<u32> {
+    entries(files).flat_map(|source| source.uris).filter_map(|uri| ceph_release_of(&uri)).max()
 }
 
-/// With no older release of Ceph than this.
+/// Returns the sources with every older Ceph release replaced by this one.
 pub(super) fn for_ceph(files: &Files, number: u32) -> Files {
     let renamed = |word: &str| {
-        let (old, new) = (ceph_of(word).filter(|old| *old < number)?, release::name(number)?);
+        let (old, new) = (ceph_release_of(word).filter(|old| *old < number)?, release::name(number)?);
         let (before, after) = word.rsplit_once(release::name(old)?)?;
         Some(format!("{before}{new}{after}"))
     };
     files.iter().map(|(path, text)| (path.clone(), apt_sources::replace_tokens(path, text, renamed))).collect()
 }
 
-/// For the next release. Backports are switched off: Proxmox does not test the upgrade with them.
+/// Returns the sources for the next release. Backports are disabled, because Proxmox does not test the upgrade with
+/// them.
 pub(super) fn for_release(files: &Files, release: &Release) -> Files {
     let Release { old_suite, suite, .. } = release;
     let is_backport = |suite: &String| suite.starts_with(&format!("{old_suite}-backports"));
@@ -73,7 +75,7 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
         if let Some(rest) =
             word.strip_prefix(old_suite).filter(|rest| rest.is_empty() || rest.starts_with('-'))
         {
-            // One that shares its entry with other suites goes alone.
+            // If a backports suite shares its entry with other suites, only that suite is removed.
             return Some(if rest.starts_with("-backports") {
                 String::new()
             } else {
@@ -83,8 +85,8 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
         if word.contains(&old_key) {
             return Some(word.replace(&old_key, KEYRING));
         }
-        if ceph_of(word).is_none() && word.contains("://") {
-            // Some vendors have the suite in the address too.
+        if ceph_release_of(word).is_none() && word.contains("://") {
+            // Some vendors also include the suite in the URI.
             let parts = word.split('/').map(|part| if part == *old_suite { suite } else { part });
             return Some(parts.collect::<Vec<_>>().join("/"));
         }
@@ -92,33 +94,34 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
     };
     let switched = |(path, text): (String, String)| {
         let text =
-            without(&path, text, |source| !source.suites.is_empty() && source.suites.iter().all(is_backport));
+            disable_entries(&path, text, |source| !source.suites.is_empty() && source.suites.iter().all(is_backport));
         let text = apt_sources::replace_tokens(&path, &text, renamed);
         (path, text)
     };
     for_ceph(files, release.ceph).into_iter().map(switched).collect()
 }
 
-/// pve-manager brings a file with the enterprise repository. apt fails with it where the node has no subscription, and reads nothing at
-/// all where another file has that repository with another key. So it is switched off, unless it replaces the entry that was in use.
-pub(super) fn without_newcomers(now: &Files, before: &Files) -> Files {
+/// Returns the newly added source files, with the enterprise repository disabled unless it replaces an entry that was
+/// in use. pve-manager ships a file for that repository. APT fails on it if the node has no subscription, and reads no
+/// sources at all if another file lists the same repository with a different key.
+pub(super) fn disable_new_enterprise_sources(now: &Files, before: &Files) -> Files {
     let places = |files: &Files| -> Vec<String> {
         entries(files).flat_map(|source| source.uris).map(|uri| host_and_path(&uri).to_owned()).collect()
     };
     let (mut old, mut new) = (now.clone(), now.clone());
     old.retain(|path, _| before.contains_key(path));
     new.retain(|path, _| !before.contains_key(path));
-    let (wanted, there) = (places(before), places(&old));
+    let (wanted, still_present) = (places(before), places(&old));
     let is_needed = |uri: &String| {
         let has = |places: &[String]| places.iter().any(|place| place == host_and_path(uri));
-        has(&wanted) && !has(&there)
+        has(&wanted) && !has(&still_present)
     };
     let is_unwanted = |source: &Source| source.uses_host(apt::ENTERPRISE_HOST) && !source.uris.iter().any(is_needed);
-    new.into_iter().map(|(path, text)| (path.clone(), without(&path, text, is_unwanted))).collect()
+    new.into_iter().map(|(path, text)| (path.clone(), disable_entries(&path, text, is_unwanted))).collect()
 }
 
-fn without(path: &str, mut text: String, is_unwanted: impl Fn(&Source) -> bool) -> String {
-    // From the end: a line that is inserted moves those after it.
+fn disable_entries(path: &str, mut text: String, is_unwanted: impl Fn(&Source) -> bool) -> String {
+    // Iterate backwards, because inserting a line shifts the lines after it.
     for source in apt_sources::parse(path, &text).iter().rev() {
         if source.is_enabled && is_unwanted(source) {
             text = apt_sources::disable_entry(&text, source);
@@ -127,12 +130,13 @@ fn without(path: &str, mut text: String, is_unwanted: impl Fn(&Source) -> bool) 
     text
 }
 
-/// What an upgrade with these sources would change. The node's own sources and lists stay as they are.
-pub(super) fn rehearse(node: &Node, files: &Files, limit: Duration) -> anyhow::Result<Vec<Change>> {
-    let rehearsal = DryRun::begin(node)?;
+/// Returns the package changes that an upgrade with these sources would make. The node's own sources and package lists
+/// are not modified.
+pub(super) fn simulate_upgrade(node: &Node, files: &Files, limit: Duration) -> anyhow::Result<Vec<Change>> {
+    let dry_run = DryRun::begin(node)?;
     for (path, text) in files {
-        rehearsal.add_source_file(path, text.as_bytes())?;
+        dry_run.add_source_file(path, text.as_bytes())?;
     }
-    rehearsal.refresh(limit)?;
-    rehearsal.simulate(&["dist-upgrade"], limit)
+    dry_run.refresh(limit)?;
+    dry_run.simulate(&["dist-upgrade"], limit)
 }

@@ -1,4 +1,5 @@
-//! Sources, configuration files, cards and the checklist, by literal texts.
+//! Tests of package sources, configuration files, NIC names and the checklist, using literal file contents and program
+//! output.
 
 use fake::Fake;
 use formats::finding::{Finding, fatal_lines};
@@ -9,7 +10,7 @@ use super::releases::{self, Release};
 use super::sources::{self, Files};
 use super::{checklist, conffiles, dist_upgrade};
 
-fn nine() -> &'static Release {
+fn release_9() -> &'static Release {
     releases::find(9).unwrap()
 }
 
@@ -18,7 +19,7 @@ fn files(texts: &[(&str, &str)]) -> Files {
 }
 
 #[test]
-fn sources_keep_their_mirrors_options_and_remarks() {
+fn sources_keep_their_mirrors_options_and_comments() {
     let before = files(&[
         (
             "a.list",
@@ -35,7 +36,7 @@ fn sources_keep_their_mirrors_options_and_remarks() {
             "Types: deb\nURIs: http://d.example\nSuites:bookworm bookworm-backports\n bookworm-updates\n",
         ),
     ]);
-    let after = sources::for_release(&before, nine());
+    let after = sources::for_release(&before, release_9());
     assert_eq!(
         after["a.list"],
         "deb http://bookworm.example/debian trixie main contrib # bookworm\n\
@@ -47,11 +48,11 @@ fn sources_keep_their_mirrors_options_and_remarks() {
          deb http://vendor.example/trixie/ stable main"
     );
     assert_eq!(after["b.sources"], "Types: deb\nURIs: http://d.example\nSuites:trixie \n trixie-updates\n");
-    assert_eq!(sources::for_release(&after, nine()), after);
+    assert_eq!(sources::for_release(&after, release_9()), after);
 }
 
 #[test]
-fn a_source_of_ceph_never_goes_back() {
+fn ceph_source_is_never_downgraded() {
     let before =
         files(&[("c.list", "deb http://m/ceph-quincy bookworm x\ndeb http://m/ceph-squid bookworm x\n")]);
     assert_eq!(
@@ -61,23 +62,23 @@ fn a_source_of_ceph_never_goes_back() {
 }
 
 #[test]
-fn the_enterprise_source_that_a_package_brings_is_on_only_where_it_replaces_one() {
+fn enterprise_source_added_by_a_package_is_enabled_only_if_it_replaces_one() {
     let line = ("old.list", "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
-    let brought =
+    let shipped =
         ("new.sources", "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
-    let is_on = |now: &[(&str, &str)], before: &[(&str, &str)]| {
-        sources::entries(&sources::without_newcomers(&files(now), &files(before))).count() == 1
+    let is_enabled = |now: &[(&str, &str)], before: &[(&str, &str)]| {
+        sources::entries(&sources::disable_new_enterprise_sources(&files(now), &files(before))).count() == 1
     };
-    assert!(!is_on(&[brought], &[]));
-    assert!(!is_on(&[line, brought], &[line]));
-    assert!(is_on(&[brought], &[line]));
+    assert!(!is_enabled(&[shipped], &[]));
+    assert!(!is_enabled(&[line, shipped], &[line]));
+    assert!(is_enabled(&[shipped], &[line]));
 }
 
 const SSHD: &str = "Include /etc/ssh/sshd_config.d/*.conf\nKbdInteractiveAuthentication no\nUsePAM yes\n";
 
 #[test]
-fn the_maintainer_s_file_is_taken_only_where_no_setting_of_a_person_is_lost() {
-    let [lvm, sshd] = nine().conffiles else { panic!("two files") };
+fn maintainer_version_is_adopted_only_if_no_local_setting_is_lost() {
+    let [lvm, sshd] = release_9().conffiles else { panic!("expected two configuration files") };
     let new = format!("# new\n{SSHD}");
     let merged = |own: &str| conffiles::merged(sshd, own, &new);
     assert_eq!(
@@ -88,38 +89,38 @@ fn the_maintainer_s_file_is_taken_only_where_no_setting_of_a_person_is_lost() {
     assert_eq!(merged(&SSHD.replace("UsePAM yes\n", "")), None);
     let own =
         "devices {\n\t# filter = []\n}\ndevices {\n  global_filter=[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n";
-    let taken = conffiles::merged(lvm, own, "# new\n").unwrap();
+    let adopted = conffiles::merged(lvm, own, "# new\n").unwrap();
     assert!(
-        taken.starts_with("# new\n") && taken.ends_with("[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n"),
-        "{taken}"
+        adopted.starts_with("# new\n") && adopted.ends_with("[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n"),
+        "{adopted}"
     );
     assert_eq!(conffiles::merged(lvm, &own.replace("# filter", "filter"), "# new\n"), None);
 }
 
 #[test]
-fn a_file_that_its_program_rejects_is_not_taken_and_is_left_to_a_person() {
+fn file_that_fails_validation_is_not_adopted_and_is_left_to_the_administrator() {
     const PATH: &str = "/etc/ssh/sshd_config";
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/var/lib/ucf/hashfile", format!("0382ac  {PATH}\n"));
     fake.write(PATH, SSHD);
     fake.write(&format!("{PATH}.ucf-dist"), format!("# new\n{SSHD}"));
     fake.answer("sshd -t", 255, "");
-    assert!(conffiles::adopt(&fake.node(), nine()).unwrap().is_empty());
+    assert!(conffiles::adopt(&fake.node(), release_9()).unwrap().is_empty());
     assert_eq!(fake.machine().read(PATH), SSHD);
-    assert_eq!(conffiles::offered(&fake.node()).unwrap(), [format!("{PATH}.ucf-dist")]);
+    assert_eq!(conffiles::unmerged(&fake.node()).unwrap(), [format!("{PATH}.ucf-dist")]);
     fake.answer("sshd -t", 0, "");
     let drafts = ["/etc/ssh/.sshd_config.sddc.hNRWCW", "/etc/ssh/.sshd_config.ucf-old.sddc.x7Gk2a"];
     drafts.iter().for_each(|draft| fake.write(draft, "of a run that was killed"));
-    assert_eq!(conffiles::adopt(&fake.node(), nine()).unwrap(), [PATH]);
+    assert_eq!(conffiles::adopt(&fake.node(), release_9()).unwrap(), [PATH]);
     assert!(!drafts.iter().any(|draft| fake.path(draft).exists()));
     assert!(
         fake.machine().read(PATH).starts_with("# new")
-            && conffiles::offered(&fake.node()).unwrap().is_empty()
+            && conffiles::unmerged(&fake.node()).unwrap().is_empty()
     );
 }
 
 #[test]
-fn cards_are_pinned_unless_a_person_has_or_it_would_not_hold() {
+fn nic_names_are_pinned_unless_already_pinned_or_unsafe_to_pin() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let listed = [("eno1", 1), ("lan", 2), ("eth0", 3), ("wan1", 4), ("wan2", 4)].map(|(name, mac)| {
         serde_json::json!({"ifname": name, "link_type": "ether", "address": format!("02:00:00:00:00:0{mac}"), "flags": ["UP"]})
@@ -140,7 +141,7 @@ fn cards_are_pinned_unless_a_person_has_or_it_would_not_hold() {
 }
 
 #[test]
-fn a_link_file_keeps_a_name_only_if_it_gives_it() {
+fn link_file_keeps_a_nic_name_only_if_it_assigns_that_name() {
     for (text, drop_in, is_kept) in [
         ("[Link]\nName = eno1\n", "", true),
         ("[Link]\nNamePolicy=mac\n", "", true),
@@ -155,42 +156,42 @@ fn a_link_file_keeps_a_name_only_if_it_gives_it() {
             r#"[{"ifname": "eno1", "link_type": "ether", "address": "02:00:00:00:00:01", "flags": ["UP"]}]"#;
         fake.answer("ip -json -details address", 0, listed);
         fake.write("/sys/class/net/eno1/ifindex", "2\n");
-        // As the initramfs has it.
+        // udev recorded the path that the file has in the initramfs.
         fake.write("/run/udev/data/n2", "E:ID_NET_LINK_FILE=/usr/lib/systemd/network/10-own.link\n");
         fake.write("/etc/systemd/network/10-own.link", text);
         fake.write("/usr/lib/systemd/network/10-own.link.d/more.conf", drop_in);
-        let cards = nic_names::inspect(&fake.node()).unwrap();
-        assert_eq!((cards.problems.is_empty(), cards.pinnable.len()), (is_kept, 0), "{text}{drop_in}");
+        let nics = nic_names::inspect(&fake.node()).unwrap();
+        assert_eq!((nics.problems.is_empty(), nics.pinnable.len()), (is_kept, 0), "{text}{drop_in}");
     }
 }
 
-/// `pve8to9 --full` of pve-manager 8.4.21.
-const LISTED: &str = include_str!("../../tests/checklist/pve8to9-8.4.21.txt");
+/// The output of `pve8to9 --full` from pve-manager 8.4.21.
+const CHECKLIST_OUTPUT: &str = include_str!("../../tests/checklist/pve8to9-8.4.21.txt");
 
 #[test]
-fn each_warning_and_failure_of_the_checklist_has_an_id_unless_the_upgrade_sees_to_it() {
-    let messages = parse(LISTED).unwrap();
+fn each_checklist_warning_and_failure_has_an_id_unless_the_upgrade_handles_it() {
+    let messages = parse(CHECKLIST_OUTPUT).unwrap();
     let ids = |found: &[Finding]| -> Vec<String> {
         found.iter().filter(|found| found.is_fatal()).map(|found| found.id.clone()).collect()
     };
-    let found = checklist::findings(nine(), "pve8to9", &messages, &[]);
+    let found = checklist::findings(release_9(), "pve8to9", &messages, &[]);
     assert_eq!(ids(&found), ["running-kernel", "vm-monitor-privilege", "sysctl-conf", "microcode"]);
     assert!(found.last().unwrap().finding.ends_with("and run: apt install intel-microcode"));
     let unknown = parse("WARN: storage 'nas' enabled but not active!\nWARNINGS: 1\nFAILURES: 0\n").unwrap();
-    let id = checklist::findings(nine(), "pve8to9", &unknown, &[]).remove(0).id;
-    assert!(id == "pve8to9-storage-enabled-but-not-active" && checklist::has_id(nine(), &id), "{id}");
-    assert!(fatal_lines(&checklist::findings(nine(), "pve8to9", &messages, &ids(&found))).is_empty());
+    let id = checklist::findings(release_9(), "pve8to9", &unknown, &[]).remove(0).id;
+    assert!(id == "pve8to9-storage-enabled-but-not-active" && checklist::has_id(release_9(), &id), "{id}");
+    assert!(fatal_lines(&checklist::findings(release_9(), "pve8to9", &messages, &ids(&found))).is_empty());
 }
 
 #[test]
-fn a_checklist_that_is_cut_off_or_not_understood_says_nothing() {
+fn truncated_or_unrecognised_checklist_output_is_an_error() {
     let error = |text: &str| parse(text).unwrap_err().to_string();
-    assert_eq!(error(LISTED.split("= SUMMARY").next().unwrap()), "it ended before its summary");
-    assert!(error(&LISTED.replace("FAIL: ", "FATAL: ")).starts_with("its summary counts"));
+    assert_eq!(error(CHECKLIST_OUTPUT.split("= SUMMARY").next().unwrap()), "it exited before printing its summary");
+    assert!(error(&CHECKLIST_OUTPUT.replace("FAIL: ", "FATAL: ")).starts_with("its summary counts"));
 }
 
 #[test]
-fn a_source_that_was_written_by_half_leaves_nothing() {
+fn temporary_file_of_an_interrupted_source_write_is_removed() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let draft = "/etc/apt/sources.list.d/.ceph.list.sddc.hNRWCW";
     fake.write(draft, "deb");
@@ -199,15 +200,15 @@ fn a_source_that_was_written_by_half_leaves_nothing() {
 }
 
 #[test]
-fn a_package_whose_script_has_failed_is_not_missing() {
+fn package_whose_maintainer_script_failed_is_not_reported_as_missing() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write(
         "/var/lib/dpkg/status",
         "Package: pve-manager\nStatus: install ok half-configured\nVersion: 9.1.10\n",
     );
-    let fault = |name: &str| dist_upgrade::unreached(&fake.node(), name, 9, &[]).unwrap();
+    let mismatch = |name: &str| dist_upgrade::version_mismatch(&fake.node(), name, 9, &[]).unwrap();
     assert_eq!(
-        (fault("pve-manager"), fault("proxmox-ve")),
+        (mismatch("pve-manager"), mismatch("proxmox-ve")),
         (None, Some("proxmox-ve would be missing".into()))
     );
 }

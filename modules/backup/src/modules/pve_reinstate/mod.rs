@@ -63,7 +63,7 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     steps.warnings.extend(listed.filter(|name| !takes_part(name)).map(|name| {
         format!("{name} is not part of this run, so its own key files may keep a former key: run this again when it can take part")
     }));
-    let is_restored = restored::is_held(node)? || Hold::in_force(node)?.archive.is_some();
+    let is_restored = restored::is_held(node)? || Hold::active(node)?.archive.is_some();
     let version = facts.version.as_ref().map(|version| version.manager.as_str()).unwrap_or_default();
     for name in &args.names {
         let own = args.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts);
@@ -113,7 +113,7 @@ fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
     let (own, present) = ([names::own_name(node)?], keys::own(node)?);
     let is_alone = observe::shared_conf(node)?.is_none();
     let is_new = is_alone || !keys::former(node, &own, &present)?.is_empty();
-    let hold = Hold::in_force(node)?;
+    let hold = Hold::active(node)?;
     let is_due = is_new && !hold.awaits_user;
     if is_due && !is_check {
         Hold { awaits_user: true, ..hold }.place(node)?;

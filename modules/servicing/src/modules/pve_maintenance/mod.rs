@@ -67,7 +67,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             args.cluster_name
         );
         if matches!(action, Action::Return { .. }) {
-            crate::upgrade::ensure_not_under_way(node)?;
+            crate::upgrade::ensure_not_in_progress(node)?;
         }
         // Whatever was allowed for the outbound migration is also allowed for the migration back.
         if let Action::SendHome { to } = &action {

@@ -1,4 +1,4 @@
-//! `pve_shutdown`: gets a node ready for a shutdown of its cluster, or leads one.
+//! `pve_shutdown`: prepares a node for a cluster shutdown, or leads the shutdown.
 
 pub mod spec;
 
@@ -18,18 +18,18 @@ use crate::outage::member;
 use crate::outage::shutdown::{self, Request};
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-const FORCE: &str = "to go on anyway, set force (pve_shutdown_force=true)";
+const FORCE_HINT: &str = "to continue anyway, set force (pve_shutdown_force=true)";
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     ensure_cluster(node, &args.cluster_name)?;
     match args.state {
-        State::Ready => Steps::start(node).finish(node, get_ready(node, &args, is_check)),
+        State::Ready => Steps::start(node).finish(node, prepare(node, &args, is_check)),
         State::Off => lead(node, args, is_check),
     }
 }
@@ -38,35 +38,35 @@ fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     ensure!(
         conf.cluster_name() == Some(wanted),
-        "this node is not in cluster {wanted:?}: nothing was shut down"
+        "this node is not in cluster {wanted:?}, so nothing was shut down"
     );
     Ok(())
 }
 
-fn get_ready(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> {
+fn prepare(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> {
     let own = names::own_name(node)?;
     let obstacles = if args.force { Vec::new() } else { member::obstacles(node)? };
-    ensure!(obstacles.is_empty(), "on {own} {}: wait for that; {FORCE}", obstacles.join(", and "));
-    // A forced shutdown goes on whatever can't be read.
+    ensure!(obstacles.is_empty(), "{own} is busy because {}: wait until that has finished; {FORCE_HINT}", obstacles.join(" and "));
+    // A forced shutdown continues even if the guests' locks cannot be read.
     let locked = member::locked_guests(node, &own)
         .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
     let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if is_check {
         let guests = Vec::from_iter(running_guests(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()));
-        let guests = if guests.is_empty() { "no guest".to_owned() } else { guests.join(", ") };
-        return Ok(outcome(format!("{own} runs {guests}")));
+        let guests = if guests.is_empty() { "none".to_owned() } else { guests.join(", ") };
+        return Ok(outcome(format!("running guests on {own}: {guests}")));
     }
-    // The same copy that every operation leaves there, which is no change of the node.
+    // Every operation installs the same copy of the binary, so this does not count as a change.
     let program = operation::install(node)?;
-    Ok(outcome(format!("{own} is ready; \"{program} {}\" shuts the cluster down", shutdown::COMMAND)))
+    Ok(outcome(format!("{own} is ready; to shut the cluster down, run \"{program} {}\"", shutdown::COMMAND)))
 }
 
 fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name;
     let _reporting = (!is_check).then(|| {
-        // Where an earlier run still holds it, the node waits for that one.
+        // If an earlier run still holds the lock, the node waits for that run before it powers off.
         node.create_private_dir(RUNTIME_DIR)
-            .and_then(|()| node.lock(member::REPORTING, Deadline::after(node, Duration::ZERO)))
+            .and_then(|()| node.lock(member::REPORT_LOCK, Deadline::after(node, Duration::ZERO)))
     });
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| shutdown::target(&cluster))?;
@@ -74,20 +74,20 @@ fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     session.describe_attempt(&cluster, None, Vec::new());
     let is_forced = args.force || shutdown::has_begun(node);
     if !is_forced && session.attached.is_none() {
-        let faults = session.inspect("check the cluster", shutdown::refusals)?;
-        if !faults.is_empty() {
-            return Err(session.refusal(&format!("nothing was shut down; {FORCE}"), &faults));
+        let problems = session.inspect("check the cluster", shutdown::refusals)?;
+        if !problems.is_empty() {
+            return Err(session.refusal(&format!("nothing was shut down; {FORCE_HINT}"), &problems));
         }
     }
     if is_check {
         let members = session.facts.pmxcfs.online.join(", ");
-        return Ok(session.outcome(true, format!("the guests would be shut down, and {members} powered off")));
+        return Ok(session.outcome(true, format!("the guests would be shut down and {members} would be powered off")));
     }
     let result = match session.attached.clone() {
         Some(report) => report.result,
         None => session.perform(Request { cluster_name: cluster.clone(), is_forced })?,
     };
     let msg =
-        format!("the nodes of {cluster:?} are powering off. At their next boot they start the same guests");
+        format!("the nodes of {cluster:?} are powering off. They will start the same guests at their next boot");
     Ok(session.outcome(true, msg).with("members", &result["members"]))
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_shutdown`.
+//! The options and documentation of `pve_shutdown`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -9,20 +9,22 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(ready) gives this node the program for its part, and refuses while a backup, a migration or an operation runs here. Every
-    /// member needs that first. V(off), on one member, shuts the whole cluster down.
+    /// V(ready) installs the binary that this node needs for the shutdown, and fails while a backup, a migration or an
+    /// operation is running on the node. Run it on every member first. V(off), run on one member, shuts the whole
+    /// cluster down.
     pub state: State,
-    /// Go on whatever is wrong, as a UPS's daemon does.
+    /// Continue regardless of problems, as a shutdown triggered by a UPS daemon does.
     #[option(default = false)]
     pub force: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds until the nodes are off. A guest that has not shut down a minute before that is stopped by force.
+    /// Time in seconds until the nodes are powered off. A guest that is still running one minute before then is stopped
+    /// forcibly.
     #[option(default = 600, range = 60..=86400)]
     pub timeout: u64,
 }
@@ -34,14 +36,14 @@ pub enum State {
     Off,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Refuses as a real run does. With O(state=ready) it names the guests that run on this node.",
+        "Fails in the same cases as a real run. With O(state=ready), lists the guests that are running on this node.",
     ],
     supports_diff: false,
     examples: EXAMPLES,
@@ -56,9 +58,11 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "It goes on when the controller is one of the guests, and returns when the nodes begin to power off.",
-        "It refuses while a member is offline, Ceph has lost redundancy, or high availability can't be disarmed.",
-        "At its next boot each node waits for the cluster and for Ceph, and starts the guests that ran on it.",
+        "The shutdown continues even if the controller is one of the guests. The module returns when the nodes begin \
+         to power off.",
+        "The module refuses to proceed if a member is offline, Ceph has lost redundancy, or HA cannot be disarmed.",
+        "At its next boot, each node waits for the cluster and for Ceph, and then starts the guests that were \
+         running on it.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_start", "Starts the guests again.")],
     requirements: &[REQUIRES_ROOT],
@@ -66,15 +70,15 @@ const TABLE: Spec = Spec {
     version_added: "1.1.0",
     ..Spec::new(
         "pve_shutdown",
-        "Shut a whole Proxmox VE cluster down",
+        "Shut down a whole Proxmox VE cluster",
         &[
-            "Disarms high availability, shuts the guests of all nodes down, sets Ceph's flag C(noout), and powers the nodes off, those \
-           with a monitor last.",
+            "Disarms HA, shuts down the guests of all nodes, sets the Ceph flag C(noout), and powers the nodes off. \
+             Nodes with a Ceph monitor are powered off last.",
         ],
     )
 };
 
-const EXAMPLES: &str = r"- name: Get every member ready
+const EXAMPLES: &str = r"- name: Prepare every member
   sddc.pve.pve_shutdown:
     cluster_name: sddc-cluster
     state: ready

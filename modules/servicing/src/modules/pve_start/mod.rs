@@ -1,4 +1,4 @@
-//! `pve_start`: starts the guests that this node holds back.
+//! `pve_start`: starts the guests that are held back on this node.
 
 pub mod spec;
 
@@ -14,53 +14,53 @@ use tools::{names, sdn};
 
 use crate::maintenance::running_guests;
 use crate::outage::selection::Selection;
-use crate::outage::start::{self, Request, WORK};
+use crate::outage::start::{self, Request, START_TIMEOUT};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
-    let id = |word: &String| word.parse().with_context(|| format!("{word:?} is not the id of a guest"));
+    let id = |word: &String| word.parse().with_context(|| format!("{word:?} is not a guest ID"));
     let skip = comma_list::split(&args.skip).iter().map(id).collect::<anyhow::Result<Vec<u32>>>()?;
     let (own, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
-    let acts = !is_check && start::is_due(node, true)?;
-    if acts {
+    let will_start = !is_check && start::is_due(node, true)?;
+    if will_start {
         start::await_node(node, Deadline::after(node, timeout))?;
     }
     ensure_cluster(node, &args.cluster_name)?;
     if !args.wait && !is_check {
         let mut steps = Steps::start(node);
-        let ended = begin(node, &args, &own, &skip, &mut steps)
+        let ended = start_in_background(node, &args, &own, &skip, &mut steps)
             .map(|outcome| outcome.with("started", [0; 0]).with("attached", false));
         return steps.finish(node, ended);
     }
     let deadline = Deadline::after(node, timeout);
-    let missing = if acts { start::await_cluster(node, deadline)? } else { Vec::new() };
+    let missing = if will_start { start::await_cluster(node, deadline)? } else { Vec::new() };
     let _lock = (!is_check).then(|| start::lock(node)).transpose()?;
-    let mut session = Session::begin(node, WORK.as_secs(), is_check, start::KIND, start::target)?;
+    let mut session = Session::begin(node, START_TIMEOUT.as_secs(), is_check, start::KIND, start::target)?;
     session.audit = args.audit;
     if !is_check {
         session.warnings.extend(start::take_warnings(node)?);
-        let runs = if skip.is_empty() { Vec::new() } else { running_guests(node, &own)? };
-        let unskipped = runs.iter().filter(|(vmid, _)| skip.contains(vmid));
+        let running_guests = if skip.is_empty() { Vec::new() } else { running_guests(node, &own)? };
+        let already_running = running_guests.iter().filter(|(vmid, _)| skip.contains(vmid));
         session.warnings.extend(
-            unskipped.map(|(vmid, _)| format!("guest {vmid} was to stay off, but is running already")),
+            already_running.map(|(vmid, _)| format!("guest {vmid} was to be skipped but is already running")),
         );
     }
-    session.warnings.extend(missing.iter().map(|what| format!("{own} has not waited any longer: {what}")));
+    session.warnings.extend(missing.iter().map(|what| format!("{own} timed out waiting for the cluster and continued: {what}")));
     if !start::is_due(node, true)? {
         let outcome =
-            session.outcome(session.attached.is_some(), format!("{own} has no guest left to start"));
+            session.outcome(session.attached.is_some(), format!("{own} has no guests left to start"));
         return Ok(outcome.with("started", [0; 0]));
     }
     let selection = session.inspect("choose the guests", |node| Selection::of(node, &own, &skip))?;
     session.warnings.extend(selection.notes.iter().cloned());
     if is_check {
-        let sdn = if sdn::is_outdated(node)? { "reload its network for SDN, and " } else { "" };
+        let sdn = if sdn::is_outdated(node)? { "reload its network configuration for SDN and " } else { "" };
         let msg = format!("{own} would {sdn}start {}", list(selection.guests.iter().map(|guest| guest.vmid)));
         return Ok(session.outcome(true, msg).with("started", [0; 0]));
     }
@@ -78,18 +78,18 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let started: Vec<u32> = serde_json::from_value(result["started"].take()).unwrap_or_default();
     let waiting = result["waiting"].as_str().map(|text| format!("; {text}")).unwrap_or_default();
     let msg = match started.is_empty() {
-        true => format!("{own} has no guest left to start{waiting}"),
+        true => format!("{own} has no guests left to start{waiting}"),
         false => format!("{own} has started {}{waiting}", list(started.iter().copied())),
     };
     Ok(session.outcome(true, msg).with("started", started))
 }
 
-/// Chooses the guests, and leaves their start to the node's own unit.
-fn begin(node: &Node, args: &Args, own: &str, skip: &[u32], steps: &mut Steps) -> anyhow::Result<Outcome> {
+/// Selects the guests and lets the node's boot unit start them in the background.
+fn start_in_background(node: &Node, args: &Args, own: &str, skip: &[u32], steps: &mut Steps) -> anyhow::Result<Outcome> {
     if !start::is_due(node, true)? {
-        return Ok(Outcome::unchanged(format!("{own} has no guest left to start")));
+        return Ok(Outcome::unchanged(format!("{own} has no guests left to start")));
     }
-    // The unit holds the lock only during an attempt. Before that, it still takes a new selection.
+    // The unit holds the lock only during an attempt. Until then, it still picks up a new selection.
     let is_needed = !skip.is_empty() || !start::is_unit_running(node)?;
     let Some(_lock) = is_needed.then(|| start::try_lock(node)).transpose()?.flatten() else {
         return Ok(Outcome::unchanged(format!("{own} is starting its guests")));
@@ -107,12 +107,12 @@ fn begin(node: &Node, args: &Args, own: &str, skip: &[u32], steps: &mut Steps) -
 
 fn list(ids: impl Iterator<Item = u32>) -> String {
     let ids = Vec::from_iter(ids.map(|vmid| vmid.to_string()));
-    if ids.is_empty() { "no guest".to_owned() } else { ids.join(", ") }
+    if ids.is_empty() { "no guests".to_owned() } else { ids.join(", ") }
 }
 
 fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     let name = conf.cluster_name().unwrap_or(wanted);
-    ensure!(name == wanted, "this node is in cluster {name:?}, not in {wanted:?}: nothing was started");
+    ensure!(name == wanted, "this node is in cluster {name:?}, not in {wanted:?}, so nothing was started");
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_start`.
+//! The options and documentation of `pve_start`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -9,39 +9,41 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Ids of guests that stay off. Their HA resources get the state C(stopped).
+    /// IDs of guests that should not be started. Their HA resources are set to the state C(stopped).
     #[option(default = [])]
     pub skip: Vec<String>,
-    /// With V(false), the node starts its guests in the background. Run that on all members first if there are more of them than
-    /// Ansible has forks, since members wait for each other to keep the startup order.
+    /// With V(false), the node starts its guests in the background. If the cluster has more members than Ansible has
+    /// forks, run the module with V(false) on all members first, because members wait for each other to keep the
+    /// startup order.
     #[option(default = true)]
     pub wait: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds to wait for quorum, and then for members, OSDs and storages. Without quorum it fails; without the others it goes on.
+    /// Time in seconds to wait for quorum, and then for members, OSDs and storages. The module fails without quorum,
+    /// but continues if any of the others are missing.
     #[option(default = 600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Names the guests that would start, and those that lack a disk. It waits for nothing.",
+        "Lists the guests that would be started and those with a missing disk. Does not wait for anything.",
     ],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("started", Kind::List, &["Ids of the guests that this run has started."])
+        Ret::new("started", Kind::List, &["IDs of the guests that this run started."])
             .elements(Kind::Int),
         ATTACHED,
         OPERATION,
@@ -49,9 +51,11 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Run it on every member. A node that holds no guests is left as it is.",
-        "It fails unless all of the guests run in the end. HA is armed only when no member has an HA guest left to start.",
-        "After a shutdown each node does the same by itself at its boot; the module then only waits for that.",
+        "Run the module on every member. A node without held guests is not changed.",
+        "The module fails unless all the guests are running at the end. HA is armed only when no member has an HA \
+         guest left to start.",
+        "After a shutdown, each node starts its guests automatically at boot. In that case the module only waits for \
+         the result.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_shutdown", "Shuts the cluster down.")],
     requirements: &[REQUIRES_ROOT],
@@ -59,10 +63,12 @@ const TABLE: Spec = Spec {
     version_added: "1.1.0",
     ..Spec::new(
         "pve_start",
-        "Start the guests that a Proxmox VE node holds back",
+        "Start the guests that are held back on a Proxmox VE node",
         &[
-            "After a shutdown, starts the guests that ran before, clears Ceph's flag C(noout), and arms high availability.",
-            "After a restore or a new installation, starts the guests with C(onboot), and names those that lack a disk.",
+            "After a shutdown, starts the guests that were running before, clears the Ceph flag C(noout), and arms \
+             HA.",
+            "After a restore or a reinstallation, starts the guests with C(onboot) and reports those with a missing \
+             disk.",
             "After a restore, also releases HA, the scheduled jobs, and each replication job whose target has no newer copy.",
         ],
     )

@@ -34,7 +34,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let limit = Duration::from_secs(args.timeout);
     let due = session.inspect("look for updates", |node| {
-        crate::upgrade::ensure_not_under_way(node)?;
+        crate::upgrade::ensure_not_in_progress(node)?;
         update::find_updates(node, limit)
     })?;
     let is_in_maintenance =

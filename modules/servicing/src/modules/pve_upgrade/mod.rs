@@ -18,26 +18,27 @@ use crate::upgrade::releases::{self, Release};
 use crate::upgrade::{self, Stage, ceph, checks, finish};
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// The operations of a run of the upgrade.
+/// The kinds of operation that an upgrade consists of.
 const KINDS: [&str; 3] = [Request::KIND, ceph::Request::KIND, maintenance::Request::KIND];
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let release = releases::find(args.to)?;
     let accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
     names::ensure_root(node)?;
-    // While pmxcfs is down in the middle of an upgrade, the node's own record says that it is the right one.
+    // pmxcfs may be down in the middle of an upgrade. The node's own upgrade record then shows that this is the right
+    // node.
     if let Some(conf) = observe::shared_conf_if_mounted(node).ok().flatten()
         && conf.cluster_name() != Some(&args.cluster_name)
     {
         settings::ensure_member(node, &args.cluster_name)?;
     }
-    // Whichever of them an earlier run has left is waited for.
+    // If an earlier run left any of these operations unfinished, the session waits for it.
     let earlier = operation::unfinished(node)?.filter(|journal| KINDS.contains(&journal.kind.as_str()));
     let kind = earlier.as_ref().map_or(Request::KIND, |journal| &journal.kind);
     let target = |own: &str| earlier.as_ref().map_or_else(|| install::target(own), |it| it.target.clone());
@@ -46,7 +47,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let own = session.facts.node.clone();
     session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
     let stage = session.inspect("look at the upgrade", upgrade::stage)?;
-    let (changed, msg, left) = match (session.unfinished.take(), args.state) {
+    let (changed, msg, manual_steps) = match (session.unfinished.take(), args.state) {
         (Some(text), _) => (true, text, Vec::new()),
         (None, State::Finished) => close(&mut session, release, stage, is_check)?,
         (None, State::Complete) => complete(&mut session, release, is_check)?,
@@ -65,18 +66,18 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 session.perform(request)?;
             }
             let msg = match (is_due, is_check) {
-                (true, true) => format!("{own} would get Proxmox VE {}", args.to),
-                (true, false) => format!("{own} has Proxmox VE {}, and must be rebooted", args.to),
-                (false, _) => format!("{own} has nothing to install"),
+                (true, true) => format!("{own} would be upgraded to Proxmox VE {}", args.to),
+                (true, false) => format!("{own} has been upgraded to Proxmox VE {} and must be rebooted", args.to),
+                (false, _) => format!("there is nothing to install on {own}"),
             };
             (is_due || session.attached.is_some(), msg, Vec::new())
         }
     };
     let stage = session.inspect("look at the result", upgrade::stage)?;
-    Ok(session.outcome(changed, msg).with("stage", stage).with("left", left))
+    Ok(session.outcome(changed, msg).with("stage", stage).with("left", manual_steps))
 }
 
-/// Whether the node lacks the release; an error where it must not get it now.
+/// Returns whether the node needs the upgrade, and fails if the upgrade must not begin now.
 fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
     let (own, to, release) = (names::own_name(node)?, args.to, releases::find(args.to)?);
     let installed = upgrade::installed(node)?;
@@ -84,40 +85,40 @@ fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
         return Ok(false);
     }
     settings::ensure_member(node, &args.cluster_name)?;
-    ensure!(installed + 1 == to, "{own} has Proxmox VE {installed}: one major release at a time");
+    ensure!(installed + 1 == to, "{own} runs Proxmox VE {installed}: upgrade one major release at a time");
     if !is_check {
         ensure!(
             ceph::oldest(node)?.is_none_or(|oldest| oldest >= release.ceph),
-            "Ceph must have release {} first, as sddc.pve.upgrade does it",
+            "Ceph must be upgraded to release {} first: use sddc.pve.upgrade, which does this",
             release.ceph
         );
         ensure!(
             maintenance::out_of_service(node)?.contains(&own),
-            "{own} is in service: its guests must leave first, as sddc.pve.upgrade does it"
+            "{own} is in service and its guests must be moved away first: use sddc.pve.upgrade, which does this"
         );
     }
     Ok(true)
 }
 
-type Ended = Result<(bool, String, Vec<String>), Failure>;
+type StateResult = Result<(bool, String, Vec<String>), Failure>;
 
-fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_check: bool) -> Ended {
+fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_check: bool) -> StateResult {
     let limit = session.timeout();
-    let left = session.inspect("list what is left", |node| {
-        upgrade::ensure_not_under_way(node)?;
-        finish::left_on_node(node, release, limit)
+    let manual_steps = session.inspect("list what is left", |node| {
+        upgrade::ensure_not_in_progress(node)?;
+        finish::manual_steps_on_node(node, release, limit)
     })?;
     if !is_check {
         session.inspect("close the upgrade", finish::close)?;
     }
-    Ok((stage.is_some(), format!("{} things are left to see to", left.len()), left))
+    Ok((stage.is_some(), format!("manual steps remaining: {}", manual_steps.len()), manual_steps))
 }
 
-fn complete(session: &mut Session<'_>, release: &Release, is_check: bool) -> Ended {
+fn complete(session: &mut Session<'_>, release: &Release, is_check: bool) -> StateResult {
     let deadline = session.deadline();
     if !is_check {
         session.inspect("wait for high availability", |node| finish::wait_for_rules(node, release, deadline))?;
     }
-    let left = session.inspect("list what is left", |node| finish::left_in_cluster(node, release))?;
-    Ok((false, format!("the cluster has Proxmox VE {}", release.major), left))
+    let manual_steps = session.inspect("list what is left", |node| finish::manual_steps_in_cluster(node, release))?;
+    Ok((false, format!("the cluster runs Proxmox VE {}", release.major), manual_steps))
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_upgrade`.
+//! The options and documentation of `pve_upgrade`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -9,28 +9,28 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The major release, as V(9).
+    /// The target major release, such as V(9).
     pub to: u32,
     /// V(present) switches the package sources and installs the release. The node must be out of service.
     ///
-    /// V(resumed) finishes what an earlier run began on the node, and begins nothing.
+    /// V(resumed) finishes an upgrade that an earlier run began on the node, but does not begin a new one.
     ///
-    /// V(finished) closes the upgrade of a node that was rebooted.
+    /// V(finished) closes the upgrade of a node that has been rebooted.
     ///
-    /// V(complete), after the last node, waits until high availability has turned its groups into rules.
+    /// V(complete), run after the last node, waits until HA has converted its groups to rules.
     #[option(default = "present")]
     pub state: State,
-    /// Findings that you accept, by id. Those about booting count here, before the reboot.
+    /// IDs of the findings that you accept. This module evaluates the boot-related findings before the reboot.
     #[option(default = [])]
     pub accept: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation.
+    /// Timeout in seconds for the whole operation.
     #[option(default = 7200, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -44,13 +44,13 @@ pub enum State {
     Complete,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says whether there is anything to install."],
+    check_mode_details: &["Reports whether there is anything to install."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
@@ -59,13 +59,14 @@ const TABLE: Spec = Spec {
             "stage",
             Kind::Str,
             &[
-                "V(fetching), V(installing), V(installed) (the reboot is due) or V(rebooted); C(null) before and after an upgrade.",
+                "The stage of the upgrade: V(fetching), V(installing), V(installed) (a reboot is required) or \
+                 V(rebooted). C(null) if no upgrade is in progress.",
             ],
         ),
         Ret::new(
             "left",
             Kind::List,
-            &["What a person should see to: with V(finished) on this node, with V(complete) in the cluster."],
+            &["The remaining manual steps: for this node with V(finished), and for the cluster with V(complete)."],
         )
         .elements(Kind::Str),
         ATTACHED,
@@ -74,16 +75,18 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "Runs detached from the SSH connection. Until all packages are fetched, a failure restores the old sources. Once dpkg has \
-         begun there is no way back, and the next run continues.",
-        "Network cards are pinned to the names that they have, by files in C(/etc/systemd/network).",
-        "Where proxmox-boot-tool keeps the EFI partitions, the package C(systemd-boot) is removed. Its loader and tools stay.",
-        "A configuration file that you changed stays. C(lvm.conf) and C(sshd_config) become the maintainer's, with the lines of \
-         Proxmox VE, where nobody else has changed a setting.",
+        "The upgrade runs detached from the SSH connection. Until all packages have been downloaded, a failure \
+         restores the old package sources. Once dpkg has started, the upgrade cannot be rolled back, and the next run \
+         resumes it.",
+        "The current NIC names are pinned with files in C(/etc/systemd/network).",
+        "If proxmox-boot-tool manages the EFI partitions, the package C(systemd-boot) is removed. Its boot loader \
+         and tools are kept.",
+        "Configuration files that you have changed are kept. C(lvm.conf) and C(sshd_config) are replaced with the \
+         maintainer's version plus the lines that Proxmox VE adds, unless you have changed a setting in them.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_upgrade_info", "Says what prevents the upgrade."),
-        SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service before."),
+        SeeAlso::Module("sddc.pve.pve_upgrade_info", "Reports what prevents the upgrade."),
+        SeeAlso::Module("sddc.pve.pve_maintenance", "Takes the node out of service beforehand."),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
@@ -91,7 +94,8 @@ const TABLE: Spec = Spec {
         "pve_upgrade",
         "Install the next major release of Proxmox VE on a node",
         &[
-            "Installs the next major release of Proxmox VE and of Debian, and checks that the node can boot. Does not reboot.",
+            "Installs the next major release of Proxmox VE and Debian, and checks that the node can boot. Does not \
+             reboot the node.",
         ],
     )
 };

@@ -1,4 +1,4 @@
-//! The upgrade of a node whose apt does as a real one, from the first look to the end.
+//! Tests of a node's upgrade from the pre-checks to completion, with a fake APT that behaves like the real one.
 
 use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, Machine, golden};
@@ -9,8 +9,8 @@ use super::*;
 use crate::modules::pve_upgrade_info;
 
 const LIST: &str = "/etc/apt/sources.list";
-const OLD: &str = "deb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n";
-const BROUGHT: &str = "/etc/apt/sources.list.d/pve-enterprise.sources";
+const OLD_SOURCES: &str = "deb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n";
+const SHIPPED_SOURCE: &str = "/etc/apt/sources.list.d/pve-enterprise.sources";
 const CHANGES: &str = "Inst pve-manager [8.4.14] (9.1.10 P [all])\nInst proxmox-ve [8.4.0] (9.1.0 P [all])\nInst base-files [12.4] (13.8 D [all])\n";
 
 fn install(machine: &Machine, [manager, meta, base]: [&str; 3]) {
@@ -20,14 +20,15 @@ fn install(machine: &Machine, [manager, meta, base]: [&str; 3]) {
     machine.write("/var/lib/dpkg/status", packages.map(entry).concat() + &machine.read("/others"));
 }
 
-/// 8.4, and these packages beside it.
+/// Installs Proxmox VE 8.4 and these additional packages.
 fn with_packages(fake: &Fake, names: &[&str]) {
     let entry = |name| format!("Package: {name}\nStatus: install ok installed\nVersion: 1\n\n");
     fake.write("/others", names.iter().map(entry).collect::<String>());
     install(&fake.machine(), ["8.4.14", "8.4.0", "12.4"]);
 }
 
-/// It fails where its command has the text of `/fails`, and would make the changes of `/more` too.
+/// The fake APT. It fails if its command line contains the text in `/fails`, and also simulates the changes listed in
+/// `/more`.
 fn apt(machine: &mut Machine, cmd: &Cmd) -> Output {
     let (line, fails) = (cmd.line(), machine.read("/fails"));
     if !fails.is_empty() && line.contains(&fails) {
@@ -42,22 +43,22 @@ fn apt(machine: &mut Machine, cmd: &Cmd) -> Output {
     if line.contains("--yes --fix-broken") && is_offered {
         install(machine, ["9.1.10", "9.1.0", "13.8"]);
         machine
-            .write(BROUGHT, "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
+            .write(SHIPPED_SOURCE, "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
         machine.write("/boot/vmlinuz-6.17.2-1-pve", "");
     }
-    let is_asked = line.contains("--simulate") && is_offered && is_old;
-    let stdout = if is_asked { machine.read("/more") + CHANGES } else { String::new() };
+    let lists_changes = line.contains("--simulate") && is_offered && is_old;
+    let stdout = if lists_changes { machine.read("/more") + CHANGES } else { String::new() };
     Output { code: Some(0), stdout, ..Output::default() }
 }
 
-/// A member of 8.4 that is out of service.
+/// Returns a member that runs Proxmox VE 8.4 and is out of service.
 fn member() -> Fake {
     let fake =
         Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     with_packages(&fake, &[]);
     std::fs::remove_dir_all(fake.path("/etc/apt/sources.list.d")).unwrap();
     for (path, text) in [
-        (LIST, OLD),
+        (LIST, OLD_SOURCES),
         ("/fails", ""),
         ("/more", ""),
         ("/boot/initrd.img-6.17.2-1-pve", ""),
@@ -84,11 +85,11 @@ fn call(fake: &Fake, state: &str) -> Map<String, Value> {
     ))
 }
 
-fn fails(result: &Map<String, Value>, words: &str) {
-    assert!(result.contains_key("failed") && result["msg"].as_str().unwrap().contains(words), "{result:?}");
+fn assert_fails(result: &Map<String, Value>, fragment: &str) {
+    assert!(result.contains_key("failed") && result["msg"].as_str().unwrap().contains(fragment), "{result:?}");
 }
 
-/// Ids of what prevents the upgrade.
+/// Returns the IDs of the findings that block the upgrade.
 fn findings(fake: &Fake, accept: &[&str]) -> Vec<String> {
     let args = json!({"cluster_name": "oracle", "to": 9, "accept": accept});
     let result =
@@ -99,7 +100,7 @@ fn findings(fake: &Fake, accept: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn all_findings_come_at_once_and_only_guards_can_t_be_accepted() {
+fn all_findings_are_reported_together_and_only_mandatory_ones_cannot_be_accepted() {
     let fake = member();
     assert_eq!(findings(&fake, &[]), ["kernel-modules"]);
     fake.write("/more", "Remv corosync [3.1.9]\n");
@@ -116,17 +117,17 @@ fn all_findings_come_at_once_and_only_guards_can_t_be_accepted() {
     assert_eq!(findings(&fake, &[]), all);
     assert_eq!(findings(&fake, &all), ["new-packages"]);
     assert!(findings(&fake, &["spcae"])[0].contains("there is no check"));
-    assert_eq!(fake.machine().read(LIST), OLD);
+    assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
 }
 
 #[test]
-fn a_node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
+fn node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
     let fake = member();
     let mut check = invocation(&MODULE, json!({"cluster_name": "oracle", "to": 9}));
     check.check_mode = true;
     assert_eq!(fields(run_module(run, &fake.node(), &check))["changed"], true);
     assert_eq!(call(&fake, "resumed")["changed"], false);
-    assert_eq!(fake.machine().read(LIST), OLD);
+    assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
 
     let done = call(&fake, "present");
     assert_eq!(
@@ -134,9 +135,9 @@ fn a_node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
         (Some(&json!(true)), Some(&json!("installed"))),
         "{done:?}"
     );
-    assert!(fake.machine().read(BROUGHT).starts_with("Enabled: no\n"));
+    assert!(fake.machine().read(SHIPPED_SOURCE).starts_with("Enabled: no\n"));
     assert_eq!(call(&fake, "present")["changed"], false);
-    fails(&call(&fake, "finished"), "is not finished");
+    assert_fails(&call(&fake, "finished"), "is not finished");
 
     std::fs::remove_dir_all(fake.path("/run/sddc-pve")).unwrap();
     assert_eq!(call(&fake, "resumed")["stage"], "rebooted");
@@ -146,53 +147,53 @@ fn a_node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
 }
 
 #[test]
-fn a_node_in_service_or_of_another_cluster_is_refused() {
+fn node_in_service_or_in_another_cluster_is_refused() {
     let fake = member();
     let other = invocation(&MODULE, json!({"cluster_name": "other", "to": 9}));
-    fails(&fields(run_module(run, &fake.node(), &other)), "not in \"other\"");
+    assert_fails(&fields(run_module(run, &fake.node(), &other)), "not in \"other\"");
     std::fs::remove_file(fake.path("/etc/pve/priv/sddc-pve/maintenance/pve3.json")).unwrap();
-    fails(&call(&fake, "present"), "pve3 is in service");
-    assert_eq!(fake.machine().read(LIST), OLD);
+    assert_fails(&call(&fake, "present"), "pve3 is in service");
+    assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
 }
 
 #[test]
-fn before_the_point_of_no_return_a_failure_restores_the_sources() {
-    for (path, text, words) in [
+fn failure_before_the_point_of_no_return_restores_the_sources() {
+    for (path, text, fragment) in [
         ("/fails", "--download-only", "No space left"),
-        ("/more", "Remv corosync [3]\n", "apt would remove corosync"),
+        ("/more", "Remv corosync [3]\n", "APT would remove corosync"),
     ] {
         let fake = member();
         fake.write(path, text);
-        fails(&call(&fake, "present"), words);
-        assert_eq!(fake.machine().read(LIST), OLD);
+        assert_fails(&call(&fake, "present"), fragment);
+        assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
         assert_eq!(call(&fake, "resumed")["stage"], Value::Null);
     }
 }
 
 #[test]
-fn after_it_the_next_run_goes_on_and_no_reboot_is_due_before_the_node_can_boot() {
+fn later_failure_is_resumed_and_the_reboot_waits_until_the_node_can_boot() {
     let fake = member();
     fake.write("/fails", "--yes --fix-broken");
-    fails(&call(&fake, "present"), "do not reboot this node");
+    assert_fails(&call(&fake, "present"), "do not reboot this node");
     assert!(
-        fake.machine().read(LIST).contains("trixie") && upgrade::ensure_not_under_way(&fake.node()).is_err()
+        fake.machine().read(LIST).contains("trixie") && upgrade::ensure_not_in_progress(&fake.node()).is_err()
     );
     fake.write("/fails", "");
     std::fs::remove_file(fake.path("/boot/initrd.img-6.17.2-1-pve")).unwrap();
-    fails(&call(&fake, "resumed"), "has no initramfs");
+    assert_fails(&call(&fake, "resumed"), "has no initramfs");
     fake.write("/boot/initrd.img-6.17.2-1-pve", "");
     assert_eq!(call(&fake, "resumed")["stage"], "installed");
 }
 
 #[test]
-fn the_cluster_is_complete_when_its_groups_are_rules() {
+fn upgrade_is_complete_when_ha_groups_have_been_converted_to_rules() {
     let fake = member();
     fake.write(ha::GROUPS, "group: left\n\tnodes pve1\n");
-    // Without resources no manager is there to do it.
+    // Without HA resources, no manager is active to convert the groups.
     assert_eq!(call(&fake, "complete")["changed"], false);
     fake.write(ha::RESOURCES, "ct: 100\n\tgroup left\n");
     let args = json!({"cluster_name": "oracle", "to": 9, "state": "complete", "timeout": 10});
-    fails(&fields(run_module(run, &fake.node(), &invocation(&MODULE, args))), "groups.cfg has 1 groups");
+    assert_fails(&fields(run_module(run, &fake.node(), &invocation(&MODULE, args))), "groups.cfg still contains 1 group(s)");
 }
 
 fn resumed(fake: &Fake, accept: &str) -> Map<String, Value> {
@@ -203,7 +204,8 @@ fn resumed(fake: &Fake, accept: &str) -> Map<String, Value> {
 const CORE: &str = "/boot/grub/x86_64-efi/core.efi";
 const LOADER: &str = "/boot/efi/EFI/proxmox/grubx64.efi";
 
-/// Boots by UEFI from sda1. sdb1 is its twin with the content of `/twin`; sdc1 is half of a mirror, and zd0p1 a guest's.
+/// Returns a member that boots with UEFI from sda1. sdb1 is a second EFI partition whose boot loader has the content of
+/// `/twin`. sdc1 is a RAID member, and zd0p1 belongs to a guest.
 fn with_two_efi_partitions() -> Fake {
     let fake = member();
     fake.write("/sys/firmware/efi/fw_platform_size", "64");
@@ -235,7 +237,7 @@ fn with_two_efi_partitions() -> Fake {
 }
 
 #[test]
-fn a_grub_on_an_efi_partition_that_nothing_updates_is_refused() {
+fn grub_on_an_efi_partition_that_is_never_updated_blocks_the_upgrade() {
     let fake = with_two_efi_partitions();
     assert_eq!(findings(&fake, &["kernel-modules"]), ["efi-loaders"]);
     fake.write("/twin", "another system's loader");
@@ -246,57 +248,57 @@ fn a_grub_on_an_efi_partition_that_nothing_updates_is_refused() {
 }
 
 #[test]
-fn no_reboot_is_due_while_the_firmware_may_start_an_old_grub() {
+fn reboot_is_blocked_while_the_firmware_may_start_an_old_grub() {
     let fake = with_two_efi_partitions();
     fake.write(CORE, "grub_mod_init 2.12");
-    fails(&call(&fake, "present"), LOADER);
+    assert_fails(&call(&fake, "present"), LOADER);
     fake.write(LOADER, "grub_mod_init 2.12");
-    fails(&resumed(&fake, "efi-loaders"), "EFI/BOOT/BOOTX64.EFI on /dev/sdb1");
+    assert_fails(&resumed(&fake, "efi-loaders"), "EFI/BOOT/BOOTX64.EFI on /dev/sdb1");
     fake.write("/usr/lib/grub/x86_64-efi-signed/grubx64.efi.signed", "grub_mod_init 2.12 signed");
     fake.write("/twin", "grub_mod_init 2.12 signed");
     assert_eq!(call(&fake, "resumed")["stage"], "installed");
 
     let fake = with_two_efi_partitions();
     fake.write("/twin", "grub_mod_init of another system");
-    fails(&call(&fake, "present"), "[ERROR old-efi-loader]");
+    assert_fails(&call(&fake, "present"), "[ERROR old-efi-loader]");
     assert_eq!(resumed(&fake, "old-efi-loader")["stage"], "installed");
     assert_eq!(findings(&member(), &["kernel-modules", "old-efi-loader"]), [""; 0]);
 }
 
 #[test]
-fn no_reboot_is_due_while_the_checklist_does_not_run() {
+fn reboot_is_blocked_while_the_checklist_fails_to_run() {
     let fake = member();
     fake.answer("pve8to9", 2, "Can't locate PVE/Storage.pm");
-    fails(&call(&fake, "present"), "[ERROR checklist]");
+    assert_fails(&call(&fake, "present"), "[ERROR checklist]");
     let accepted = resumed(&fake, "checklist");
     assert_eq!(accepted["stage"], "installed");
-    assert!(accepted["warnings"].to_string().contains("pve8to9 did not run to its end"), "{accepted:?}");
+    assert!(accepted["warnings"].to_string().contains("pve8to9 did not run to completion"), "{accepted:?}");
 }
 
 #[test]
-fn a_boot_disk_that_is_gone_is_refused_where_grub_s_package_would_ask_for_it() {
+fn missing_boot_disk_blocks_the_upgrade_if_the_grub_package_would_prompt_for_it() {
     let fake = member();
     with_packages(&fake, &["grub-pc"]);
     fake.write("/boot/grub/i386-pc/core.img", "");
     fake.write("/dev/disk/by-id/ata-A", "");
     let refused = || findings(&fake, &["kernel-modules"]);
     assert_eq!(refused(), [""; 0], "without debconf");
-    for (disks, is_none_meant, is_refused) in [
+    for (disks, is_empty_allowed, is_refused) in [
         ("/dev/disk/by-id/ata-A", false, false),
         ("/dev/disk/by-id/ata-A, /dev/disk/by-id/ata-B", true, true),
         ("", true, false),
         ("", false, true),
     ] {
         let shown =
-            format!("* grub-pc/install_devices: {disks}\n  grub-pc/install_devices_empty: {is_none_meant}\n");
+            format!("* grub-pc/install_devices: {disks}\n  grub-pc/install_devices_empty: {is_empty_allowed}\n");
         fake.answer("debconf-show grub-pc", 0, &shown);
         assert_eq!(refused() == ["grub-disks"], is_refused, "{shown}");
     }
     std::fs::remove_file(fake.path("/boot/grub/i386-pc/core.img")).unwrap();
-    assert_eq!(refused(), [""; 0], "GRUB for BIOS is on no disk");
+    assert_eq!(refused(), [""; 0], "GRUB for BIOS is not installed on any disk");
 }
 
-/// A node of proxmox-boot-tool whose checklist fails while it has the package systemd-boot.
+/// Returns a node that uses proxmox-boot-tool. Its checklist fails as long as the package systemd-boot is installed.
 fn with_systemd_boot(is_efi_mounted: bool) -> Fake {
     let fake = member();
     with_packages(&fake, &["systemd-boot", "systemd-boot-efi", "systemd-boot-tools"]);
@@ -319,23 +321,23 @@ fn with_systemd_boot(is_efi_mounted: bool) -> Fake {
 }
 
 #[test]
-fn the_package_systemd_boot_goes_before_the_reboot_unless_it_would_take_the_loader_along() {
+fn systemd_boot_package_is_removed_before_the_reboot_unless_its_loader_would_be_lost() {
     let fake = with_systemd_boot(false);
     assert_eq!(call(&fake, "present")["stage"], "installed");
     assert!(fake.path("/removed").exists() && fake.calls().iter().any(|line| line.starts_with("apt-mark")));
 
     let fake = with_systemd_boot(true);
-    fails(&call(&fake, "present"), "[ERROR systemd-boot-package]");
+    assert_fails(&call(&fake, "present"), "[ERROR systemd-boot-package]");
     assert_eq!(resumed(&fake, "systemd-boot-package")["stage"], "installed");
     assert!(!fake.path("/removed").exists());
 }
 
 #[test]
-fn a_backup_server_on_the_node_is_announced_and_checked_by_its_own_checklist() {
+fn backup_server_on_the_node_is_reported_and_checked_by_its_own_checklist() {
     let fake = member();
     with_packages(&fake, &["proxmox-backup-server"]);
     assert_eq!(findings(&fake, &["kernel-modules"]), ["backup-server", "checklist"]);
-    // Its summary counts notices, and leaves out what it has none of.
+    // The summary of this checklist counts notices and omits categories without messages.
     let summary = "\n= SUMMARY =\n\nTOTAL:     1\nNOTICE:    0\n";
     fake.answer("pbs3to4 --full", 0, summary);
     assert_eq!(findings(&fake, &["kernel-modules", "backup-server"]), [""; 0]);
@@ -352,7 +354,7 @@ fn a_backup_server_on_the_node_is_announced_and_checked_by_its_own_checklist() {
 }
 
 #[test]
-fn who_accepts_a_warning_has_accepted_no_failure_and_no_graver_warning() {
+fn accepting_a_warning_does_not_accept_a_failure_or_a_more_serious_warning() {
     let fake = member();
     let listed = "WARN: systemd-boot package installed on legacy-boot system is not necessary\n\
         WARN: System booted in uefi mode but grub-efi-amd64 meta-package not installed\n\

@@ -1,4 +1,4 @@
-//! `pve_upgrade_ceph`: one node's turn in the upgrade of Ceph.
+//! `pve_upgrade_ceph`: performs one step of the Ceph upgrade on one node.
 
 pub mod spec;
 #[cfg(test)]
@@ -13,11 +13,11 @@ use operation::Operation;
 use crate::upgrade::ceph::{self, Part, Request};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let Args { cluster_name, to, part, may_pause, audit, timeout } = args;
     let mut session = Session::begin(node, timeout, is_check, Request::KIND, ceph::target)?;
@@ -33,13 +33,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         request.is_due(node)
     })?;
     let (changed, msg) = match (is_due, is_check) {
-        (false, _) => (session.attached.is_some(), format!("{own} has nothing to do for Ceph {to}")),
-        (true, true) => (true, format!("{own} would do its part for Ceph {to}")),
+        (false, _) => (session.attached.is_some(), format!("{own} has nothing to do in this step of the upgrade to Ceph {to}")),
+        (true, true) => (true, format!("{own} would perform this step of the upgrade to Ceph {to}")),
         (true, false) => {
             session.perform(request)?;
-            (true, format!("{own} has done its part for Ceph {to}"))
+            (true, format!("{own} has completed this step of the upgrade to Ceph {to}"))
         }
     };
-    let left = if part == Part::Require { session.inspect("look at Ceph", ceph::left)? } else { Vec::new() };
-    Ok(session.outcome(changed, msg).with("left", left))
+    let manual_steps = if part == Part::Require { session.inspect("look at Ceph", ceph::manual_steps)? } else { Vec::new() };
+    Ok(session.outcome(changed, msg).with("left", manual_steps))
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_upgrade_ceph`.
+//! The options and documentation of `pve_upgrade_ceph`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -11,68 +11,69 @@ use serde::Deserialize;
 
 use crate::upgrade::ceph::Part;
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The release of Ceph, as V(19) for Squid.
+    /// The target Ceph release, such as V(19) for Squid.
     pub to: u32,
-    /// V(packages) switches off the managers' modules that the release lacks, switches the node's source of Ceph, and installs all
-    /// updates.
+    /// V(packages) disables the manager modules that the release lacks, switches the node's Ceph package source, and
+    /// installs all updates.
     ///
-    /// V(mon), V(mgr), V(osd) and V(mds) restart its daemons of that kind. Each is refused while a daemon of an earlier
-    /// kind runs an older release anywhere.
+    /// V(mon), V(mgr), V(osd) and V(mds) restart the node's daemons of that type. Each is refused while any daemon of
+    /// an earlier type in the cluster runs an older release.
     ///
-    /// V(require), once at the end, admits no older OSD any more.
+    /// V(require), run once at the end, prevents OSDs of older releases from joining.
     #[option(choices = ["packages", "mon", "mgr", "osd", "mds", "require"])]
     pub part: Part,
-    /// Restart daemons though Ceph can't do without them meanwhile.
+    /// Restart daemons even if Ceph is unavailable during the restart.
     #[option(default = false)]
     pub may_pause: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation.
+    /// Timeout in seconds for the whole operation.
     #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says whether there is anything to do."],
+    check_mode_details: &["Reports whether there is anything to do."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("left", Kind::List, &["What a person should see to, after V(require)."]).elements(Kind::Str),
+        Ret::new("left", Kind::List, &["The manual steps that remain after V(require)."]).elements(Kind::Str),
         ATTACHED,
         OPERATION,
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "There is no way back once a monitor has restarted.",
-        "The node has C(noout) while its OSDs restart. From the first metadata server until V(require), each file system has one \
-         rank and no standby-replay.",
+        "The upgrade cannot be rolled back once a monitor has restarted.",
+        "C(noout) is set for the node while its OSDs restart. From the restart of the first metadata server until \
+         V(require), each file system has one rank and no standby-replay.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade_plan_info", "Lists the turns of all nodes.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade_plan_info", "Lists the steps for all nodes.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_upgrade_ceph",
-        "Do one node's part in the upgrade of Ceph",
+        "Perform one step of a Ceph upgrade on a node",
         &[
-            "Installs the next release of Ceph on a node, or restarts daemons with it and waits until Ceph has recovered.",
+            "Installs the next Ceph release on a node, or restarts daemons with that release and waits until Ceph \
+             has recovered.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Restart the monitors with Squid, one after the other
+const EXAMPLES: &str = r#"- name: Restart the monitors with Squid, one at a time
   sddc.pve.pve_upgrade_ceph:
     cluster_name: sddc-cluster
     to: 19

@@ -1,4 +1,4 @@
-//! The turns of one node with a Ceph whose daemons get the new release when they restart.
+//! Tests of the upgrade steps on one node, with a fake Ceph whose daemons switch to the new release when they restart.
 
 use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, Machine, golden};
@@ -9,19 +9,19 @@ use super::*;
 
 const KINDS: [&str; 4] = ["mon", "mgr", "osd", "mds"];
 
-/// Each change goes into `/did`.
-fn answer(machine: &mut Machine, words: &[&str]) -> Option<Value> {
-    let did = machine.read("/did");
+/// Returns the fake response to a command. Each command that makes a change is appended to `/changes`.
+fn respond(machine: &mut Machine, args: &[&str]) -> Option<Value> {
+    let changes = machine.read("/changes");
     let version = |kind: &str| {
         format!(
             "ceph version {}.2.3 (x)",
-            if did.contains(&format!("restart ceph-{kind}@")) { 19 } else { 18 }
+            if changes.contains(&format!("restart ceph-{kind}@")) { 19 } else { 18 }
         )
     };
-    let required = if did.contains("require-osd-release squid") { "squid" } else { "reef" };
+    let required = if changes.contains("require-osd-release squid") { "squid" } else { "reef" };
     let flags =
-        if did.contains(" set-group") && !did.contains("unset-group") { vec!["noout"] } else { vec![] };
-    Some(match words {
+        if changes.contains(" set-group") && !changes.contains("unset-group") { vec!["noout"] } else { vec![] };
+    Some(match args {
         ["versions", ..] => KINDS.iter().map(|kind| (*kind, json!({version(kind): 1}))).collect(),
         [kind, "metadata", ..] => json!({"ceph_version": version(kind)}),
         ["osd", "dump", ..] => json!({"require_osd_release": required, "crush_node_flags": {"pve3": flags}}),
@@ -29,14 +29,14 @@ fn answer(machine: &mut Machine, words: &[&str]) -> Option<Value> {
         ["mgr", "stat", ..] => json!({"available": true}),
         ["status" | "health" | "reset-failed" | "config-key", ..] | [_, "ok-to-stop", ..] => json!({}),
         ["restart" | "osd" | "fs", ..] => {
-            machine.write("/did", format!("{did}{}\n", words.join(" ")));
+            machine.write("/changes", format!("{changes}{}\n", args.join(" ")));
             json!({})
         }
         _ => return None,
     })
 }
 
-/// A member with the packages of Squid, and one daemon of each kind that runs Reef.
+/// Returns a member with the Squid packages and one daemon of each type, all still running Reef.
 fn member() -> Fake {
     let fake =
         Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -44,7 +44,7 @@ fn member() -> Fake {
     let status = fake.machine().read("/var/lib/dpkg/status");
     let ceph = "Package: ceph-common\nStatus: install ok installed\nVersion: 19.2.3-pve1\n\n";
     fake.write("/var/lib/dpkg/status", format!("{ceph}{status}"));
-    fake.write("/did", "");
+    fake.write("/changes", "");
     for kind in KINDS {
         fake.write(&format!("/var/lib/ceph/{kind}/ceph-3/keyring"), "");
         let show = format!("systemctl show --property=Id,ActiveState,UnitFileState ceph-{kind}@3.service");
@@ -52,8 +52,8 @@ fn member() -> Fake {
     }
     fake.on(|machine, cmd| {
         let skipped = [("ceph", 4), ("systemctl", 0)].iter().find(|(program, _)| *program == cmd.program)?.1;
-        let words: Vec<&str> = cmd.args.iter().skip(skipped).map(String::as_str).collect();
-        let stdout = answer(machine, &words)?.to_string();
+        let args: Vec<&str> = cmd.args.iter().skip(skipped).map(String::as_str).collect();
+        let stdout = respond(machine, &args)?.to_string();
         Some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
     });
     fake
@@ -65,7 +65,7 @@ fn call(fake: &Fake, part: &str) -> Map<String, Value> {
 }
 
 #[test]
-fn each_part_is_done_once_and_all_settings_are_put_back() {
+fn each_part_runs_once_and_all_settings_are_restored() {
     let fake = member();
     for part in ["mon", "mgr", "osd", "mds", "require"] {
         let first = call(&fake, part);
@@ -73,7 +73,7 @@ fn each_part_is_done_once_and_all_settings_are_put_back() {
         assert_eq!(call(&fake, part)["changed"], false, "{part}");
     }
     assert_eq!(
-        fake.machine().read("/did").lines().collect::<Vec<_>>(),
+        fake.machine().read("/changes").lines().collect::<Vec<_>>(),
         [
             "restart ceph-mon@3.service",
             "restart ceph-mgr@3.service",
@@ -91,16 +91,16 @@ fn each_part_is_done_once_and_all_settings_are_put_back() {
 }
 
 #[test]
-fn nothing_restarts_out_of_order_or_while_ceph_needs_it() {
+fn no_daemon_restarts_out_of_order_or_while_ceph_needs_it() {
     let fake = member();
     let refusal = |part: &str| call(&fake, part)["msg"].to_string();
-    assert!(refusal("osd").contains("shows a mon older than 19"));
-    assert!(refusal("require").contains("shows a mon older than 19"));
+    assert!(refusal("osd").contains("shows mon daemons older than release 19"));
+    assert!(refusal("require").contains("shows mon daemons older than release 19"));
     fake.answer(
         "ceph --conf /etc/pve/ceph.conf --connect-timeout 25 mon ok-to-stop 3",
         16,
         "no quorum without it",
     );
     assert!(refusal("mon").contains("no quorum without it"));
-    assert_eq!(fake.machine().read("/did"), "");
+    assert_eq!(fake.machine().read("/changes"), "");
 }

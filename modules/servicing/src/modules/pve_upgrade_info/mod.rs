@@ -1,4 +1,4 @@
-//! `pve_upgrade_info`: how far this node is on the way to a major release, and what prevents its upgrade.
+//! `pve_upgrade_info`: reports the progress of this node's major upgrade, and what prevents the upgrade.
 
 pub mod spec;
 
@@ -11,22 +11,22 @@ use module_support::{comma_list, settings};
 use tools::names;
 
 use crate::maintenance::{self, RELEASE_FORECAST};
-use crate::upgrade::checks::{self, Question};
+use crate::upgrade::checks::{self, Parameters};
 use crate::upgrade::{self, Stage, ceph, releases};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = look(node, args, &mut steps);
-    steps.finish(node, ended)
+    let result = inspect(node, args, &mut steps);
+    steps.finish(node, result)
 }
 
-fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let release = releases::find(args.to)?;
     let only_ceph =
         args.ceph.as_deref().map(ceph::releases::named).transpose()?.map(|release| release.number);
@@ -34,20 +34,20 @@ fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     checks::ensure_known(release, &accepted)?;
     settings::ensure_member(node, &args.cluster_name)?;
     let (own, stage) = (names::own_name(node)?, upgrade::stage(node)?);
-    let is_begun = stage.is_some_and(|stage| stage != Stage::Fetching);
+    let has_begun = stage.is_some_and(|stage| stage != Stage::Fetching);
     let (is_due, oldest) = match only_ceph {
         Some(to) => {
-            let of_client = if ceph::has_source(node)? { ceph::unpacked(node)? } else { None };
-            let oldest = ceph::oldest(node)?.or(of_client);
+            let client_release = if ceph::has_source(node)? { ceph::unpacked(node)? } else { None };
+            let oldest = ceph::oldest(node)?.or(client_release);
             (oldest.is_some_and(|oldest| oldest < to), oldest)
         }
-        None if !is_begun && upgrade::installed(node)? < args.to => (true, ceph::oldest(node)?),
+        None if !has_begun && upgrade::installed(node)? < args.to => (true, ceph::oldest(node)?),
         None => (false, None),
     };
     if args.ignore.iter().any(|id| id == "ceph-forecast") {
-        accepted.extend(ceph::checks::PAUSES.map(str::to_owned));
+        accepted.extend(ceph::checks::PAUSE_IDS.map(str::to_owned));
     }
-    // Its guests come back when it has the new release.
+    // The release pre-check does not apply, because the guests return only after the node has the new release.
     let ignore = [args.ignore, vec![RELEASE_FORECAST.to_owned()]].concat();
     let leaving = maintenance::Request {
         own: own.clone(),
@@ -57,19 +57,19 @@ fn look(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
         ignore,
         ..maintenance::Request::default()
     };
-    let limit = Duration::from_secs(args.timeout);
-    let asked =
-        Question { release, only_ceph, accepted: &accepted, nodes: &args.nodes, leaving: &leaving, limit };
-    let found = if is_due { steps.attempt(node, "check", || checks::look(node, asked))? } else { Vec::new() };
-    let wanted = only_ceph.map_or_else(
+    let timeout = Duration::from_secs(args.timeout);
+    let parameters =
+        Parameters { release, only_ceph, accepted: &accepted, nodes: &args.nodes, maintenance: &leaving, timeout };
+    let found = if is_due { steps.attempt(node, "check", || checks::evaluate(node, parameters))? } else { Vec::new() };
+    let target = only_ceph.map_or_else(
         || format!("Proxmox VE {}", args.to),
         |to| format!("Ceph {}", ceph::releases::title(to)),
     );
-    let msg = match (is_due, is_begun) {
-        (true, _) => format!("{own} lacks {wanted}"),
+    let msg = match (is_due, has_begun) {
+        (true, _) => format!("{own} needs an upgrade to {target}"),
         (_, true) => format!("the upgrade of {own} is not finished"),
-        _ if only_ceph.is_some() && oldest.is_none() => format!("{own} has no Ceph"),
-        _ => format!("{own} has {wanted}"),
+        _ if only_ceph.is_some() && oldest.is_none() => format!("{own} does not use Ceph"),
+        _ => format!("{own} already has {target}"),
     };
     Ok(Outcome::unchanged(msg)
         .with("is_due", is_due)

@@ -1,6 +1,6 @@
-//! The table of `pve_upgrade_info`.
+//! The options and documentation of `pve_upgrade_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, OrDefault, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -10,22 +10,23 @@ use module_support::shared_spec::{
 };
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The major release, as V(9).
+    /// The target major release, such as V(9).
     pub to: u32,
-    /// A release of Ceph, as V(tentacle) or V(20). The node is then checked for that alone, and O(to) is of no account.
+    /// A Ceph release, such as V(tentacle) or V(20). If set, the node is checked only for that Ceph upgrade, and O(to)
+    /// is ignored.
     pub ceph: Option<String>,
-    /// Findings that you accept, by id.
+    /// IDs of the findings that you accept.
     #[option(default = [])]
     pub accept: Vec<String>,
     /// All nodes with their facts, as for M(sddc.pve.pve_maintenance).
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// IDs of guests that may be shut down where they can't move.
+    /// IDs of guests that may be shut down if they cannot be migrated.
     #[option(default = [], most = limits::GUESTS)]
     pub shutdown: Vec<u32>,
     /// Whether disks on local storages may be copied.
@@ -37,49 +38,53 @@ pub struct Args {
     /// Former name of O(migrate_back). Ignored if that option is given.
     #[option(default = true)]
     pub bring_home: bool,
-    /// Refusals of M(sddc.pve.pve_maintenance) to ignore, by id.
+    /// IDs of the refusals of M(sddc.pve.pve_maintenance) to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Seconds for each reading of package lists, and for Proxmox's checklist.
+    /// Timeout in seconds for each refresh of the package lists, and for the Proxmox upgrade checklist.
     #[option(default = 900, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Does the same in either mode."],
+    check_mode_details: &["Behaves the same in check mode."],
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("is_due", Kind::Bool, &["Whether the node lacks the release, and has not begun to install it."]),
-        Ret::new("stage", Kind::Str, &["How far an upgrade that has begun is, as of M(sddc.pve.pve_upgrade)."]),
+        Ret::new("is_due", Kind::Bool, &["Whether the node needs the release and has not begun to install it."]),
+        Ret::new("stage", Kind::Str, &["The stage of an upgrade in progress, as returned by M(sddc.pve.pve_upgrade)."]),
         Ret::new("is_in_maintenance", Kind::Bool, &["Whether the node is out of service."]),
-        Ret::new("ceph_daemons", Kind::List, &["Its daemons of Ceph."])
+        Ret::new("ceph_daemons", Kind::List, &["The node's Ceph daemons."])
             .elements(Kind::Str)
             .sample(r#"["osd.0", "mon.node1"]"#),
         Ret::new(
             "ceph_release",
             Kind::Int,
             &[
-                "The oldest release that Ceph runs or admits; C(null) where the node is not due, or has no daemon.",
-                "With O(ceph), a node without a daemon that has a source of Ceph reports the release of its packages.",
+                "The oldest release that Ceph runs or admits. C(null) if the node is not due for an upgrade or has \
+                 no daemon.",
+                "With O(ceph), a node that has a Ceph package source but no daemon reports the release of its \
+                 packages.",
             ],
         )
         .sample("18"),
-        Ret::new("ceph_newest", Kind::Int, &["The newest release that Ceph runs, or that a daemon of this node would start with."])
+        Ret::new("ceph_newest", Kind::Int, &["The newest release that Ceph runs, or that a daemon on this node would start with."])
             .sample("19"),
         CHECKS,
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A finding does not fail the task: M(sddc.pve.pve_upgrade_plan_info) reports those of all nodes together.",
-        "Refreshes apt's lists, and reads those of the new release into a folder of its own. Proxmox's checklist mounts \
-         containers that are off, to look into them. Further EFI partitions are mounted read-only for a moment.",
+        "A finding does not fail the task. M(sddc.pve.pve_upgrade_plan_info) reports the findings of all nodes \
+         together.",
+        "Refreshes the APT package lists, and downloads those of the new release into a separate directory. The \
+         Proxmox upgrade checklist mounts stopped containers to inspect them. Additional EFI partitions are briefly \
+         mounted read-only.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_upgrade", "Installs the release.")],
     requirements: &[REQUIRES_ROOT],
@@ -87,7 +92,8 @@ const TABLE: Spec = Spec {
     ..Spec::new(
         "pve_upgrade_info",
         "Check a node for the next major release of Proxmox VE or Ceph",
-        &["Runs Proxmox's checklist and further checks, and lets apt simulate the upgrade with the new sources."],
+        &["Runs the Proxmox upgrade checklist and additional checks, and simulates the upgrade with APT and the \
+             new package sources."],
     )
 };
 

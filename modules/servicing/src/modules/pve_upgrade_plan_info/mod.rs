@@ -1,4 +1,5 @@
-//! `pve_upgrade_plan_info`: all that prevents a major upgrade, or its order. Pure: looks at nothing but its arguments.
+//! `pve_upgrade_plan_info`: reports everything that prevents a major upgrade, or else the order of the upgrade. Pure:
+//! it uses only its arguments.
 
 mod plan;
 pub mod spec;
@@ -7,15 +8,15 @@ use ansible_module::{Failure, Module, Outcome};
 
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {
     let plan = plan::plan(&args)?;
     if !plan.refusals.is_empty() {
         let text =
-            format!("the upgrade does not go on, and nothing was changed:\n{}", plan.refusals.join("\n"));
+            format!("the upgrade cannot proceed, and nothing was changed:\n{}", plan.refusals.join("\n"));
         return Err(plan
             .warnings
             .iter()
@@ -23,9 +24,9 @@ pub fn run(args: Args) -> Result<Outcome, Failure> {
             .with("refusals", &plan.refusals));
     }
     let msg = match plan.order.as_slice() {
-        [] if !plan.ceph.is_empty() => "only Ceph is upgraded".to_owned(),
-        [] => "no node has to be upgraded".to_owned(),
-        order => format!("nodes are upgraded in this order: {}", order.join(", ")),
+        [] if !plan.ceph.is_empty() => "only Ceph will be upgraded".to_owned(),
+        [] => "no node needs to be upgraded".to_owned(),
+        order => format!("the nodes will be upgraded in this order: {}", order.join(", ")),
     };
     Ok(plan
         .warnings

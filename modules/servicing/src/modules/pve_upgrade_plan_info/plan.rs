@@ -1,4 +1,4 @@
-//! The findings of all nodes as one list, the turns of Ceph, and the order of the nodes.
+//! Combines the findings of all nodes, and computes the steps of the Ceph upgrade and the order of the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::upgrade::{Stage, checks, releases};
 pub(super) struct Plan {
     pub(super) refusals: Vec<String>,
     pub(super) warnings: Vec<String>,
-    pub(super) ceph: Vec<Turn>,
+    pub(super) ceph: Vec<CephStep>,
     pub(super) order: Vec<String>,
     pub(super) is_last: bool,
     pub(super) report: Vec<String>,
@@ -24,15 +24,15 @@ pub(super) struct Plan {
 
 /// One call of `pve_upgrade_ceph`.
 #[derive(Debug, Serialize)]
-pub(super) struct Turn {
+pub(super) struct CephStep {
     node: String,
     to: u32,
     part: Part,
 }
 
-/// A result of `pve_upgrade_info`.
+/// The result of `pve_upgrade_info` for one node.
 #[derive(Deserialize)]
-struct Seen {
+struct NodeInfo {
     is_due: bool,
     stage: Option<Stage>,
     #[serde(default)]
@@ -45,32 +45,32 @@ struct Seen {
     checks: Vec<Finding>,
 }
 
-/// The parts of Ceph's upgrade, as a plan names them.
+/// The parts of the Ceph upgrade, with their labels in the report.
 const PARTS: [(Part, &str); 5] = [
     (Part::Packages, "packages"),
-    (Part::Mon, "monitors, with the first of which there is no way back"),
+    (Part::Mon, "monitors (no rollback after the first one)"),
     (Part::Mgr, "managers"),
     (Part::Osd, "OSDs"),
     (Part::Mds, "metadata servers"),
 ];
 
-type Nodes<'a> = BTreeMap<&'a str, Seen>;
+type Nodes<'a> = BTreeMap<&'a str, NodeInfo>;
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let release = releases::find(args.to)?;
     let mut nodes = Nodes::new();
     for (name, result) in &args.nodes {
-        let wrong =
-            || format!("option \"nodes\": {name} has no result of a successful sddc.pve.pve_upgrade_info");
-        nodes.insert(name, Seen::deserialize(result).with_context(wrong)?);
+        let invalid =
+            || format!("option \"nodes\": the value for {name} is not a successful result of sddc.pve.pve_upgrade_info");
+        nodes.insert(name, NodeInfo::deserialize(result).with_context(invalid)?);
     }
     let only = comma_list::split(&args.only);
     if let Some(named) = &args.ceph {
         ensure!(
             only.is_empty(),
-            "nothing was changed: Ceph gets its release on all nodes together. Leave pve_upgrade_nodes out"
+            "nothing was changed: Ceph must be upgraded on all nodes together, so do not set pve_upgrade_nodes"
         );
-        return of_ceph(nodes, ceph::releases::named(named)?.number);
+        return plan_ceph_only(nodes, ceph::releases::named(named)?.number);
     }
     for name in &only {
         ensure!(nodes.contains_key(name.as_str()), "there is no node {name:?} to upgrade");
@@ -78,133 +78,138 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let is_chosen = |name: &str| only.is_empty() || only.iter().any(|one| one == name);
     let mut order: Vec<&str> =
         nodes.keys().copied().filter(|name| nodes[name].is_due && is_chosen(name)).collect();
-    // Monitors first: the new release has a newer Ceph too.
-    order.sort_by_key(|name| (!nodes[name].is_in_maintenance, !nodes[name].has("mon")));
+    // Nodes with a monitor are upgraded before the others, because the new release also includes a newer Ceph.
+    order.sort_by_key(|name| (!nodes[name].is_in_maintenance, !nodes[name].has_daemon("mon")));
     let mut plan = Plan {
-        is_last: nodes.iter().all(|(name, seen)| !seen.is_due || is_chosen(name)),
-        warnings: together(&nodes, warning_lines),
+        is_last: nodes.iter().all(|(name, info)| !info.is_due || is_chosen(name)),
+        warnings: merge_lines(&nodes, warning_lines),
         ..Plan::default()
     };
     if !order.is_empty() {
         plan.refusals = refusals(args, &nodes, &order);
-        for (from, to) in steps(&nodes, release.ceph)? {
-            plan.ceph.extend(turns(&nodes, to));
+        for (from, to) in release_hops(&nodes, release.ceph)? {
+            plan.ceph.extend(ceph_steps(&nodes, to));
             plan.report
-                .push(format!("Ceph: from release {from} to {to} on all nodes, before the first one goes"));
+                .push(format!("Ceph: from release {from} to {to} on all nodes, before the first node is upgraded"));
         }
     }
     let rest = nodes.keys().filter(|name| !order.contains(name));
     for name in order.iter().chain(rest) {
-        plan.report.push(format!("{name}: {}", nodes[name].line(args.to, is_chosen(name))));
+        plan.report.push(format!("{name}: {}", nodes[name].report_line(args.to, is_chosen(name))));
     }
     plan.order = order.into_iter().map(str::to_owned).collect();
     Ok(plan)
 }
 
-/// Ceph alone.
-fn of_ceph(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
-    if let Some((name, _)) = nodes.iter().find(|(_, seen)| seen.stage.is_some()) {
+/// Plans a Ceph-only upgrade.
+fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
+    if let Some((name, _)) = nodes.iter().find(|(_, info)| info.stage.is_some()) {
         bail!(
-            "Ceph stays as it is: {name} is on its way to the next Proxmox VE. Finish that first, without pve_upgrade_ceph"
+            "Ceph was not changed: {name} is being upgraded to the next Proxmox VE release. Finish that upgrade \
+             first, without pve_upgrade_ceph"
         );
     }
-    // An update may reboot a node, whose daemons would then be ahead of their turn.
-    if nodes.values().any(|seen| seen.ceph_newest > seen.ceph_release) {
-        nodes.values_mut().for_each(|seen| seen.checks.retain(|found| found.id != "up-to-date"));
+    // Once the Ceph upgrade has begun, pending updates are ignored. An update may reboot a node, whose daemons would
+    // then run the new release too early.
+    if nodes.values().any(|info| info.ceph_newest > info.ceph_release) {
+        nodes.values_mut().for_each(|info| info.checks.retain(|found| found.id != "up-to-date"));
     }
     let nodes = &nodes;
     ensure!(
-        nodes.values().any(|seen| seen.ceph_release.is_some()),
-        "nothing was changed: no node has a daemon of Ceph, or a package source of it such as …/debian/ceph-squid"
+        nodes.values().any(|info| info.ceph_release.is_some()),
+        "nothing was changed: no node has a Ceph daemon or a Ceph package source such as …/debian/ceph-squid"
     );
     if let Some(newest) =
-        nodes.values().filter_map(|seen| seen.ceph_newest).max().filter(|newest| *newest > to)
+        nodes.values().filter_map(|info| info.ceph_newest).max().filter(|newest| *newest > to)
     {
         bail!(
-            "nothing was changed: Ceph has {} already, and there is no way back to {}",
+            "nothing was changed: Ceph is already at {} and cannot be downgraded to {}",
             title(newest),
             title(to)
         );
     }
     let mut plan = Plan {
-        refusals: together(nodes, fatal_lines).into_iter().chain(acceptable(nodes)).collect(),
-        warnings: together(nodes, warning_lines),
+        refusals: merge_lines(nodes, fatal_lines).into_iter().chain(acceptance_hint(nodes)).collect(),
+        warnings: merge_lines(nodes, warning_lines),
         ..Plan::default()
     };
-    for (from, to) in steps(nodes, to)? {
-        let turns = turns(nodes, to);
+    for (from, to) in release_hops(nodes, to)? {
+        let hop_steps = ceph_steps(nodes, to);
         plan.report.push(format!("Ceph: from {} to {}, one node at a time", title(from), title(to)));
         for (part, what) in PARTS {
-            let names = Vec::from_iter(turns.iter().filter(|turn| turn.part == part).map(|turn| &*turn.node));
+            let names = Vec::from_iter(hop_steps.iter().filter(|step| step.part == part).map(|step| &*step.node));
             plan.report.extend((!names.is_empty()).then(|| format!("  {what}: {}", names.join(", "))));
         }
-        plan.ceph.extend(turns);
+        plan.ceph.extend(hop_steps);
     }
-    let mut found = nodes.values().flat_map(|seen| &seen.checks);
+    let mut found = nodes.values().flat_map(|info| &info.checks);
     let modules = found.find(|found| found.id == "ceph-modules" && !found.finding.is_empty());
     plan.report.extend(modules.map(|found| format!("  {}", found.finding)));
     if plan.ceph.is_empty() {
-        plan.report.push(format!("Ceph has {}", title(to)));
-        // It has nothing to do, and says what is left: a run that was cut off there has not.
-        plan.ceph.extend(turns(nodes, to).into_iter().filter(|turn| turn.part == Part::Require));
+        plan.report.push(format!("Ceph is already at {}", title(to)));
+        // This step changes nothing, but it reports the manual steps, which an interrupted run may not have shown.
+        plan.ceph.extend(ceph_steps(nodes, to).into_iter().filter(|step| step.part == Part::Require));
     }
     let without =
-        Vec::from_iter(nodes.iter().filter(|(_, seen)| seen.ceph_release.is_none()).map(|(name, _)| *name));
+        Vec::from_iter(nodes.iter().filter(|(_, info)| info.ceph_release.is_none()).map(|(name, _)| *name));
     if !without.is_empty() {
         plan.warnings.push(format!(
-            "{}: Ceph's library stays old, since there is no package source of Ceph. Add the one that the other nodes have, and run this again",
+            "{}: the Ceph library will not be upgraded, because there is no Ceph package source. Add the source that \
+             the other nodes use, and run the playbook again",
             without.join(", ")
         ));
     }
-    plan.report.push("Proxmox VE keeps its release, since pve_upgrade_ceph is set".to_owned());
+    plan.report.push("Proxmox VE will not be upgraded, because pve_upgrade_ceph is set".to_owned());
     Ok(plan)
 }
 
-/// From which release of Ceph to which, one after the other. An upgrade that has begun is finished first.
-fn steps(nodes: &Nodes<'_>, to: u32) -> anyhow::Result<Vec<(u32, u32)>> {
-    let oldest = nodes.values().filter_map(|seen| seen.ceph_release).min().unwrap_or(to);
+/// Returns the consecutive Ceph upgrades as pairs of the old and the new release. An upgrade that has already begun is
+/// finished first.
+fn release_hops(nodes: &Nodes<'_>, to: u32) -> anyhow::Result<Vec<(u32, u32)>> {
+    let oldest = nodes.values().filter_map(|info| info.ceph_release).min().unwrap_or(to);
     let begun =
-        nodes.values().filter_map(|seen| seen.ceph_newest).max().unwrap_or(oldest).min(to).max(oldest);
-    let way = [ceph::releases::way(oldest, begun)?, ceph::releases::way(begun, to)?].concat();
-    let numbers = way.iter().map(|release| release.number);
+        nodes.values().filter_map(|info| info.ceph_newest).max().unwrap_or(oldest).min(to).max(oldest);
+    let path = [ceph::releases::upgrade_path(oldest, begun)?, ceph::releases::upgrade_path(begun, to)?].concat();
+    let numbers = path.iter().map(|release| release.number);
     Ok([oldest].into_iter().chain(numbers.clone()).zip(numbers).collect())
 }
 
-/// Of all nodes that lack the release, also those that wait: a cluster must not be left mixed for a reason that is known now.
+/// Returns the refusals of all nodes that need the release, including those left for a later run. A problem that is
+/// already known must not leave the cluster on mixed releases.
 fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
-    let mut lines = together(nodes, fatal_lines);
+    let mut lines = merge_lines(nodes, fatal_lines);
     for name in order.iter().filter(|name| args.controllers.iter().any(|one| one == *name)) {
         lines.push(format!(
-            "{name}: you are running this on {name}, which must reboot. Run it from another machine"
+            "{name}: the playbook is running on {name}, which must be rebooted. Run it from another host"
         ));
     }
-    let others = nodes.iter().filter(|(name, seen)| seen.is_in_maintenance && **name != order[0]);
-    for (name, _) in others.filter(|(_, seen)| seen.stage.is_none()) {
-        lines.push(format!("{name}: it is out of service. Return it with sddc.pve.maintenance first"));
+    let others = nodes.iter().filter(|(name, info)| info.is_in_maintenance && **name != order[0]);
+    for (name, _) in others.filter(|(_, info)| info.stage.is_none()) {
+        lines.push(format!("{name}: the node is out of service. Return it to service with sddc.pve.maintenance first"));
     }
-    lines.extend(acceptable(nodes));
+    lines.extend(acceptance_hint(nodes));
     lines
 }
 
-/// How to accept what is no guard, where any of that is in the way.
-fn acceptable(nodes: &Nodes<'_>) -> Option<String> {
+/// Returns a hint on how to accept findings, if any blocking finding comes from a check that is not mandatory.
+fn acceptance_hint(nodes: &Nodes<'_>) -> Option<String> {
     let all = checks::all();
-    let is_guard = |id: &str| all.iter().any(|check| check.id == id && check.is_mandatory);
-    let found = nodes.values().flat_map(|seen| &seen.checks);
+    let is_mandatory = |id: &str| all.iter().any(|check| check.id == id && check.is_mandatory);
+    let found = nodes.values().flat_map(|info| &info.checks);
     let open = found.filter(|found| found.is_fatal() || found.status == Status::Ignored);
-    let open: Vec<&Finding> = open.filter(|found| !is_guard(&found.id)).collect();
+    let open: Vec<&Finding> = open.filter(|found| !is_mandatory(&found.id)).collect();
     let ids: BTreeSet<&str> = open.iter().map(|found| found.id.as_str()).collect();
     open.iter().any(|found| found.is_fatal()).then(|| {
         let ids = Vec::from_iter(ids).join(",");
-        format!("Settle each, or accept those that you have weighed: pve_upgrade_accept={ids}")
+        format!("Resolve each finding, or accept those that you have reviewed: pve_upgrade_accept={ids}")
     })
 }
 
-/// Each line once, after the nodes that have it.
-fn together(nodes: &Nodes<'_>, lines: fn(&[Finding]) -> Vec<String>) -> Vec<String> {
+/// Returns each distinct line once, prefixed with the nodes that reported it.
+fn merge_lines(nodes: &Nodes<'_>, lines: fn(&[Finding]) -> Vec<String>) -> Vec<String> {
     let mut found: Vec<(String, Vec<&str>)> = Vec::new();
-    for (name, seen) in nodes {
-        for line in lines(&seen.checks) {
+    for (name, info) in nodes {
+        for line in lines(&info.checks) {
             match found.iter_mut().find(|(known, _)| *known == line) {
                 Some((_, names)) if names.contains(name) => {}
                 Some((_, names)) => names.push(name),
@@ -215,34 +220,34 @@ fn together(nodes: &Nodes<'_>, lines: fn(&[Finding]) -> Vec<String>) -> Vec<Stri
     found.into_iter().map(|(line, names)| format!("{}: {line}", names.join(", "))).collect()
 }
 
-fn turns(nodes: &Nodes<'_>, to: u32) -> Vec<Turn> {
+fn ceph_steps(nodes: &Nodes<'_>, to: u32) -> Vec<CephStep> {
     let with = |part: Part, kind: &'static str| {
-        let names = nodes.iter().filter(move |(_, seen)| seen.has(kind));
-        names.map(move |(name, _)| Turn { node: (*name).to_owned(), to, part })
+        let names = nodes.iter().filter(move |(_, info)| info.has_daemon(kind));
+        names.map(move |(name, _)| CephStep { node: (*name).to_owned(), to, part })
     };
     let daemons = DAEMONS.into_iter().flat_map(|(part, kind)| with(part, kind));
-    let has_packages = nodes.iter().filter(|(_, seen)| seen.has("") || seen.ceph_release.is_some());
-    let packages = has_packages.map(|(name, _)| Turn { node: (*name).to_owned(), to, part: Part::Packages });
+    let has_packages = nodes.iter().filter(|(_, info)| info.has_daemon("") || info.ceph_release.is_some());
+    let packages = has_packages.map(|(name, _)| CephStep { node: (*name).to_owned(), to, part: Part::Packages });
     packages.chain(daemons).chain(with(Part::Require, "").take(1)).collect()
 }
 
-impl Seen {
-    fn has(&self, kind: &str) -> bool {
+impl NodeInfo {
+    fn has_daemon(&self, kind: &str) -> bool {
         self.ceph_daemons.iter().any(|daemon| daemon.starts_with(kind))
     }
 
-    fn line(&self, to: u32, is_chosen: bool) -> String {
+    fn report_line(&self, to: u32, is_chosen: bool) -> String {
         match (self.is_due, self.stage) {
-            (false, None) => format!("has Proxmox VE {to}"),
-            (false, Some(_)) => "its upgrade has begun, and is finished first".to_owned(),
-            (true, _) if !is_chosen => "waits for a later run".to_owned(),
+            (false, None) => format!("already runs Proxmox VE {to}"),
+            (false, Some(_)) => "has an upgrade in progress, which will be finished first".to_owned(),
+            (true, _) if !is_chosen => "is left for a later run".to_owned(),
             (true, _) => {
                 let shown = ["new-packages", "removed-packages", "card-names", "guests"];
                 let passed = self.checks.iter().filter(|found| found.status == Status::Passed);
                 let details =
                     passed.filter(|found| shown.contains(&found.id.as_str()) && !found.finding.is_empty());
                 let parts: Vec<String> = details.map(|found| format!("; {}", found.finding)).collect();
-                format!("gets Proxmox VE {to}{}", parts.concat())
+                format!("will be upgraded to Proxmox VE {to}{}", parts.concat())
             }
         }
     }
@@ -264,27 +269,27 @@ mod tests {
     }
 
     #[test]
-    fn ceph_goes_release_by_release_and_monitors_first() {
+    fn ceph_is_upgraded_one_release_at_a_time_with_monitors_first() {
         let nodes = json!({
             "a": {"is_due": true, "ceph_daemons": ["osd.0", "mds.a"], "ceph_release": 18},
             "b": {"is_due": true, "ceph_daemons": ["osd.1", "mgr.b", "mon.b"], "ceph_release": 17},
             "c": {"is_due": true},
         });
         let plan = planned(&nodes, &[], &[]);
-        let turns = |to: u32| -> Vec<String> {
-            let turns = plan.ceph.iter().filter(|turn| turn.to == to);
-            turns.map(|turn| format!("{:?} {}", turn.part, turn.node)).collect()
+        let steps = |to: u32| -> Vec<String> {
+            let steps = plan.ceph.iter().filter(|step| step.to == to);
+            steps.map(|step| format!("{:?} {}", step.part, step.node)).collect()
         };
         let expected = ["Packages a", "Packages b", "Mon b", "Mgr b", "Osd a", "Osd b", "Mds a", "Require a"];
         assert_eq!(
-            (turns(18), turns(19)),
+            (steps(18), steps(19)),
             (expected.map(String::from).into(), expected.map(String::from).into())
         );
-        assert!(plan.ceph.is_sorted_by_key(|turn| turn.to));
+        assert!(plan.ceph.is_sorted_by_key(|step| step.to));
         assert_eq!(plan.order, ["b", "a", "c"]);
     }
 
-    fn ceph_alone(nodes: &Value, release: &str, only: &[&str]) -> anyhow::Result<Plan> {
+    fn planned_ceph_only(nodes: &Value, release: &str, only: &[&str]) -> anyhow::Result<Plan> {
         plan(
             &serde_json::from_value(
                 json!({"to": 9, "ceph": release, "nodes": nodes, "only": only, "controllers": []}),
@@ -302,54 +307,54 @@ mod tests {
     }
 
     #[test]
-    fn ceph_alone_leaves_the_nodes_in_service_and_gives_clients_the_packages() {
-        let plan = ceph_alone(&with_ceph(18, 18), "Tentacle", &[]).unwrap();
+    fn ceph_only_upgrade_keeps_nodes_in_service_and_includes_clients() {
+        let plan = planned_ceph_only(&with_ceph(18, 18), "Tentacle", &[]).unwrap();
         assert_eq!(
             plan.report,
             [
                 "Ceph: from reef (18) to tentacle (20), one node at a time",
                 "  packages: a, client",
-                "  monitors, with the first of which there is no way back: a",
+                "  monitors (no rollback after the first one): a",
                 "  OSDs: a",
-                "Proxmox VE keeps its release, since pve_upgrade_ceph is set",
+                "Proxmox VE will not be upgraded, because pve_upgrade_ceph is set",
             ]
         );
         assert!(plan.order.is_empty() && !plan.is_last && plan.refusals.is_empty());
-        assert_eq!(ceph_alone(&with_ceph(20, 20), "20", &[]).unwrap().report[0], "Ceph has tentacle (20)");
-        assert!(plan.warnings[0].starts_with("none: Ceph's library stays old"), "{plan:?}");
+        assert_eq!(planned_ceph_only(&with_ceph(20, 20), "20", &[]).unwrap().report[0], "Ceph is already at tentacle (20)");
+        assert!(plan.warnings[0].starts_with("none: the Ceph library will not be upgraded"), "{plan:?}");
     }
 
     #[test]
-    fn an_upgrade_of_ceph_that_has_begun_is_finished_before_the_next() {
+    fn ceph_upgrade_in_progress_is_finished_before_the_next_one() {
         for (newest, expected) in [(19, &[19, 20][..]), (20, &[20])] {
-            let turns = ceph_alone(&with_ceph(18, newest), "tentacle", &[]).unwrap().ceph;
-            let ends = turns.iter().filter(|turn| turn.part == Part::Require);
-            assert_eq!(Vec::from_iter(ends.map(|turn| turn.to)), expected);
+            let steps = planned_ceph_only(&with_ceph(18, newest), "tentacle", &[]).unwrap().ceph;
+            let ends = steps.iter().filter(|step| step.part == Part::Require);
+            assert_eq!(Vec::from_iter(ends.map(|step| step.to)), expected);
         }
     }
 
     #[test]
-    fn ceph_goes_neither_back_nor_on_some_nodes() {
+    fn invalid_ceph_only_upgrades_are_refused() {
         let refusal =
-            |nodes: &Value, release, only| ceph_alone(nodes, release, only).unwrap_err().to_string();
-        assert!(refusal(&with_ceph(18, 20), "squid", &[]).contains("no way back to squid (19)"));
-        assert!(refusal(&with_ceph(19, 19), "tentacle", &["a"]).contains("Leave pve_upgrade_nodes out"));
-        assert!(refusal(&json!({"a": {"is_due": false}}), "tentacle", &[]).contains("no node has a daemon"));
+            |nodes: &Value, release, only| planned_ceph_only(nodes, release, only).unwrap_err().to_string();
+        assert!(refusal(&with_ceph(18, 20), "squid", &[]).contains("cannot be downgraded to squid (19)"));
+        assert!(refusal(&with_ceph(19, 19), "tentacle", &["a"]).contains("do not set pve_upgrade_nodes"));
+        assert!(refusal(&json!({"a": {"is_due": false}}), "tentacle", &[]).contains("no node has a Ceph daemon"));
         let halfway = json!({"a": {"is_due": false, "stage": "installed", "ceph_release": 19}});
-        assert!(refusal(&halfway, "squid", &[]).contains("a is on its way to the next Proxmox VE"));
+        assert!(refusal(&halfway, "squid", &[]).contains("a is being upgraded to the next Proxmox VE"));
     }
 
     #[test]
-    fn nobody_is_sent_to_an_update_in_the_middle_of_ceph() {
+    fn pending_updates_do_not_block_a_ceph_upgrade_in_progress() {
         for (newest, is_refused) in [(19, true), (20, false)] {
             let mut nodes = with_ceph(19, newest);
             nodes["client"]["checks"] = json!([failed("up-to-date", "failed")]);
-            assert_eq!(ceph_alone(&nodes, "tentacle", &[]).unwrap().refusals.is_empty(), !is_refused);
+            assert_eq!(planned_ceph_only(&nodes, "tentacle", &[]).unwrap().refusals.is_empty(), !is_refused);
         }
     }
 
     #[test]
-    fn everything_is_refused_at_once_with_the_ids_that_can_be_accepted() {
+    fn all_refusals_are_reported_together_with_the_acceptable_ids() {
         let nodes = json!({
             "a": {"is_due": true, "checks": [failed("space", "failed"), failed("microcode", "ignored")]},
             "b": {"is_due": true, "checks": [failed("space", "failed"), failed("space", "failed"), failed("guests", "failed")]},
@@ -361,16 +366,16 @@ mod tests {
             [
                 "a, b: [ERROR space] bad",
                 "b: [ERROR guests] bad",
-                "a: you are running this on a, which must reboot. Run it from another machine",
-                "c: it is out of service. Return it with sddc.pve.maintenance first",
-                "Settle each, or accept those that you have weighed: pve_upgrade_accept=microcode,space",
+                "a: the playbook is running on a, which must be rebooted. Run it from another host",
+                "c: the node is out of service. Return it to service with sddc.pve.maintenance first",
+                "Resolve each finding, or accept those that you have reviewed: pve_upgrade_accept=microcode,space",
             ]
         );
         assert_eq!(plan.warnings, ["a: ignored: [ERROR microcode] bad"]);
     }
 
     #[test]
-    fn a_node_that_is_out_of_service_goes_first_and_others_may_wait() {
+    fn out_of_service_node_is_upgraded_first_and_unselected_nodes_wait() {
         let nodes = json!({
             "a": {"is_due": true, "ceph_daemons": ["mon.a"], "ceph_release": 19},
             "b": {"is_due": true, "is_in_maintenance": true},
@@ -381,10 +386,10 @@ mod tests {
         assert_eq!(
             plan.report,
             [
-                "b: gets Proxmox VE 9",
-                "a: gets Proxmox VE 9",
-                "c: waits for a later run",
-                "d: has Proxmox VE 9"
+                "b: will be upgraded to Proxmox VE 9",
+                "a: will be upgraded to Proxmox VE 9",
+                "c: is left for a later run",
+                "d: already runs Proxmox VE 9"
             ]
         );
         assert!(plan.refusals.is_empty() && plan.ceph.is_empty() && !plan.is_last);

@@ -1,28 +1,28 @@
-//! The table of `pve_upgrade_plan_info`.
+//! The options and documentation of `pve_upgrade_plan_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, MSG};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Checked arguments.
+/// The module's validated arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// The major release, as V(9).
+    /// The target major release, such as V(9).
     pub to: u32,
-    /// A release of Ceph, as V(tentacle) or V(20). Only Ceph is upgraded then.
+    /// A Ceph release, such as V(tentacle) or V(20). If set, only Ceph is upgraded.
     pub ceph: Option<String>,
-    /// The result of M(sddc.pve.pve_upgrade_info) on each node, by the node's name.
+    /// The result of M(sddc.pve.pve_upgrade_info) for each node, keyed by node name.
     pub nodes: Map<String, Value>,
-    /// Names of the nodes that are upgraded now; all if it is empty.
+    /// Names of the nodes to upgrade in this run. If empty, all nodes are upgraded.
     #[option(default = [])]
     pub only: Vec<String>,
-    /// Nodes on which Ansible runs. The plan is refused if one has to reboot.
+    /// Nodes on which Ansible is running. The plan is refused if one of them has to be rebooted.
     #[option(default = [])]
     pub controllers: Vec<String>,
 }
 
-/// The table.
+/// The module's specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -36,17 +36,17 @@ const TABLE: Spec = Spec {
         Ret::new(
             "ceph",
             Kind::List,
-            &["The calls of M(sddc.pve.pve_upgrade_ceph), in their order: C(node), C(to), C(part)."],
+            &["The calls of M(sddc.pve.pve_upgrade_ceph) to make, in order, each with C(node), C(to) and C(part)."],
         )
         .elements(Kind::Dict)
         .sample(r#"[{"node": "node1", "to": 19, "part": "packages"}]"#),
-        Ret::new("order", Kind::List, &["The nodes that are upgraded, in their order."])
+        Ret::new("order", Kind::List, &["The nodes to upgrade, in order."])
             .elements(Kind::Str)
             .sample(r#"["node2", "node1"]"#),
-        Ret::new("is_last", Kind::Bool, &["Whether all nodes have the release afterwards."]),
-        Ret::new("report", Kind::List, &["What will be done, a line for Ceph and for each node."])
+        Ret::new("is_last", Kind::Bool, &["Whether all nodes will have the release after this run."]),
+        Ret::new("report", Kind::List, &["A description of the plan, with a line for Ceph and for each node."])
             .elements(Kind::Str),
-        Ret::new("refusals", Kind::List, &["All that prevents it, with the nodes that it is about."])
+        Ret::new("refusals", Kind::List, &["Everything that prevents the upgrade, with the affected nodes."])
             .elements(Kind::Str)
             .returned("on refusal"),
     ],
@@ -57,13 +57,13 @@ const TABLE: Spec = Spec {
         "pve_upgrade_plan_info",
         "Plan the major upgrade of a Proxmox VE cluster",
         &[
-            "Fails with the findings of all nodes, unless each is settled or accepted. Ceph goes first; then a node that is out of \
-             service, those with a Ceph monitor, and the others.",
+            "Fails with the findings of all nodes unless each is resolved or accepted. Ceph is upgraded first, then \
+             a node that is out of service, then the nodes with a Ceph monitor, and then the remaining nodes.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Plan from what sddc.pve.pve_upgrade_info returned on each node
+const EXAMPLES: &str = r#"- name: Plan the upgrade from each node's result of sddc.pve.pve_upgrade_info
   sddc.pve.pve_upgrade_plan_info:
     to: 9
     nodes:

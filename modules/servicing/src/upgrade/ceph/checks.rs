@@ -1,4 +1,5 @@
-//! What prevents the upgrade of Ceph on this node, be it for its own sake or before a release of Proxmox VE. Changes nothing.
+//! The pre-checks for upgrading Ceph on this node, either on its own or ahead of a Proxmox VE upgrade. They change
+//! nothing.
 
 use std::time::Duration;
 
@@ -11,36 +12,37 @@ use host::Node;
 use tools::{ceph, names, packages};
 
 use super::releases::{self, Release, title};
-use super::{PACKAGE, faults, has_source, installed, is_here, look};
+use super::{PACKAGE, package_problems, has_source, installed, has_daemons, inspect};
 use crate::upgrade::{self, sources};
 
-/// The ids of the findings that guests would have to wait: for a monitor or a metadata server, and for OSDs.
-pub const PAUSES: [&str; 2] = ["ceph-pauses", "ceph-min-size"];
+/// The IDs of the findings that guest I/O would pause: the first for a monitor or metadata server, the second for OSDs.
+pub const PAUSE_IDS: [&str; 2] = ["ceph-pauses", "ceph-min-size"];
 
-/// What the checks look at.
+/// The data that the checks evaluate.
 pub struct Subject<'a> {
     /// This node.
     pub node: &'a Node,
-    /// The release that is wanted.
+    /// The target Ceph release.
     pub to: u32,
-    /// Whether Proxmox VE keeps its release. Then a node without daemons takes part too.
-    pub is_alone: bool,
-    /// All nodes.
+    /// Whether only Ceph is upgraded and Proxmox VE keeps its release. In that case nodes without daemons are upgraded
+    /// too.
+    pub is_ceph_only: bool,
+    /// All nodes of the cluster.
     pub nodes: &'a [DesiredNode],
-    /// For each reading of package lists.
-    pub limit: Duration,
+    /// Timeout for each refresh of the package lists.
+    pub timeout: Duration,
 }
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// All of them.
-pub const CHECKS: &[Check<Look>] = &[
+/// The checks that run before a Ceph upgrade.
+pub const CHECKS: &[Check<CheckFn>] = &[
     Check::mandatory(
         "ceph-next",
         "The target Ceph release is available for the node's Proxmox VE version, and the installed Ceph can \
          be upgraded to it.",
         "Follow the message: update the node, upgrade Proxmox VE, or replace the OSDs that use FileStore.",
-        is_reached,
+        is_upgrade_supported,
     ),
     Check::mandatory(
         "ceph-packages",
@@ -53,150 +55,153 @@ pub const CHECKS: &[Check<Look>] = &[
         "No Ceph daemon runs on a host outside the cluster.",
         "Upgrade those daemons yourself. The playbook stops when Ceph's upgrade order requires them to be \
          upgraded.",
-        has_all_daemons,
+        has_no_external_daemons,
     ),
     Check::error(
         "ceph-modules",
         "No Ceph manager module is in use that the new release lacks.",
         "Replace anything that depends on the module, then accept this finding. The upgrade disables the \
          module.",
-        misses_no_module,
+        uses_no_removed_module,
     ),
     Check::error(
-        PAUSES[0],
+        PAUSE_IDS[0],
         "Ceph stays available while the node's monitor and metadata server restart.",
         "Add a monitor or a standby metadata server, or accept that guest I/O pauses during the restart.",
-        |subject| goes_on(subject, &["mon", "mds"], "add a monitor, or a standby metadata server"),
+        |subject| stays_available(subject, &["mon", "mds"], "add a monitor or a standby metadata server"),
     ),
     Check::error(
-        PAUSES[1],
+        PAUSE_IDS[1],
         "No placement group falls below its C(min_size) while the node's OSDs restart.",
         "Give the pool more copies on more nodes, or accept that guest I/O pauses while the node's OSDs \
          restart.",
-        |subject| goes_on(subject, &["osd"], "give the pool more copies, on more nodes"),
+        |subject| stays_available(subject, &["osd"], "give the pool more copies on more nodes"),
     ),
 ];
 
 impl Subject<'_> {
-    /// The releases that this node's packages have before them.
-    fn way(&self) -> anyhow::Result<Vec<&'static Release>> {
-        let takes_part = is_here(self.node)? || self.is_alone && has_source(self.node)?;
+    /// Returns the releases through which this node's packages have to be upgraded.
+    fn package_upgrade_path(&self) -> anyhow::Result<Vec<&'static Release>> {
+        let takes_part = has_daemons(self.node)? || self.is_ceph_only && has_source(self.node)?;
         match installed(self.node)? {
-            Some(own) if takes_part => releases::way(own, self.to),
+            Some(own) if takes_part => releases::upgrade_path(own, self.to),
             _ => Ok(Vec::new()),
         }
     }
 
-    /// The releases that the daemons of the cluster have before them; none on a node that has no daemon to ask.
-    fn way_of_daemons(&self) -> anyhow::Result<Vec<&'static Release>> {
-        super::oldest(self.node)?.map_or(Ok(Vec::new()), |oldest| releases::way(oldest, self.to))
+    /// Returns the releases through which the cluster's daemons have to be upgraded. The list is empty on a node
+    /// without daemons.
+    fn daemon_upgrade_path(&self) -> anyhow::Result<Vec<&'static Release>> {
+        super::oldest(self.node)?.map_or(Ok(Vec::new()), |oldest| releases::upgrade_path(oldest, self.to))
     }
 }
 
-fn is_reached(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (node, way) = (subject.node, subject.way()?);
-    let Some(first) = way.first() else { return Finding::skipped("its packages need no other release") };
-    if let Err(error) = upgrade::ensure_not_under_way(node) {
-        return Finding::failed(error.to_string(), "leave pve_upgrade_ceph out for that");
+fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let (node, path) = (subject.node, subject.package_upgrade_path()?);
+    let Some(first) = path.first() else { return Finding::skipped("the node's Ceph packages do not need an upgrade") };
+    if let Err(error) = upgrade::ensure_not_in_progress(node) {
+        return Finding::failed(error.to_string(), "do not set pve_upgrade_ceph for that run");
     }
     let proxmox = packages::pve_version(node)?.context("pve-manager is not installed")?;
-    let mut needs = Vec::new();
-    for release in &way {
-        let Some((_, least)) = release.proxmox.iter().find(|(major, _)| *major == proxmox.major) else {
+    let mut requirements = Vec::new();
+    for release in &path {
+        let Some((_, minimum)) = release.proxmox.iter().find(|(major, _)| *major == proxmox.major) else {
             let finding =
-                format!("there is no Ceph {} for Proxmox VE {}", title(release.number), proxmox.major);
+                format!("Ceph {} is not available for Proxmox VE {}", title(release.number), proxmox.major);
             return Finding::failed(
                 finding,
-                "sddc.pve.upgrade without pve_upgrade_ceph leads to the next Proxmox VE",
+                "to upgrade to the next Proxmox VE release, run sddc.pve.upgrade without pve_upgrade_ceph",
             );
         };
-        needs.push(format!("pve-manager>={least}"));
+        requirements.push(format!("pve-manager>={minimum}"));
     }
     let own = installed(node)?;
-    let least = first.from.iter().filter(|(number, _)| Some(*number) == own);
-    needs.extend(least.map(|(_, least)| format!("{PACKAGE}>={least}")));
-    let missing = packages::missing(node, &needs)?;
+    let minimum = first.from.iter().filter(|(number, _)| Some(*number) == own);
+    requirements.extend(minimum.map(|(_, minimum)| format!("{PACKAGE}>={minimum}")));
+    let missing = packages::missing(node, &requirements)?;
     if !missing.is_empty() {
-        let finding = format!("Ceph {} needs {}", title(subject.to), missing.join(", "));
+        let finding = format!("Ceph {} requires {}", title(subject.to), missing.join(", "));
         return Finding::failed(finding, "run sddc.pve.update first");
     }
-    match way.iter().find(|release| !release.has_filestore) {
-        Some(release) if is_here(node)? && look::filestores(node)? > 0 => Finding::failed(
-            format!("Ceph {} can't run OSDs with FileStore", title(release.number)),
-            "\"ceph osd metadata\" shows them: replace each, as sddc.pve.ceph -e pve_ceph_replace=ID does",
+    match path.iter().find(|release| !release.has_filestore) {
+        Some(release) if has_daemons(node)? && inspect::filestore_count(node)? > 0 => Finding::failed(
+            format!("Ceph {} does not support OSDs that use FileStore", title(release.number)),
+            "find them with \"ceph osd metadata\", and replace each one by running sddc.pve.ceph -e \
+             pve_ceph_replace=ID",
         ),
         _ => Finding::passed(""),
     }
 }
 
 fn has_packages(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (node, way) = (subject.node, subject.way()?);
-    if way.is_empty() {
-        return Finding::skipped("its packages need no other release");
+    let (node, path) = (subject.node, subject.package_upgrade_path()?);
+    if path.is_empty() {
+        return Finding::skipped("the node's Ceph packages do not need an upgrade");
     }
     let files = sources::read(node)?;
-    // apt simulates nothing over packages that are half done.
-    if sources::of_ceph(&files) > installed(node)? && !packages::unfinished(node)?.is_empty() {
-        return Finding::skipped("an earlier run has begun to install them");
+    // APT cannot simulate an upgrade while packages are half-installed.
+    if sources::newest_ceph(&files) > installed(node)? && !packages::unfinished(node)?.is_empty() {
+        return Finding::skipped("an earlier run has already begun to install the packages");
     }
     let name = installed(node)?.and_then(release::name).unwrap_or_default();
     let hint = format!(
-        "the node needs a source whose address ends with ceph-{name}, and the same with the next release's name"
+        "the node needs a package source whose URI ends with ceph-{name}, and the same URI must exist for the next \
+         release"
     );
     let mut problems = Vec::new();
-    for next in way {
-        match sources::rehearse(node, &sources::for_ceph(&files, next.number), subject.limit) {
-            Ok(changes) => problems.extend(faults(node, next.number, &changes)?),
+    for next in path {
+        match sources::simulate_upgrade(node, &sources::for_ceph(&files, next.number), subject.timeout) {
+            Ok(changes) => problems.extend(package_problems(node, next.number, &changes)?),
             Err(error) => {
-                problems.push(format!("apt fails with the source of {}: {error:#}", title(next.number)))
+                problems.push(format!("APT fails with the package source for {}: {error:#}", title(next.number)))
             }
         }
     }
     Finding::failed_if_any(&problems, &hint)
 }
 
-fn has_all_daemons(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    if subject.way_of_daemons()?.is_empty() {
-        return Finding::skipped("Ceph needs no other release");
+fn has_no_external_daemons(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    if subject.daemon_upgrade_path()?.is_empty() {
+        return Finding::skipped("Ceph does not need an upgrade");
     }
     let is_member = |host: &String| subject.nodes.iter().any(|node| node.name == *host);
-    let hosts = look::hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
-    let problems: Vec<String> = hosts.map(|host| format!("Ceph has daemons on {host}")).collect();
+    let hosts = inspect::hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
+    let problems: Vec<String> = hosts.map(|host| format!("Ceph has daemons on {host}, which is not a cluster member")).collect();
     Finding::failed_if_any(
         &problems,
-        "upgrade those yourself: the playbook stops where Ceph's order needs them",
+        "upgrade those daemons yourself: the playbook stops when Ceph's upgrade order requires them to be upgraded",
     )
 }
 
-fn misses_no_module(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let gone: Vec<&str> =
-        subject.way_of_daemons()?.iter().flat_map(|release| release.gone_modules).copied().collect();
-    let on = look::modules(subject.node, &gone)?;
-    let all = Vec::from_iter(on.iter().map(|module| module.name)).join(", ");
-    let used = Vec::from_iter(on.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
-    let finding = format!("the upgrade switches off {all}, which the managers of {} lack", title(subject.to));
-    match (on.is_empty(), used.is_empty()) {
+fn uses_no_removed_module(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let removed: Vec<&str> =
+        subject.daemon_upgrade_path()?.iter().flat_map(|release| release.removed_modules).copied().collect();
+    let enabled = inspect::modules(subject.node, &removed)?;
+    let all = Vec::from_iter(enabled.iter().map(|module| module.name)).join(", ");
+    let used = Vec::from_iter(enabled.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
+    let finding = format!("the upgrade disables these manager modules: {all} (not available in {})", title(subject.to));
+    match (enabled.is_empty(), used.is_empty()) {
         (true, _) => Finding::passed(""),
         (false, true) => Finding::passed(finding),
         (false, false) => Finding::failed(
-            format!("{finding}; somebody uses the module {used}"),
-            "move what depends on it elsewhere, and accept this",
+            format!("{finding}; module {used} is in use"),
+            "replace anything that depends on the module, then accept this finding",
         ),
     }
 }
 
-fn goes_on(subject: &Subject<'_>, kinds: &[&str], remedy: &str) -> anyhow::Result<Finding> {
+fn stays_available(subject: &Subject<'_>, kinds: &[&str], remedy: &str) -> anyhow::Result<Finding> {
     let node = subject.node;
-    if !subject.is_alone {
-        return Finding::skipped("the check \"guests\" covers it");
+    if !subject.is_ceph_only {
+        return Finding::skipped("this is covered by the check \"guests\"");
     }
-    if !is_here(node)? {
-        return Finding::skipped("no daemon of Ceph is here");
+    if !has_daemons(node)? {
+        return Finding::skipped("this node has no Ceph daemons");
     }
-    // The answer needs a manager, which may be the next to restart. Each restart asks again.
+    // The query requires a manager, which may be the next daemon to restart. It is repeated before each restart.
     if super::oldest(node)? < installed(node)? {
-        return Finding::skipped("the upgrade has begun");
+        return Finding::skipped("the upgrade has already begun");
     }
-    let hint = format!("{remedy}; or accept that guests wait while these restart");
+    let hint = format!("{remedy}, or accept that guest I/O pauses while these daemons restart");
     Finding::failed_if_any(&ceph::stop_blockers_for(node, &names::own_name(node)?, kinds)?, &hint)
 }

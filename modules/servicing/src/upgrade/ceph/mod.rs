@@ -1,8 +1,9 @@
-//! Brings Ceph to its next release, in the order of its manual ("Upgrading non-cephadm clusters"): packages everywhere, then monitors,
-//! managers, OSDs and metadata servers, one node at a time. Each turn looks at what runs, so it may be repeated.
+//! Upgrades Ceph to its next release, in the order given in the Ceph manual ("Upgrading non-cephadm clusters"): first
+//! the packages on all nodes, then monitors, managers, OSDs and metadata servers, one node at a time. Each step
+//! inspects the running daemons first, so it can be repeated.
 
 pub mod checks;
-mod look;
+mod inspect;
 pub mod releases;
 #[cfg(test)]
 mod tests;
@@ -21,50 +22,51 @@ use serde_json::Value;
 use tools::apt::{self, Change};
 use tools::{ceph, packages, services};
 
-use super::dist_upgrade::{complete, unreached};
+use super::dist_upgrade::{complete, version_mismatch};
 use super::sources;
 use crate::maintenance::update;
-use look::{filesystems, json_of, oldest_of, release_of, required};
-pub use look::{has_source, installed, is_here, newest, oldest, unpacked};
+use inspect::{filesystems, query_json, oldest_of, release_of, required};
+pub use inspect::{has_source, installed, has_daemons, newest, oldest, unpacked};
 
-/// Every node with Ceph has it, and all daemons have its version.
+/// The package that every node with Ceph has. All daemons have the same version as this package.
 pub(super) const PACKAGE: &str = "ceph-common";
-/// Without one of these a node's daemons would not start again.
-const OF_DAEMONS: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
-/// They have Ceph's library loaded.
-const CLIENTS: [&str; 3] = ["pvedaemon.service", "pveproxy.service", "pvestatd.service"];
-const REALLY: &str = "--yes-i-really-mean-it";
-/// The mark that holds the request.
+/// The daemon packages. If one of them were removed, the node's daemons would not start again.
+const DAEMON_PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
+/// The Proxmox VE services that have the Ceph library loaded.
+const CLIENT_UNITS: [&str; 3] = ["pvedaemon.service", "pveproxy.service", "pvestatd.service"];
+const CONFIRM_FLAG: &str = "--yes-i-really-mean-it";
+/// The journal mark that stores the request.
 const MARK: &str = "ceph_upgrade";
-const LOOK: Duration = Duration::from_secs(2);
-/// OSDs report their placement groups every five seconds: until then Ceph looks as well as it was before.
-const STEADY: Duration = Duration::from_secs(10);
-const ASK: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long Ceph must stay healthy after OSDs have restarted. OSDs report their placement groups every five seconds,
+/// and until then Ceph still shows its previous health.
+const STABLE_PERIOD: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The parts of an upgrade, in their order.
+/// The parts of an upgrade, in the order in which they run.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
-    /// Sources and packages of a node. Its daemons go on with the old release.
+    /// Switches a node's package sources and installs the packages. Its daemons keep running the old release.
     #[default]
     Packages,
-    /// Its monitor.
+    /// Restarts the node's monitor.
     Mon,
-    /// Its manager.
+    /// Restarts the node's manager.
     Mgr,
-    /// Its OSDs.
+    /// Restarts the node's OSDs.
     Osd,
-    /// Its metadata servers.
+    /// Restarts the node's metadata servers.
     Mds,
-    /// Once for all: no older OSD may join any more.
+    /// Runs once for the cluster, and prevents OSDs of older releases from joining.
     Require,
 }
 
-/// The parts that are daemons, each by Ceph's word.
+/// The parts that restart daemons, each with Ceph's name for the daemon type.
 pub const DAEMONS: [(Part, &str); 4] =
     [(Part::Mon, "mon"), (Part::Mgr, "mgr"), (Part::Osd, "osd"), (Part::Mds, "mds")];
 
-/// One node's turn.
+/// One part of the upgrade on one node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Request {
@@ -72,75 +74,75 @@ pub struct Request {
     pub cluster_name: String,
     /// This node's name.
     pub own: String,
-    /// The release of Ceph that it leads to.
+    /// The target Ceph release.
     pub to: u32,
-    /// What is done.
+    /// The part to perform.
     pub part: Part,
-    /// Daemons restart though Ceph can't do without them meanwhile.
+    /// Whether to restart daemons even if Ceph is unavailable during the restart.
     pub may_pause: bool,
 }
 
-/// Settings of Ceph that were changed for the upgrade, and are put back.
+/// The Ceph settings that were changed for the upgrade and have to be restored.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-struct Changed {
-    /// Form of this file.
+struct ChangedSettings {
+    /// Version of the file format.
     version: u32,
-    /// Nodes that were given `noout`.
+    /// Nodes on which the upgrade has set `noout`.
     waits_for: BTreeSet<String>,
-    /// `max_mds` and `allow_standby_replay` of file systems, as they were.
+    /// The original `max_mds` and `allow_standby_replay` of each changed file system.
     filesystems: BTreeMap<String, (u64, bool)>,
 }
 
-/// Why these changes would not bring that release of Ceph, and nothing worse.
-fn faults(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
+/// Returns the reasons why these changes would not install this Ceph release safely.
+fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
     let lost =
-        update::essential_removals(changes).into_iter().chain(removed.filter(|name| OF_DAEMONS.contains(name)));
-    let mut faults: Vec<String> = lost.map(|name| format!("apt would remove {name}")).collect();
-    faults.extend(unreached(node, PACKAGE, to, changes)?);
+        update::essential_removals(changes).into_iter().chain(removed.filter(|name| DAEMON_PACKAGES.contains(name)));
+    let mut problems: Vec<String> = lost.map(|name| format!("APT would remove {name}")).collect();
+    problems.extend(version_mismatch(node, PACKAGE, to, changes)?);
     if let Some(Change { from: Some(from), to: Some(offered), .. }) =
         changes.iter().find(|one| one.name == PACKAGE)
     {
-        for (since, least) in releases::find(to)?.successors {
-            if packages::is_at_least(node, from, since)? && !packages::is_at_least(node, offered, least)? {
-                faults.push(format!(
-                    "{PACKAGE} would be {offered}, and only {least} or later can follow {from}"
+        for (since, minimum) in releases::find(to)?.successors {
+            if packages::is_at_least(node, from, since)? && !packages::is_at_least(node, offered, minimum)? {
+                problems.push(format!(
+                    "{PACKAGE} would be upgraded to {offered}, but only {minimum} or later can follow {from}"
                 ));
             }
         }
     }
-    Ok(faults)
+    Ok(problems)
 }
 
-/// What a person should see to when Ceph has its new release.
-pub fn left(node: &Node) -> anyhow::Result<Vec<String>> {
-    let guests = "Running VMs keep the old library of Ceph until they migrate, or are stopped and started.";
-    Ok([guests].into_iter().chain(old_keys(node)?).map(str::to_owned).collect())
+/// Returns the manual steps that remain after Ceph has been upgraded.
+pub fn manual_steps(node: &Node) -> anyhow::Result<Vec<String>> {
+    let guests = "Running VMs keep using the old Ceph library until they are migrated, or stopped and started.";
+    Ok([guests].into_iter().chain(insecure_keys_step(node)?).map(str::to_owned).collect())
 }
 
-/// Says so where Ceph asks for keys of a newer type.
-pub(super) fn old_keys(node: &Node) -> anyhow::Result<Option<&'static str>> {
-    let text = "Ceph calls its keys insecure: sddc.pve.check says how to replace them.";
+/// Returns a manual step if Ceph requires keys of a newer type.
+pub(super) fn insecure_keys_step(node: &Node) -> anyhow::Result<Option<&'static str>> {
+    let text = "Ceph reports that its keys are insecure. Run sddc.pve.check to see how to replace them.";
     Ok(ceph::has_old_keys(node)?.then_some(text))
 }
 
-/// What the operation is about.
+/// Returns the target of the operation, as recorded in its journal.
 pub fn target(own: &str) -> String {
     format!("Ceph on {own}")
 }
 
 impl Request {
-    /// Whether this turn has anything to do.
+    /// Returns whether this part has anything to do on this node.
     pub fn is_due(&self, node: &Node) -> anyhow::Result<bool> {
         releases::find(self.to)?;
-        if !(is_here(node)? || self.part == Part::Packages && has_source(node)?) {
+        if !(has_daemons(node)? || self.part == Part::Packages && has_source(node)?) {
             return Ok(false);
         }
         Ok(match self.part {
             Part::Packages => installed(node)? < Some(self.to) || !packages::unfinished(node)?.is_empty(),
             Part::Require => required(node)? < self.to || node.pmxcfs().exists(CEPH_UPGRADE)?,
-            Part::Osd if Changed::load(node)?.waits_for.contains(&self.own) => true,
+            Part::Osd if ChangedSettings::load(node)?.waits_for.contains(&self.own) => true,
             _ => !self.outdated(node)?.is_empty(),
         })
     }
@@ -149,14 +151,14 @@ impl Request {
         DAEMONS.iter().find(|(part, _)| *part == self.part).map_or("", |(_, kind)| kind)
     }
 
-    /// Ids of this node's daemons of the turn's kind that run an older release. One that is stopped starts with the new one,
-    /// but a manager that has failed to start anew by itself is due.
+    /// Returns the IDs of this node's daemons of the requested type that run an older release. A stopped daemon is
+    /// omitted because it will start with the new release, but a manager that failed to restart on its own is included.
     fn outdated(&self, node: &Node) -> anyhow::Result<Vec<String>> {
         let (kind, here) = (self.kind(), ceph::local_daemons(node)?);
         let mut found = Vec::new();
         for id in here.iter().filter_map(|daemon| daemon.strip_prefix(kind)?.strip_prefix('.')) {
             let unit = format!("ceph-{kind}@{id}");
-            let service = &services::query(node, &[&unit], ASK)?[&unit];
+            let service = &services::query(node, &[&unit], COMMAND_TIMEOUT)?[&unit];
             let has_failed = self.part == Part::Mgr && service.active == "failed";
             if has_failed || service.is_active() && release_of(node, kind, id)? < self.to {
                 found.push(id.to_owned());
@@ -182,20 +184,21 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         run.mark(MARK, &serde_json::to_string(&self)?)?;
-        phases(run, &self)
+        run_part(run, &self)
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let read = |text| serde_json::from_str(text).context("the journal's mark \"ceph_upgrade\"");
+        let read = |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
         let request: Option<Self> = run.mark_value(MARK).map(read).transpose()?;
-        request.map(|request| phases(run, &request)).transpose()
+        request.map(|request| run_part(run, &request)).transpose()
     }
 }
 
-fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    // With packages half installed, `ceph` may not run; this was done before they began.
+fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+    // `ceph` may not run while packages are half-installed. In that case this step was already done before their
+    // installation began.
     if matches!(request.part, Part::Packages | Part::Mon)
-        && is_here(run.node)?
+        && has_daemons(run.node)?
         && packages::unfinished(run.node)?.is_empty()
     {
         run.step("prepare the managers", |run| Ok(((), prepare_managers(run, request.to)?)))?;
@@ -203,20 +206,20 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     if request.part == Part::Packages {
         return install(run, request.to).map(|()| Value::Null);
     }
-    run.step("check the order", |run| ensure_turn(run, request).map(|()| ((), String::new())))?;
+    run.step("check the order", |run| ensure_upgrade_order(run, request).map(|()| ((), String::new())))?;
     match request.part {
         Part::Require => require(run, request.to)?,
         Part::Mds => {
-            run.step("leave each file system one metadata server", |run| Ok((reduce(run)?, String::new())))?;
-            // One at a time: the other may be the standby.
+            run.step("leave each file system one metadata server", |run| Ok((reduce_to_one_mds(run)?, String::new())))?;
+            // The servers are restarted one at a time, because one may be the standby for the other.
             for id in request.outdated(run.node)? {
                 restart(run, request, &[id])?;
             }
         }
         Part::Osd => {
             run.step("make Ceph wait for the node", |run| {
-                let mut changed = Changed::load(run.node)?;
-                // What somebody else has set stays.
+                let mut changed = ChangedSettings::load(run.node)?;
+                // A flag that the upgrade did not set is not recorded, so it stays set afterwards.
                 if !ceph::is_node_noout(run.node, &request.own)? {
                     changed.waits_for.insert(request.own.clone());
                     changed.save(run.node)?;
@@ -226,7 +229,7 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             })?;
             restart(run, request, &request.outdated(run.node)?)?;
             run.step("stop Ceph from waiting for the node", |run| {
-                let mut changed = Changed::load(run.node)?;
+                let mut changed = ChangedSettings::load(run.node)?;
                 if changed.waits_for.remove(&request.own) {
                     ceph::set_node_noout(run.node, &request.own, false)?;
                     changed.save(run.node)?;
@@ -239,20 +242,23 @@ fn phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     Ok(Value::Null)
 }
 
-/// Managers start anew whenever their modules change, as they also do with a new monitor, and then run what is installed. So modules
-/// go before any package comes, and the managers here get their three starts back. Returns the modules that were switched off.
+/// Disables the manager modules that the new release lacks, and resets the limit of three starts for this node's
+/// managers. Returns the disabled modules.
+///
+/// Managers restart whenever their modules change, and also when a monitor is upgraded. They then run whichever release
+/// is installed, so the modules must be disabled before any package is upgraded.
 fn prepare_managers(run: &Run<'_>, to: u32) -> anyhow::Result<String> {
     for id in ceph::local_daemons(run.node)?.iter().filter_map(|daemon| daemon.strip_prefix("mgr.")) {
         let unit = format!("ceph-mgr@{id}");
-        if services::query(run.node, &[&unit], ASK)?[&unit].is_active() {
-            services::systemctl(run.node, &["reset-failed", &unit], ASK)?;
+        if services::query(run.node, &[&unit], COMMAND_TIMEOUT)?[&unit].is_active() {
+            services::systemctl(run.node, &["reset-failed", &unit], COMMAND_TIMEOUT)?;
         }
     }
-    let gone = look::modules(run.node, releases::find(to)?.gone_modules)?;
-    for module in &gone {
-        run.node.run_ok(&ceph::command(&["mgr", "module", "disable", module.name], ASK))?;
+    let obsolete = inspect::modules(run.node, releases::find(to)?.removed_modules)?;
+    for module in &obsolete {
+        run.node.run_ok(&ceph::command(&["mgr", "module", "disable", module.name], COMMAND_TIMEOUT))?;
     }
-    Ok(gone.iter().map(|module| module.name).collect::<Vec<_>>().join(", "))
+    Ok(obsolete.iter().map(|module| module.name).collect::<Vec<_>>().join(", "))
 }
 
 fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
@@ -262,25 +268,26 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
         Ok(((), changed.join(", ")))
     })?;
     run.step("install the packages of Ceph", |run| {
-        complete(run, |_| Ok(()), |node, changes| faults(node, to, changes))
+        complete(run, |_| Ok(()), |node, changes| package_problems(node, to, changes))
     })?;
-    // As `pveceph install` ends.
+    // `pveceph install` finishes with the same step.
     run.step("let Proxmox VE load the new library", |run| {
-        let args = [&["try-reload-or-restart"][..], &CLIENTS].concat();
+        let args = [&["try-reload-or-restart"][..], &CLIENT_UNITS].concat();
         services::systemctl(run.node, &args, run.deadline.remaining(run.node)).map(|_| ((), String::new()))
     })
 }
 
-/// Ceph supports no daemon that is newer than those before it in the order.
-fn ensure_turn(run: &Run<'_>, request: &Request) -> anyhow::Result<()> {
+/// Waits until all daemons earlier in the upgrade order run the new release. Ceph does not support a daemon that is
+/// newer than those.
+fn ensure_upgrade_order(run: &Run<'_>, request: &Request) -> anyhow::Result<()> {
     let to = request.to;
-    ensure!(installed(run.node)? >= Some(to), "the packages of Ceph {to} are not installed on this node");
-    // One that has just restarted may still be counted with its old release.
-    run.deadline.within(run.node, ASK).wait(run.node, "the daemons that go first", LOOK, || {
-        let versions = json_of(run.node, &["versions"])?;
+    ensure!(installed(run.node)? >= Some(to), "the Ceph {to} packages are not installed on this node");
+    // A daemon that has just restarted may still be counted under its old release.
+    run.deadline.within(run.node, COMMAND_TIMEOUT).wait(run.node, "the daemons that must be upgraded first", POLL_INTERVAL, || {
+        let versions = query_json(run.node, &["versions"])?;
         let mut before = DAEMONS.iter().filter(|(part, _)| *part < request.part);
         Ok(match before.find(|(_, kind)| oldest_of(&versions, kind).is_some_and(|oldest| oldest < to)) {
-            Some((_, kind)) => Progress::Pending(format!("\"ceph versions\" shows a {kind} older than {to}")),
+            Some((_, kind)) => Progress::Pending(format!("\"ceph versions\" shows {kind} daemons older than release {to}")),
             None => Progress::Done(()),
         })
     })
@@ -291,24 +298,24 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
     let names = ids.iter().map(|id| format!("{kind}.{id}")).collect::<Vec<_>>().join(", ");
     let has_failed = |node: &Node, id: &str| -> anyhow::Result<bool> {
         let unit = format!("ceph-{kind}@{id}");
-        Ok(request.part == Part::Mgr && services::query(node, &[&unit], ASK)?[&unit].active == "failed")
+        Ok(request.part == Part::Mgr && services::query(node, &[&unit], COMMAND_TIMEOUT)?[&unit].active == "failed")
     };
-    // One that was broken before gets its chance, and holds nobody up if it fails again.
+    // A manager that had already failed is restarted too, but does not block the upgrade if it fails again.
     let mut broken = Vec::new();
     for id in ids {
         broken.extend(has_failed(run.node, id)?.then_some(id));
     }
     if !ids.is_empty() {
         run.step(&format!("restart {names}"), |run| {
-            run.deadline.wait(run.node, &format!("Ceph to be able to do without {names}"), LOOK, || {
+            run.deadline.wait(run.node, &format!("Ceph to tolerate a restart of {names}"), POLL_INTERVAL, || {
                 let mut reasons = ceph::risks(run.node)?;
                 if reasons.is_empty() {
                     reasons = ceph::bulk_restarts(run.node)?;
                 }
                 if !request.may_pause && request.part != Part::Mgr {
-                    let words: Vec<&str> =
+                    let query: Vec<&str> =
                         [kind, "ok-to-stop"].into_iter().chain(ids.iter().map(String::as_str)).collect();
-                    reasons.extend(ceph::stop_refusal(&run.node.run(&ceph::command(&words, ASK))?));
+                    reasons.extend(ceph::stop_refusal(&run.node.run(&ceph::command(&query, COMMAND_TIMEOUT))?));
                 }
                 Ok(if reasons.is_empty() {
                     Progress::Done(())
@@ -317,7 +324,7 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
                 })
             })?;
             let units: Vec<String> = ids.iter().map(|id| format!("ceph-{kind}@{id}.service")).collect();
-            // Ceph's units allow three starts in half an hour.
+            // The Ceph units allow only three starts in half an hour, so the counter is reset first.
             for verb in ["reset-failed", "restart"] {
                 let args: Vec<&str> = [verb].into_iter().chain(units.iter().map(String::as_str)).collect();
                 services::systemctl(run.node, &args, run.deadline.remaining(run.node))?;
@@ -326,27 +333,28 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
         })?;
     }
     run.step("wait until Ceph has recovered", |run| {
-        let mut troubled = run.node.monotonic();
-        run.deadline.wait(run.node, &format!("Ceph to recover with release {}", request.to), LOOK, || {
+        let mut last_unhealthy = run.node.monotonic();
+        run.deadline.wait(run.node, &format!("Ceph to recover with release {}", request.to), POLL_INTERVAL, || {
             let mut reasons = ceph::risks(run.node)?;
             for id in ids {
                 if broken.contains(&id) && has_failed(run.node, id)? {
                     continue;
                 }
-                // Monitors that elect do not answer, and a daemon that starts is not known.
+                // Errors are retried, because monitors do not respond during an election and a daemon is unknown while
+                // it starts.
                 match release_of(run.node, kind, id) {
                     Ok(release) if release >= request.to => {}
-                    Ok(release) => reasons.push(format!("{kind}.{id} runs release {release}")),
+                    Ok(release) => reasons.push(format!("{kind}.{id} is still running release {release}")),
                     Err(error) => reasons.push(format!("{error:#}")),
                 }
             }
-            if request.part == Part::Mgr && !look::has_manager(run.node)? {
-                reasons.push("no manager is at work".to_owned());
+            if request.part == Part::Mgr && !inspect::has_manager(run.node)? {
+                reasons.push("no manager is active".to_owned());
             }
             if !reasons.is_empty() {
-                troubled = run.node.monotonic();
-            } else if request.part == Part::Osd && run.node.monotonic().saturating_sub(troubled) < STEADY {
-                reasons.push("it has only just recovered".to_owned());
+                last_unhealthy = run.node.monotonic();
+            } else if request.part == Part::Osd && run.node.monotonic().saturating_sub(last_unhealthy) < STABLE_PERIOD {
+                reasons.push("Ceph has only just recovered".to_owned());
             }
             Ok(match reasons.is_empty() {
                 true => Progress::Done(((), String::new())),
@@ -356,22 +364,23 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
     })
 }
 
-/// Metadata servers of two releases must not serve one file system together (Ceph's manual, "Upgrading the MDS Cluster").
-fn reduce(run: &Run<'_>) -> anyhow::Result<()> {
-    let mut changed = Changed::load(run.node)?;
+/// Reduces each file system to one metadata server. Servers of different releases must not serve the same file system
+/// (Ceph manual, "Upgrading the MDS Cluster").
+fn reduce_to_one_mds(run: &Run<'_>) -> anyhow::Result<()> {
+    let mut changed = ChangedSettings::load(run.node)?;
     for map in filesystems(run.node)? {
-        let name = map["fs_name"].as_str().context("a file system has no name")?;
-        let was = (map["max_mds"].as_u64().unwrap_or(1), map["flags_state"]["allow_standby_replay"] == true);
-        if was != (1, false) {
-            changed.filesystems.entry(name.to_owned()).or_insert(was);
+        let name = map["fs_name"].as_str().context("Ceph reports a file system without a name")?;
+        let original = (map["max_mds"].as_u64().unwrap_or(1), map["flags_state"]["allow_standby_replay"] == true);
+        if original != (1, false) {
+            changed.filesystems.entry(name.to_owned()).or_insert(original);
             changed.save(run.node)?;
             set_filesystem(run.node, name, (1, false))?;
         }
     }
-    run.deadline.wait(run.node, "further metadata servers to stop", LOOK, || {
+    run.deadline.wait(run.node, "the additional metadata servers to stop", POLL_INTERVAL, || {
         let is_shared = |map: &Value| map["info"].as_object().is_some_and(|serving| serving.len() > 1);
         Ok(match filesystems(run.node)?.iter().find(|map| is_shared(map)) {
-            Some(map) => Progress::Pending(format!("{} has several", map["fs_name"])),
+            Some(map) => Progress::Pending(format!("file system {} still has several metadata servers", map["fs_name"])),
             None => Progress::Done(()),
         })
     })
@@ -379,20 +388,20 @@ fn reduce(run: &Run<'_>) -> anyhow::Result<()> {
 
 fn require(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     run.step("put the settings of Ceph back", |run| {
-        let changed = Changed::load(run.node)?;
-        for (name, was) in &changed.filesystems {
-            set_filesystem(run.node, name, *was)?;
+        let changed = ChangedSettings::load(run.node)?;
+        for (name, original) in &changed.filesystems {
+            set_filesystem(run.node, name, *original)?;
         }
         for name in &changed.waits_for {
             ceph::set_node_noout(run.node, name, false)?;
         }
         run.node.remove(CEPH_UPGRADE).map(|_| ((), String::new()))
     })?;
-    // Last: until then the next run knows that the upgrade has not ended.
+    // This step comes last, because it is how a later run recognises that the upgrade has finished.
     run.step("admit no older OSD", |run| {
         if required(run.node)? < to {
             let name = release::name(to).unwrap_or_default();
-            run.node.run_ok(&ceph::command(&["osd", "require-osd-release", name], ASK))?;
+            run.node.run_ok(&ceph::command(&["osd", "require-osd-release", name], COMMAND_TIMEOUT))?;
         }
         let now = required(run.node)?;
         ensure!(now >= to, "Ceph still admits OSDs of release {now}");
@@ -400,10 +409,10 @@ fn require(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     })
 }
 
-impl Changed {
+impl ChangedSettings {
     fn load(node: &Node) -> anyhow::Result<Self> {
         let Some(text) = node.pmxcfs().read(CEPH_UPGRADE)? else { return Ok(Self::default()) };
-        serde_json::from_str(&text).with_context(|| format!("{CEPH_UPGRADE:?} is damaged"))
+        serde_json::from_str(&text).with_context(|| format!("{CEPH_UPGRADE:?} is corrupt"))
     }
 
     fn save(&mut self, node: &Node) -> anyhow::Result<()> {
@@ -415,11 +424,12 @@ impl Changed {
 
 fn set_filesystem(node: &Node, name: &str, (ranks, replays): (u64, bool)) -> anyhow::Result<()> {
     for (key, value) in [("allow_standby_replay", replays.to_string()), ("max_mds", ranks.to_string())] {
-        let words = ["fs", "set", name, key, &value, REALLY];
-        // Since Tentacle it asks back while a metadata server has a warning, as the lack of a standby is.
-        if let Err(error) = node.run_ok(&ceph::command(&words[..5], ASK)) {
-            ensure!(format!("{error:#}").contains(REALLY), error);
-            node.run_ok(&ceph::command(&words, ASK))?;
+        let args = ["fs", "set", name, key, &value, CONFIRM_FLAG];
+        // Since Tentacle, Ceph requires confirmation while a metadata server has a health warning, such as a missing
+        // standby.
+        if let Err(error) = node.run_ok(&ceph::command(&args[..5], COMMAND_TIMEOUT)) {
+            ensure!(format!("{error:#}").contains(CONFIRM_FLAG), error);
+            node.run_ok(&ceph::command(&args, COMMAND_TIMEOUT))?;
         }
     }
     Ok(())

@@ -1,33 +1,36 @@
-//! The releases of Ceph that an upgrade can lead to, with their conditions. A further release is a further entry of [`RELEASES`]. Pure.
+//! The Ceph releases that can be upgraded to, with their requirements. To support another release, add an entry to
+//! [`RELEASES`]. Pure.
 
 use anyhow::Context;
 use ceph::release;
 
-/// A release of Ceph, and the ways to it.
+/// A Ceph release and the supported upgrades to it.
 #[derive(Debug)]
 pub struct Release {
-    /// Its number.
+    /// The major version number.
     pub number: u32,
-    /// The major releases of Proxmox VE for which Proxmox builds it, each with the oldest pve-manager that knows it.
+    /// The major releases of Proxmox VE for which Proxmox builds this release, each with the oldest pve-manager that
+    /// supports it.
     pub proxmox: &'static [(u32, &'static str)],
-    /// The releases from which it is reached in one step, each with its oldest version that leads there. The last is the one before it.
+    /// The releases from which a direct upgrade is supported, each with its minimum version. The last entry is the
+    /// immediate predecessor.
     pub from: &'static [(u32, &'static str)],
-    /// Who has the first version of a pair, or a later one, must get at least the second.
+    /// Pairs of versions. A node with at least the first version must be upgraded to at least the second.
     pub successors: &'static [(&'static str, &'static str)],
-    /// Modules of the managers that it has no more.
-    pub gone_modules: &'static [&'static str],
-    /// Whether it runs OSDs with FileStore.
+    /// Manager modules that were removed in this release.
+    pub removed_modules: &'static [&'static str],
+    /// Whether the release supports OSDs that use FileStore.
     pub has_filestore: bool,
 }
 
-/// From Ceph's release notes, Proxmox's guide to each upgrade, and PVE/Ceph/Releases.pm.
+/// Taken from the Ceph release notes, the Proxmox guide for each upgrade, and PVE/Ceph/Releases.pm.
 const RELEASES: &[Release] = &[
     Release {
         number: 17,
         proxmox: &[(7, "7.2"), (8, "8.0")],
         from: &[(16, "16.2")],
         successors: &[],
-        gone_modules: &[],
+        removed_modules: &[],
         has_filestore: true,
     },
     Release {
@@ -35,7 +38,7 @@ const RELEASES: &[Release] = &[
         proxmox: &[(8, "8.0")],
         from: &[(17, "17.2")],
         successors: &[],
-        gone_modules: &[],
+        removed_modules: &[],
         has_filestore: false,
     },
     Release {
@@ -43,50 +46,51 @@ const RELEASES: &[Release] = &[
         proxmox: &[(8, "8.2.8"), (9, "9.0")],
         from: &[(18, "18.2")],
         successors: &[],
-        gone_modules: &[],
+        removed_modules: &[],
         has_filestore: false,
     },
     Release {
         number: 20,
         proxmox: &[(9, "9.1.4")],
         from: &[(18, "18.2"), (19, "19.2.3-pve3")],
-        // Earlier versions can't read the keys that 19.2.6 makes.
+        // Earlier versions cannot read the keys that 19.2.6 creates.
         successors: &[("19.2.6", "20.2.4")],
-        gone_modules: &["restful", "zabbix"],
+        removed_modules: &["restful", "zabbix"],
         has_filestore: false,
     },
 ];
 
-/// The release of this number.
+/// Returns the release with this major version.
 pub fn find(number: u32) -> anyhow::Result<&'static Release> {
-    RELEASES.iter().find(|release| release.number == number).with_context(|| unknown(&number.to_string()))
+    RELEASES.iter().find(|release| release.number == number).with_context(|| unsupported_message(&number.to_string()))
 }
 
-/// The release that a person named, as `tentacle` or `20`.
+/// Returns the release that the user specified by name or number, such as `tentacle` or `20`.
 pub fn named(text: &str) -> anyhow::Result<&'static Release> {
-    find(release::number(text).with_context(|| unknown(&format!("{text:?}")))?)
+    find(release::number(text).with_context(|| unsupported_message(&format!("{text:?}")))?)
 }
 
-fn unknown(what: &str) -> String {
+fn unsupported_message(what: &str) -> String {
     let known: Vec<String> = RELEASES.iter().map(|release| title(release.number)).collect();
-    format!("this collection knows no upgrade to Ceph {what}, only to {}", known.join(", "))
+    format!("this collection does not support an upgrade to Ceph {what}, only to {}", known.join(", "))
 }
 
-/// As a person reads it: `tentacle (20)`.
+/// Formats a release for display, such as `tentacle (20)`.
 pub fn title(number: u32) -> String {
     release::name(number).map_or_else(|| number.to_string(), |name| format!("{name} ({number})"))
 }
 
-/// The releases that follow each other from one to another, the last included; none where it is there already.
-pub fn way(from: u32, to: u32) -> anyhow::Result<Vec<&'static Release>> {
+/// Returns the releases to install, in order, to get from `from` to `to`, including `to`. The list is empty if no
+/// upgrade is needed.
+pub fn upgrade_path(from: u32, to: u32) -> anyhow::Result<Vec<&'static Release>> {
     if from >= to {
         return Ok(Vec::new());
     }
     let last = find(to)?;
     let is_direct = last.from.iter().any(|(number, _)| *number == from);
-    let mut way = if is_direct { Vec::new() } else { way(from, to - 1)? };
-    way.push(last);
-    Ok(way)
+    let mut path = if is_direct { Vec::new() } else { upgrade_path(from, to - 1)? };
+    path.push(last);
+    Ok(path)
 }
 
 #[cfg(test)]
@@ -94,17 +98,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_release_is_left_out_only_where_the_table_allows_it() {
-        let numbers = |from, to| Vec::from_iter(way(from, to).unwrap().iter().map(|release| release.number));
+    fn release_is_skipped_only_if_the_table_allows_it() {
+        let numbers = |from, to| Vec::from_iter(upgrade_path(from, to).unwrap().iter().map(|release| release.number));
         assert_eq!(numbers(18, 20), [20]);
         assert_eq!(numbers(19, 20), [20]);
         assert_eq!(numbers(17, 19), [18, 19]);
         assert!(numbers(20, 20).is_empty() && numbers(20, 19).is_empty());
-        assert!(way(15, 19).is_err() && way(20, 21).is_err());
+        assert!(upgrade_path(15, 19).is_err() && upgrade_path(20, 21).is_err());
     }
 
     #[test]
-    fn a_release_goes_by_name_or_number() {
+    fn release_is_found_by_name_or_number() {
         for text in ["tentacle", " Tentacle", "20", "20.2"] {
             assert_eq!(named(text).unwrap().number, 20);
         }

@@ -1,4 +1,4 @@
-//! The checks and the first turn of an upgrade of Ceph alone, over what Ceph 18 and 20 really answer.
+//! Tests of the checks and the first steps of a Ceph-only upgrade, using real output of Ceph 18 and 20.
 
 use fake::Fake;
 use fake::harness::{run_module, fields, invocation};
@@ -22,13 +22,14 @@ fn install(fake: &Fake, manager: &str, ceph: &str) {
     fake.write("/offered", format!("Inst ceph-common [{ceph}] (20.2.4-pve3 P [amd64])\n"));
 }
 
-/// With the daemons of a release. The new source would make the changes of `/offered`.
+/// Returns a member whose daemons run this release. The file `/offered` lists the changes that the new package source
+/// would make.
 fn member(release: u32) -> (Fake, Answers) {
     let (fake, answers) = fake::ceph::member(release);
     std::fs::remove_dir_all(fake.path("/etc/apt/sources.list.d")).unwrap();
     install(&fake, "9.1.10", &format!("{release}.2.7"));
-    for question in ["osd ok-to-stop 0", "mon ok-to-stop pve1", "mds ok-to-stop pve1"] {
-        answers.lock().unwrap()[question] = json!(true);
+    for query in ["osd ok-to-stop 0", "mon ok-to-stop pve1", "mds ok-to-stop pve1"] {
+        answers.lock().unwrap()[query] = json!(true);
     }
     fake.on(|machine, cmd| {
         let line = cmd.line();
@@ -61,7 +62,7 @@ fn refusals(fake: &Fake, accept: &[&str]) -> String {
 }
 
 #[test]
-fn both_releases_are_understood() {
+fn output_of_both_ceph_releases_is_parsed() {
     for release in fake::ceph::RELEASES {
         let (fake, _) = member(release);
         let (node, result) = (fake.node(), info(&fake, &[]));
@@ -70,20 +71,20 @@ fn both_releases_are_understood() {
         for (kind, id) in [("mon", "pve1"), ("mgr", "pve1"), ("osd", "0"), ("mds", "pve1")] {
             assert_eq!(release_of(&node, kind, id).unwrap(), release);
         }
-        assert!(look::has_manager(&node).unwrap());
+        assert!(inspect::has_manager(&node).unwrap());
         assert_eq!(filesystems(&node).unwrap()[0]["flags_state"]["allow_standby_replay"], true);
     }
 }
 
 #[test]
-fn each_condition_of_a_release_is_checked_first() {
-    type Spoil = fn(&Fake, &mut Value);
-    let cases: [(&str, &str, Spoil); 11] = [
-        ("ceph-next", "no Ceph tentacle (20) for Proxmox VE 8", |fake, _| {
+fn each_requirement_of_a_release_is_checked_before_the_upgrade() {
+    type Breakage = fn(&Fake, &mut Value);
+    let cases: [(&str, &str, Breakage); 11] = [
+        ("ceph-next", "Ceph tentacle (20) is not available for Proxmox VE 8", |fake, _| {
             install(fake, "8.4.14", "19.2.3-pve3")
         }),
-        ("ceph-next", "needs pve-manager>=9.1.4", |fake, _| install(fake, "9.0.11", "19.2.3-pve3")),
-        ("ceph-next", "needs ceph-common>=19.2.3-pve3", |fake, _| install(fake, "9.1.10", "19.2.3-pve2")),
+        ("ceph-next", "requires pve-manager>=9.1.4", |fake, _| install(fake, "9.0.11", "19.2.3-pve3")),
+        ("ceph-next", "requires ceph-common>=19.2.3-pve3", |fake, _| install(fake, "9.1.10", "19.2.3-pve2")),
         ("ceph-next", "FileStore", |_, ceph| {
             ceph["osd count-metadata osd_objectstore"]["filestore"] = json!(1)
         }),
@@ -91,7 +92,7 @@ fn each_condition_of_a_release_is_checked_first() {
             install(fake, "9.1.10", "19.2.6-pve1");
             fake.write("/offered", "Inst ceph-common [19.2.6-pve1] (20.2.2-pve1 P [amd64])\n");
         }),
-        ("ceph-packages", "apt would remove ceph-osd", |fake, _| {
+        ("ceph-packages", "APT would remove ceph-osd", |fake, _| {
             fake.write("/offered", "Remv ceph-osd [18.2.7]\n")
         }),
         ("ceph-elsewhere", "daemons on nas", |_, ceph| ceph["node ls"]["osd"]["nas"] = json!([3])),
@@ -116,9 +117,9 @@ fn each_condition_of_a_release_is_checked_first() {
             );
         }),
     ];
-    for (id, text, spoil) in cases {
+    for (id, text, breakage) in cases {
         let (fake, answers) = member(18);
-        spoil(&fake, &mut answers.lock().unwrap());
+        breakage(&fake, &mut answers.lock().unwrap());
         let found = refusals(&fake, &[]);
         assert!(
             found.starts_with(&format!("[ERROR {id}]")) && found.contains(text) && !found.contains('\n'),
@@ -129,12 +130,12 @@ fn each_condition_of_a_release_is_checked_first() {
     }
 }
 
-fn turn(fake: &Fake, part: &str) -> Map<String, Value> {
+fn run_step(fake: &Fake, part: &str) -> Map<String, Value> {
     let args = json!({"cluster_name": "oracle", "to": 20, "part": part, "timeout": 60});
     fields(run_module(pve_upgrade_ceph::run, &fake.node(), &invocation(&pve_upgrade_ceph::MODULE, args)))
 }
 
-fn unit(fake: &Fake, state: &str) {
+fn set_manager_state(fake: &Fake, state: &str) {
     let show = "systemctl show --property=Id,ActiveState,UnitFileState ceph-mgr@pve1.service";
     fake.answer(show, 0, &format!("ActiveState={state}\n"));
     for line in
@@ -145,13 +146,13 @@ fn unit(fake: &Fake, state: &str) {
 }
 
 #[test]
-fn a_module_that_is_gone_is_switched_off_before_any_package_comes() {
+fn removed_manager_module_is_disabled_before_any_package_is_installed() {
     let (fake, answers) = member(18);
-    unit(&fake, "active");
+    set_manager_state(&fake, "active");
     answers.lock().unwrap()["mgr dump"]["modules"] = json!(["iostat", "restful"]);
     answers.lock().unwrap()["mgr module disable restful"] = json!({});
     assert_eq!(refusals(&fake, &[]), "");
-    let done = turn(&fake, "packages");
+    let done = run_step(&fake, "packages");
     assert_eq!(done.get("changed"), Some(&json!(true)), "{done:?}");
     let at = |text: &str| {
         fake.calls().iter().position(|line| line.contains(text)).unwrap_or_else(|| panic!("{text}"))
@@ -161,48 +162,48 @@ fn a_module_that_is_gone_is_switched_off_before_any_package_comes() {
 }
 
 #[test]
-fn a_manager_that_has_failed_is_started_and_one_that_was_stopped_is_not() {
+fn failed_manager_is_restarted_but_a_stopped_one_is_not() {
     for (state, is_due) in [("failed", true), ("inactive", false), ("active", false)] {
         let (fake, _) = member(20);
-        unit(&fake, state);
-        assert_eq!(turn(&fake, "mgr").get("changed"), Some(&json!(is_due)), "{state}");
+        set_manager_state(&fake, state);
+        assert_eq!(run_step(&fake, "mgr").get("changed"), Some(&json!(is_due)), "{state}");
         assert_eq!(fake.calls().contains(&"systemctl restart ceph-mgr@pve1.service".to_owned()), is_due);
     }
 }
 
 #[test]
-fn a_manager_that_was_broken_before_holds_nobody_up() {
+fn manager_that_had_already_failed_does_not_block_the_upgrade() {
     let (fake, answers) = member(20);
-    unit(&fake, "failed");
+    set_manager_state(&fake, "failed");
     answers.lock().unwrap()["mgr metadata pve1"] = json!({});
-    assert_eq!(turn(&fake, "mgr").get("failed"), None);
+    assert_eq!(run_step(&fake, "mgr").get("failed"), None);
     answers.lock().unwrap()["mgr stat"]["available"] = json!(false);
-    assert!(turn(&fake, "mgr")["msg"].to_string().contains("no manager is at work"));
+    assert!(run_step(&fake, "mgr")["msg"].to_string().contains("no manager is active"));
 }
 
 #[test]
-fn the_way_to_the_next_proxmox_has_the_same_checks() {
+fn proxmox_upgrade_runs_the_same_ceph_checks() {
     let (fake, _) = member(18);
     install(&fake, "8.4.14", "18.2.7-pve1");
     fake.write("/offered", "Inst ceph-common [18.2.7-pve1] (19.2.3-pve1~bpo12+1 P [amd64])\n");
-    let limit = Duration::from_secs(60);
-    let subject = checks::Subject { node: &fake.node(), to: 19, is_alone: false, nodes: &[], limit };
+    let timeout = Duration::from_secs(60);
+    let subject = checks::Subject { node: &fake.node(), to: 19, is_ceph_only: false, nodes: &[], timeout };
     let found = fatal_lines(&formats::check::Selection::default().run(checks::CHECKS, &subject));
     assert!(found.len() == 1 && found[0].starts_with("[ERROR ceph-elsewhere]"), "{found:?}");
 }
 
 #[test]
-fn a_client_gets_the_packages_too() {
+fn packages_are_also_upgraded_on_a_client_without_daemons() {
     let (fake, _) = member(18);
     std::fs::remove_dir_all(fake.path("/var/lib/ceph")).unwrap();
     assert_eq!((&info(&fake, &[])["ceph_release"], refusals(&fake, &[])), (&json!(18), String::new()));
-    assert_eq!([&turn(&fake, "mon")["changed"], &turn(&fake, "packages")["changed"]], [false, true]);
+    assert_eq!([&run_step(&fake, "mon")["changed"], &run_step(&fake, "packages")["changed"]], [false, true]);
     fake.write(LIST, "");
-    assert_eq!(info(&fake, &[])["msg"], "pve1 has no Ceph");
+    assert_eq!(info(&fake, &[])["msg"], "pve1 does not use Ceph");
 }
 
 #[test]
-fn tentacle_is_answered_when_it_asks_back() {
+fn file_system_change_is_confirmed_when_tentacle_requires_it() {
     let (fake, answers) = member(20);
     let set = "ceph --conf /etc/pve/ceph.conf --connect-timeout 25 fs set files max_mds 2";
     answers.lock().unwrap()["fs set files allow_standby_replay true"] = json!({});

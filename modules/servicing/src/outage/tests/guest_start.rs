@@ -1,16 +1,17 @@
-//! Guests start in their order across all nodes, HA waits for them, and success means that they run.
+//! Tests that guests start in their startup order across all nodes, that HA waits for them, and that success means they
+//! are running.
 
 use super::*;
 
-/// pve2 gives this status until this many seconds have passed, and has nothing to start afterwards.
+/// Makes pve2 report this status for the given number of seconds. Afterwards it has nothing to start.
 fn pve2_reports(fake: &Fake, status: &'static str, seconds: u64) {
     fake.on(move |machine, cmd| {
-        let is_asked = cmd.line().contains("10.88.0.12") && cmd.line().contains("__shutdown status");
-        ended(0, status).filter(|_| is_asked && machine.clock.as_secs() < seconds)
+        let is_status_query = cmd.line().contains("10.88.0.12") && cmd.line().contains("__shutdown status");
+        exited(0, status).filter(|_| is_status_query && machine.clock.as_secs() < seconds)
     });
 }
 
-/// The time at which a command is first run, once it has been.
+/// Returns a cell that receives the time at which the command is first run.
 fn time_of(fake: &Fake, line: &'static str) -> Arc<OnceLock<u64>> {
     let time = Arc::new(OnceLock::new());
     let seen = time.clone();
@@ -23,18 +24,18 @@ fn time_of(fake: &Fake, line: &'static str) -> Arc<OnceLock<u64>> {
     time
 }
 
-/// The storage of VM 100 is there after this many seconds.
+/// Makes the storage of VM 100 become active after the given number of seconds.
 fn late_storage(fake: &Fake, seconds: u64) {
     fake.on(move |machine, cmd| match (cmd.line().as_str(), machine.clock.as_secs() >= seconds) {
-        ("pvesm status", true) => ended(0, "local dir active 9 9 9 1%\n"),
-        ("pvesm status", false) => ended(0, "local dir inactive 0 0 0 0%\n"),
-        ("qm start 100", false) => ended(255, "storage 'local' is not online"),
+        ("pvesm status", true) => exited(0, "local dir active 9 9 9 1%\n"),
+        ("pvesm status", false) => exited(0, "local dir inactive 0 0 0 0%\n"),
+        ("qm start 100", false) => exited(255, "storage 'local' is not online"),
         _ => None,
     });
 }
 
-/// After a shutdown; HA manages VM 100.
-fn off_with_ha() -> Fake {
+/// Returns a member that has been shut down, with VM 100 managed by HA.
+fn shut_down_with_ha() -> Fake {
     let fake = member();
     with_ha(&fake);
     fake.write(ha::RESOURCES, "vm: 100\n\tstate started\n");
@@ -47,7 +48,7 @@ fn is_armed(fake: &Fake) -> bool {
 }
 
 #[test]
-fn a_guest_waits_for_lower_orders_on_other_nodes() {
+fn guest_waits_for_lower_startup_orders_on_other_nodes() {
     let fake = member();
     fake.write(CT_101, "startup: order=5\n");
     fake.machine().put_guest(200, "qemu", "pve2", "startup: order=3\n");
@@ -62,7 +63,7 @@ fn a_guest_waits_for_lower_orders_on_other_nodes() {
 }
 
 #[test]
-fn a_member_that_is_not_starting_delays_the_others_only_briefly() {
+fn member_that_is_not_starting_delays_the_others_only_briefly() {
     let fake = member();
     fake.machine().put_guest(200, "qemu", "pve2", "startup: order=0\n");
     shut_down(&fake, false);
@@ -70,16 +71,16 @@ fn a_member_that_is_not_starting_delays_the_others_only_briefly() {
     let result = start(&fake, &[]);
     assert!(running(&fake) == [100, 101] && (120..130).contains(&fake.machine().clock.as_secs()));
     assert!(
-        result["warnings"].to_string().contains("on pve2, because its start is not running"),
+        result["warnings"].to_string().contains("on pve2, because it is not starting its guests"),
         "{result:?}"
     );
 }
 
 #[test]
-fn a_member_reports_its_next_order_until_the_startup_delay_is_over() {
+fn member_reports_its_next_order_until_the_startup_delay_expires() {
     let fake = member();
     let next = || {
-        let answer = member::act(&fake.node(), &["status".to_owned(), "0".to_owned()]).unwrap();
+        let answer = member::run_step(&fake.node(), &["status".to_owned(), "0".to_owned()]).unwrap();
         serde_json::from_str::<Value>(&answer).unwrap()["next_order"].clone()
     };
     fake.write(CT_101, "startup: order=2,up=30\n");
@@ -92,13 +93,13 @@ fn a_member_reports_its_next_order_until_the_startup_delay_is_over() {
 }
 
 #[test]
-fn ha_and_later_orders_wait_for_a_late_storage() {
+fn ha_and_later_orders_wait_for_storage_that_comes_up_late() {
     for seconds in [300, 1500] {
-        let fake = off_with_ha();
+        let fake = shut_down_with_ha();
         late_storage(&fake, seconds);
         let (later, armed) =
             (time_of(&fake, "pct start 101"), time_of(&fake, "ha-manager crm-command arm-ha"));
-        assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests are started");
+        assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests have been started");
         assert!(armed.get() >= Some(&seconds) && running(&fake).len() == 2, "{armed:?}");
         assert!((seconds.min(600)..620).contains(later.get().unwrap()), "{later:?}");
     }
@@ -114,7 +115,7 @@ fn ha_waits_for_the_ha_guests_of_other_members() {
     let result = start(&fake, &[]);
     assert_eq!(
         result["msg"],
-        "pve1 has started 100, 101; HA stays disarmed until the HA guests of pve2 run or are skipped"
+        "pve1 has started 100, 101; HA stays disarmed until the HA guests of pve2 are running or have been skipped"
     );
     assert!(!is_armed(&fake));
     fake.node().sleep(Duration::from_secs(100));
@@ -123,7 +124,7 @@ fn ha_waits_for_the_ha_guests_of_other_members() {
 }
 
 #[test]
-fn ha_waits_for_the_storage_of_an_offline_members_guests() {
+fn ha_waits_for_the_storage_of_guests_on_an_offline_member() {
     let fake = member();
     with_ha(&fake);
     fake.write("/etc/pve/storage.cfg", "nfs: nas\n\tserver 10.0.0.9\n");
@@ -137,10 +138,10 @@ fn ha_waits_for_the_storage_of_an_offline_members_guests() {
 }
 
 #[test]
-fn after_an_hour_ha_is_armed_without_the_guest_and_a_later_start_brings_it_back() {
-    let fake = off_with_ha();
+fn ha_is_armed_without_a_failed_guest_after_an_hour_and_a_later_run_starts_it() {
+    let fake = shut_down_with_ha();
     late_storage(&fake, 5000);
-    assert!(start::at_boot(&fake.node()).unwrap().contains("vm:100 has the state stopped now"));
+    assert!(start::at_boot(&fake.node()).unwrap().contains("vm:100 is now in the state \"stopped\""));
     assert_in_order(&fake, &["set vm:100 --state stopped", " arm-ha"]);
     fake.node().sleep(Duration::from_secs(2000));
     assert_eq!(start(&fake, &[])["started"], json!([100]));
@@ -151,15 +152,15 @@ fn after_an_hour_ha_is_armed_without_the_guest_and_a_later_start_brings_it_back(
 }
 
 #[test]
-fn a_skipped_ha_guest_stays_off() {
-    let fake = off_with_ha();
+fn skipped_ha_guest_stays_stopped() {
+    let fake = shut_down_with_ha();
     assert_eq!(start(&fake, &["100"])["started"], json!([101]));
     assert_in_order(&fake, &["set vm:100 --state stopped", " arm-ha"]);
 }
 
 #[test]
-fn a_guest_that_ha_has_moved_and_given_up_is_not_reported_as_started() {
-    let fake = off_with_ha();
+fn guest_that_ha_moved_and_failed_to_start_is_not_reported_as_started() {
+    let fake = shut_down_with_ha();
     fake.write(STATUS, r#"{"service_status": {"vm:100": {"node": "pve2", "state": "error"}}}"#);
     fake.machine().put_guest(100, "qemu", "pve2", "");
     fake.machine().guests.unstartable_elsewhere.push(100);
@@ -170,18 +171,18 @@ fn a_guest_that_ha_has_moved_and_given_up_is_not_reported_as_started() {
 }
 
 #[test]
-fn a_guest_that_stops_again_fails_the_start() {
+fn start_fails_if_a_guest_stops_again() {
     let fake = member();
     shut_down(&fake, false);
     fake.on(|machine, cmd| {
         machine.guests.running.retain(|vmid| *vmid != 100 || cmd.line() != "pct start 101");
         None
     });
-    assert!(start(&fake, &[])["msg"].to_string().contains("VM 100 is not running: it has stopped again"));
+    assert!(start(&fake, &[])["msg"].to_string().contains("VM 100 is not running: it stopped again"));
 }
 
 #[test]
-fn a_backup_lock_is_removed_unless_a_backup_runs_whose_paused_vm_is_then_resumed() {
+fn stale_backup_lock_is_removed_and_a_vm_paused_by_a_running_backup_is_resumed() {
     for is_backup_running in [false, true] {
         let fake = member();
         shut_down(&fake, false);
@@ -199,7 +200,7 @@ fn a_backup_lock_is_removed_unless_a_backup_runs_whose_paused_vm_is_then_resumed
 }
 
 #[test]
-fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_change_more() {
+fn sdn_configuration_is_loaded_before_guests_start_unless_a_reload_has_side_effects() {
     const FILE: &str =
         "iface vmbr0 inet static\n\taddress 10.88.0.11/24\nsource /etc/network/interfaces.d/*\n";
     let moved = FILE.replace(".11", ".99");
@@ -224,7 +225,7 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
             (cmd.line() == "pvesh set /nodes/pve1/network")
                 .then(|| machine.write("/etc/network/interfaces.d/sdn", "#version:7\n"))?;
             machine.write("/sys/class/net/vn1/flags", "0x1003\n");
-            ended(0, "")
+            exited(0, "")
         });
         let result = start(&fake, &[]);
         match obstacle {
@@ -232,8 +233,8 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
                 assert!(!result.contains_key("warnings"), "{result:?}");
                 assert_in_order(&fake, &["/nodes/pve1/network", "start 100"]);
             }
-            Some(words) => {
-                assert!(result["warnings"].to_string().contains(words), "{words}: {result:?}");
+            Some(fragment) => {
+                assert!(result["warnings"].to_string().contains(fragment), "{fragment}: {result:?}");
                 assert!(!fake.path("/sys/class/net/vn1").exists());
             }
         }
@@ -241,10 +242,10 @@ fn the_sdn_configuration_is_loaded_before_the_guests_unless_a_reload_would_chang
 }
 
 #[test]
-fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
+fn without_wait_the_boot_unit_starts_the_selected_guests() {
     let fake = member();
     shut_down(&fake, false);
-    // As after a boot, while the unit waits for other members.
+    // This is the state after a boot, while the unit is waiting for other members.
     fake.machine().start("sddc-pve-start.service");
     let args = json!({"cluster_name": "oracle", "skip": ["101"], "wait": false});
     assert_eq!(
@@ -256,7 +257,7 @@ fn without_waiting_the_nodes_own_unit_starts_the_chosen_guests() {
     assert_eq!(running(&fake), [100]);
     assert_eq!(
         start(&fake, &["100"])["warnings"],
-        json!(["guest 100 was to stay off, but is running already"])
+        json!(["guest 100 was to be skipped but is already running"])
     );
 }
 
@@ -266,6 +267,6 @@ fn warnings_of_the_start_at_boot_are_shown_once() {
     shut_down(&fake, false);
     fake.write(VM_100, "lock: backup\n");
     start::at_boot(&fake.node()).unwrap();
-    assert_eq!(start(&fake, &[])["warnings"], json!(["a left-over backup lock was removed from VM 100"]));
+    assert_eq!(start(&fake, &[])["warnings"], json!(["a stale backup lock was removed from VM 100"]));
     assert!(!start(&fake, &[]).contains_key("warnings"));
 }

@@ -1,4 +1,4 @@
-//! A restored cluster is released only as far as that is safe.
+//! Tests that a restored cluster is released only as far as is safe.
 
 use super::*;
 
@@ -7,7 +7,8 @@ const REPLICATION: &str = "/etc/pve/replication.cfg";
 const DISABLED: &str = "local: 100-0\n\ttarget pve2\n\tdisable 1\n\n";
 const COPY: &str = "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
 
-/// pve1 after a restore. HA is to manage VM 100, which is replicated to pve2. VM 102 has lost its disk.
+/// Returns pve1 after a restore. VM 100 has a held HA resource and is replicated to pve2. The disk of VM 102 is
+/// missing.
 fn restored(zfs_on_pve2: String) -> Fake {
     let fake = member();
     fake.machine().guests.running.clear();
@@ -22,8 +23,8 @@ fn restored(zfs_on_pve2: String) -> Fake {
     let content = r#"[{"volid": "local:100/vm-100-disk-0.raw"}]"#;
     fake.answer("pvesh get /nodes/pve1/storage/local/content --output-format json", 0, content);
     fake.on(move |_, cmd| match cmd.program.as_str() {
-        "zfs" => ended(0, COPY),
-        _ => ended(if zfs_on_pve2 == "no zfs" { 127 } else { 0 }, &zfs_on_pve2)
+        "zfs" => exited(0, COPY),
+        _ => exited(if zfs_on_pve2 == "no zfs" { 127 } else { 0 }, &zfs_on_pve2)
             .filter(|_| cmd.line().contains(" zfs list ")),
     });
     fake
@@ -32,7 +33,7 @@ fn restored(zfs_on_pve2: String) -> Fake {
 #[test]
 fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
     let (newer, unknown) = (Some("pve2 has a newer copy"), Some("100-0 of VM 100 stays disabled"));
-    for (there, warning) in [
+    for (remote_datasets, warning) in [
         (format!("{COPY}tank/vm-1000-disk-0\t9\nbackup/vm-100-disk-0\t9\n"), None),
         (COPY.replace("\t0", "\t4096"), newer),
         (format!("{COPY}tank/vm-100-disk-0@before-upgrade\t0\n"), newer),
@@ -41,27 +42,27 @@ fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
         (String::new(), unknown),
         ("no zfs".to_owned(), unknown),
     ] {
-        let fake = restored(there.clone());
+        let fake = restored(remote_datasets.clone());
         let warnings = start(&fake, &[])["warnings"].to_string();
         assert!(
-            warning.map_or(!warnings.contains("100-0"), |words| warnings.contains(words)),
-            "{there}: {warnings}"
+            warning.map_or(!warnings.contains("100-0"), |fragment| warnings.contains(fragment)),
+            "{remote_datasets}: {warnings}"
         );
-        assert_eq!(fake.machine().read(REPLICATION) == DISABLED, warning.is_some(), "{there}");
-        assert_eq!(running(&fake).is_empty(), warning == newer, "{there}");
+        assert_eq!(fake.machine().read(REPLICATION) == DISABLED, warning.is_some(), "{remote_datasets}");
+        assert_eq!(running(&fake).is_empty(), warning == newer, "{remote_datasets}");
         let is_stopped = fake.machine().read(ha::RESOURCES).starts_with("vm: 100\n\tstate stopped");
-        assert_eq!(is_stopped, warning == newer, "{there}");
+        assert_eq!(is_stopped, warning == newer, "{remote_datasets}");
     }
 }
 
 #[test]
-fn jobs_and_ha_are_released_with_the_last_member_and_keep_what_was_added_since() {
+fn last_member_releases_jobs_and_ha_and_keeps_entries_added_since_the_restore() {
     let fake = restored(COPY.to_owned());
     fake.write("/etc/pve/jobs.cfg", "vzdump: added\n\tall 1\n");
     let mut is_first = true;
     fake.on(move |_, cmd| {
-        let is_asked = cmd.line().contains("10.88.0.13") && cmd.line().contains("__shutdown status");
-        ended(0, r#"{"awaits_user":true}"#).filter(|_| is_asked && std::mem::take(&mut is_first))
+        let is_status_query = cmd.line().contains("10.88.0.13") && cmd.line().contains("__shutdown status");
+        exited(0, r#"{"awaits_user":true}"#).filter(|_| is_status_query && std::mem::take(&mut is_first))
     });
     assert!(
         start(&fake, &[])["msg"].to_string().contains("stay held back until sddc.pve.start has run on pve3")
@@ -79,15 +80,15 @@ fn jobs_and_ha_are_released_with_the_last_member_and_keep_what_was_added_since()
 }
 
 #[test]
-fn a_release_that_is_killed_anywhere_never_starts_the_older_copy() {
+fn release_killed_at_any_point_never_starts_the_older_copy() {
     for number in 1.. {
         let fake = restored(COPY.replace("\t0", "\t4096"));
         let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
         let has_ended = killed_at(&fake, number, |node| run_module(pve_start::run, node, &call)).is_some();
         let result = start(&fake, &[]);
-        assert!(result.contains_key("changed") && running(&fake).is_empty(), "at {number}: {result:?}");
-        assert_eq!(fake.machine().read(REPLICATION), DISABLED, "at {number}");
-        assert_eq!(fake.machine().read(ha::RESOURCES).matches("state stopped").count(), 2, "at {number}");
+        assert!(result.contains_key("changed") && running(&fake).is_empty(), "killed at {number}: {result:?}");
+        assert_eq!(fake.machine().read(REPLICATION), DISABLED, "killed at {number}");
+        assert_eq!(fake.machine().read(ha::RESOURCES).matches("state stopped").count(), 2, "killed at {number}");
         if has_ended {
             assert!(number > 5, "{number}");
             break;
@@ -96,15 +97,15 @@ fn a_release_that_is_killed_anywhere_never_starts_the_older_copy() {
 }
 
 #[test]
-fn copies_are_compared_whatever_became_of_the_job() {
+fn replicas_are_checked_even_if_the_job_is_disabled_reversed_or_missing() {
     let reversed = "local: 100-0\n\ttarget pve1\n\tsource pve3\n\tdisable 1\n";
-    for (jobs, there, warning) in [
+    for (jobs, remote_datasets, warning) in [
         (DISABLED, COPY.replace("\t0", "\t4096"), "pve2 has a newer copy"),
         (DISABLED, COPY.to_owned(), ""),
         (reversed, COPY.replace("\t0", "\t4096"), "pve3 has a newer copy"),
-        ("", COPY.to_owned(), "guest 100 was replicated by a job that the archive does not have"),
+        ("", COPY.to_owned(), "guest 100 was replicated by a job that is not in the archive"),
     ] {
-        let fake = restored(there);
+        let fake = restored(remote_datasets);
         fake.node().remove(&format!("{HELD}/held-replication/100-0")).unwrap();
         fake.write(REPLICATION, jobs);
         let result = start(&fake, &[]);
@@ -114,7 +115,7 @@ fn copies_are_compared_whatever_became_of_the_job() {
 }
 
 #[test]
-fn a_cluster_is_not_released_while_a_member_is_offline() {
+fn cluster_is_not_released_while_a_member_is_offline() {
     let fake = restored(COPY.to_owned());
     fake.machine().online = Some(["pve2".to_owned()].into());
     assert!(start(&fake, &[])["msg"].to_string().contains("until sddc.pve.start has run on pve3"));
@@ -122,12 +123,12 @@ fn a_cluster_is_not_released_while_a_member_is_offline() {
 }
 
 #[test]
-fn a_guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
+fn guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
     let config = |onboot: u8| {
         format!("#onboot: 1\nonboot: {onboot}\nscsi0: local:100/vm-100-disk-0.raw\n\n[before]\nonboot: 1\n")
     };
-    for (there, onboot) in [(COPY.to_owned(), 1), (COPY.replace("\t0", "\t4096"), 0)] {
-        let fake = restored(there);
+    for (remote_datasets, onboot) in [(COPY.to_owned(), 1), (COPY.replace("\t0", "\t4096"), 0)] {
+        let fake = restored(remote_datasets);
         fake.write(VM_100, config(1));
         let result = start(&fake, &[]);
         assert_eq!(fake.machine().read(VM_100), config(onboot), "{result:?}");
@@ -135,7 +136,7 @@ fn a_guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
     }
 }
 
-/// pve1 after `reinstate`. HA still has VM 100 on it, whose storage is not active.
+/// Returns pve1 after `reinstate`. HA still places VM 100 on this node, but its storage is not active.
 fn reinstated() -> Fake {
     let fake = member();
     fake.machine().guests.running.clear();
@@ -152,7 +153,7 @@ fn has_started_lrm(fake: &Fake) -> bool {
 }
 
 #[test]
-fn the_lrm_of_a_reinstalled_node_starts_only_when_its_guests_have_their_storage() {
+fn lrm_of_a_reinstalled_node_starts_only_when_its_guests_have_their_storage() {
     let fake = reinstated();
     let message = start(&fake, &[])["msg"].to_string();
     assert!(
@@ -168,7 +169,7 @@ fn the_lrm_of_a_reinstalled_node_starts_only_when_its_guests_have_their_storage(
 }
 
 #[test]
-fn a_skipped_ha_guest_is_stopped_before_the_lrm_starts() {
+fn skipped_ha_guest_is_set_to_stopped_before_the_lrm_starts() {
     let fake = reinstated();
     let result = start(&fake, &["100"]);
     assert!(!is_holding(&fake.node()), "{result:?}");

@@ -1,20 +1,20 @@
-//! Guests get every chance to shut down cleanly, in their order across all nodes.
+//! Tests that guests are given every chance to shut down cleanly, in their startup order across all nodes.
 
 use super::*;
 
-/// VM 100 is off this many seconds after it was first asked.
+/// Makes VM 100 stop the given number of seconds after its first shutdown request.
 fn slow_vm(fake: &Fake, seconds: u64) {
     let mut off = None;
     fake.on(move |machine, cmd| {
-        let is_asked = cmd.line().starts_with("qm shutdown 100 ");
-        if is_asked {
+        let is_request = cmd.line().starts_with("qm shutdown 100 ");
+        if is_request {
             let off = *off.get_or_insert(machine.clock + Duration::from_secs(seconds));
             machine.clock =
                 off.min(machine.clock + Duration::from_secs(cmd.args[3].parse().unwrap())).max(machine.clock);
         }
         let is_off = off.is_some_and(|off| machine.clock >= off);
         machine.guests.running.retain(|vmid| *vmid != 100 || !is_off);
-        ended(if is_off { 0 } else { 255 }, "").filter(|_| is_asked)
+        exited(if is_off { 0 } else { 255 }, "").filter(|_| is_request)
     });
 }
 
@@ -48,19 +48,19 @@ fn locked_guests_are_reported_beforehand_and_shut_down_cleanly() {
 }
 
 #[test]
-fn a_paused_vm_is_resumed_and_shut_down() {
+fn paused_vm_is_resumed_and_shut_down() {
     let fake = member();
     fake.machine().guests.paused.push(100);
     let result = shut_down(&fake, false);
     assert_eq!(
         result["warnings"],
-        json!(["pve1: VM 100 was paused, and was resumed so that it could shut down"])
+        json!(["pve1: VM 100 was paused and has been resumed so that it can shut down"])
     );
     assert!(running(&fake).is_empty() && !was_forced(&fake));
 }
 
 #[test]
-fn many_orders_do_not_cut_a_slow_guest_short() {
+fn slow_guest_is_not_stopped_forcibly_when_there_are_many_startup_orders() {
     let fake = member();
     fake.write(VM_100, "");
     for order in 1..=10 {
@@ -72,10 +72,10 @@ fn many_orders_do_not_cut_a_slow_guest_short() {
 }
 
 #[test]
-fn force_is_used_only_at_the_deadline_and_its_cause_is_reported() {
+fn guests_are_stopped_forcibly_only_at_the_deadline_and_the_cause_is_reported() {
     let (slow, refusing) = (member(), member());
     slow_vm(&slow, 9999);
-    refusing.on(|_, cmd| ended(255, "hookscript error").filter(|_| cmd.line().starts_with("qm shutdown")));
+    refusing.on(|_, cmd| exited(255, "hookscript error").filter(|_| cmd.line().starts_with("qm shutdown")));
     for (fake, cause) in
         [(slow, "did not shut down in time"), (refusing, "refused to shut down (hookscript error)")]
     {
@@ -83,13 +83,13 @@ fn force_is_used_only_at_the_deadline_and_its_cause_is_reported() {
         assert!(running(&fake).is_empty() && (535..560).contains(&fake.machine().clock.as_secs()), "{cause}");
         assert_eq!(
             warnings,
-            json!([format!("pve1: VM 100 {cause}, and was stopped by force at the deadline")])
+            json!([format!("pve1: VM 100 {cause} and was stopped forcibly at the deadline")])
         );
     }
 }
 
 #[test]
-fn the_scheduler_stops_before_the_guests_and_starts_after_them() {
+fn scheduler_stops_before_the_guests_and_starts_after_them() {
     let fake = member();
     shut_down(&fake, false);
     assert!(!fake.machine().is_active("pvescheduler.service"));
@@ -107,11 +107,11 @@ fn the_scheduler_stops_before_the_guests_and_starts_after_them() {
 }
 
 #[test]
-fn guests_shut_down_in_their_order_across_nodes() {
+fn guests_shut_down_in_startup_order_across_nodes() {
     let fake = member();
     fake.write(CT_101, "startup: order=9\n");
     fake.on(|_, cmd| {
-        ended(0, "startup orders: 5")
+        exited(0, "startup orders: 5")
             .filter(|_| cmd.line().contains("10.88.0.12") && cmd.line().contains(" record "))
     });
     shut_down(&fake, false);
@@ -131,12 +131,12 @@ fn on_battery_the_leader_powers_off_last() {
 }
 
 #[test]
-fn a_second_shutdown_keeps_the_guests_that_the_start_is_still_trying() {
+fn second_shutdown_keeps_the_guests_that_the_start_is_still_retrying() {
     let fake = member();
     shut_down(&fake, false);
     let mut is_first = true;
     fake.on(move |_, cmd| {
-        ended(255, "no storage").filter(|_| cmd.line() == "qm start 100" && std::mem::take(&mut is_first))
+        exited(255, "no storage").filter(|_| cmd.line() == "qm start 100" && std::mem::take(&mut is_first))
     });
     assert_eq!(start(&fake, &[])["failed"], true);
     shut_down(&fake, true);
@@ -144,11 +144,11 @@ fn a_second_shutdown_keeps_the_guests_that_the_start_is_still_trying() {
 }
 
 #[test]
-fn no_guest_is_shut_down_between_a_failed_record_and_the_next() {
+fn no_guest_is_shut_down_before_a_failed_recording_is_retried() {
     let fake = member();
     let mut is_first = true;
     fake.on(move |_, cmd| {
-        ended(1, "").filter(|_| {
+        exited(1, "").filter(|_| {
             cmd.line() == "systemctl enable sddc-pve-start.service" && std::mem::take(&mut is_first)
         })
     });
