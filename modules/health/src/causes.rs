@@ -1,5 +1,5 @@
-//! Which findings follow from which. Of all that the nodes of a cluster found, each cause is one problem, with those who see it and
-//! what follows from it. Pure; what a check looks at is for the check to know.
+//! Root cause analysis. Groups the findings of all nodes so that each cause is reported as one problem, together with
+//! the nodes that see it and its consequences. This module is pure: only the checks inspect the nodes.
 
 mod links;
 mod text;
@@ -13,74 +13,74 @@ use serde::Serialize;
 
 pub use text::lines;
 
-/// A node as somebody has looked at it.
+/// The result of inspecting one node.
 #[derive(Clone, Debug, Default)]
-pub struct Observed {
-    /// Its name.
+pub struct NodeObservation {
+    /// The node name.
     pub node: String,
-    /// What is known of it; `None` where it did not answer.
+    /// The node's facts, or `None` if it did not respond.
     pub facts: Option<NodeFacts>,
-    /// What it found.
+    /// The results of the checks on this node.
     pub checks: Vec<Finding>,
-    /// Why it did not answer.
-    pub silence: String,
+    /// The reason why the node did not respond.
+    pub connection_error: String,
 }
 
-/// Something that is wrong, reported once.
+/// A problem in the cluster. It is reported once, however many nodes see it.
 #[derive(Clone, Debug, Serialize, PartialEq, Eq)]
 pub struct Problem {
-    /// The check that found it, or one of [`CHECKS`].
+    /// The ID of the check that found the problem. This may be one of [`CHECKS`].
     pub id: String,
-    /// How much it weighs.
+    /// How serious the problem is.
     pub severity: Severity,
-    /// What is wrong.
+    /// A description of the problem.
     pub finding: String,
-    /// What to do about it.
+    /// The suggested remedy.
     pub hint: String,
-    /// The nodes that see it.
+    /// The nodes that reported the problem.
     pub seen_by: Vec<String>,
-    /// What is only wrong because of this.
+    /// The problems that are only consequences of this one.
     pub follows: Vec<Problem>,
-    /// The nodes that it comes from.
+    /// The nodes that the problem is attributed to.
     #[serde(skip)]
     about: BTreeSet<String>,
 }
 
-/// A node does not answer, and the cluster does not have it either.
-const OFF: &str = "node-off";
-/// A node does not answer, but is in the membership.
-const UNREACHED: &str = "node-unreachable";
-/// A node answers, and its checks did not come to an end, or not to rest.
-pub const UNPROVEN: &str = "not-proven";
-/// What is found here, and by no check of one node.
+/// Check ID for a node that does not respond and that no member sees online.
+const NODE_OFF: &str = "node-off";
+/// Check ID for a node that does not respond but is in the corosync membership.
+const NODE_UNREACHABLE: &str = "node-unreachable";
+/// Check ID for a node that responds, but whose checks did not finish or did not keep passing for long enough.
+pub const NOT_VERIFIED: &str = "not-proven";
+/// The checks that are evaluated here because no single node can run them.
 pub const CHECKS: &[Check] = &[
     Check::error(
-        OFF,
+        NODE_OFF,
         "No node is down. A node counts as down if it does not respond and no member sees it online.",
         "Power the node on. If it is already on, read `journalctl -b -p err` on its console.",
         (),
     ),
     Check::error(
-        UNREACHED,
+        NODE_UNREACHABLE,
         "The controller can reach every node that the members see online.",
         "Try to log in with SSH from the controller, and check the address, user and host key.",
         (),
     ),
     Check::error(
-        UNPROVEN,
+        NOT_VERIFIED,
         "The checks finished on every node, and the cluster stayed healthy for the required time.",
         "Run `check` again. If the nodes are slow, increase `pve_check_timeout`.",
         (),
     ),
 ];
 
-/// The state of a node that does not answer, and that the cluster does not list.
-const LEFT_OUT: &str = "left out";
+/// Temporary marker for a node that does not respond and is not in the cluster's node list.
+const UNLISTED: &str = "left out";
 
-/// Causes come before what may follow from them.
-const ORDER: [&str; 16] = [
-    OFF,
-    UNREACHED,
+/// Check IDs, ordered so that each cause precedes its possible consequences.
+const CAUSAL_ORDER: [&str; 16] = [
+    NODE_OFF,
+    NODE_UNREACHABLE,
     "in-cluster",
     "services-enabled",
     "config-current",
@@ -97,8 +97,8 @@ const ORDER: [&str; 16] = [
     "ceph-copies",
 ];
 
-/// Checks that can't pass on a member without quorum, since they need others or write to `/etc/pve`.
-const OF_QUORUM: [&str; 7] = [
+/// Checks that cannot pass on a member without quorum, because they need other members or write to `/etc/pve`.
+const REQUIRE_QUORUM: [&str; 7] = [
     "members-complete",
     "pmxcfs-writable",
     "replicated",
@@ -108,27 +108,29 @@ const OF_QUORUM: [&str; 7] = [
     "ha-links",
 ];
 
-/// Checks that need no `/etc/pve`.
-const OF_THE_MACHINE: [&str; 4] = ["time-synchronised", "clocks-agree", "no-remnants", "guests-released"];
+/// Checks that do not depend on `/etc/pve`.
+const INDEPENDENT_OF_PMXCFS: [&str; 4] = ["time-synchronised", "clocks-agree", "no-remnants", "guests-released"];
 
-/// What stops guests, and is reported whatever was accepted before: more may have failed since.
-const GRAVE: [&str; 2] = ["quorate", "ceph-data"];
+/// Checks whose failure stops guests. They are reported even if their cause is ignored, because more may have failed
+/// since the administrator chose to ignore it.
+const CRITICAL: [&str; 2] = ["quorate", "ceph-data"];
 
-/// What is wrong, causes only, the gravest first. Checks with these ids are accepted, with what follows from them unless that is grave.
-pub fn problems(observed: &[Observed], ignore: &[String]) -> Vec<Problem> {
-    let mut found = silent(observed);
+/// Returns the root causes, errors first. Checks whose IDs are in `ignore` are omitted, and so are their consequences
+/// unless those are critical.
+pub fn problems(observed: &[NodeObservation], ignore: &[String]) -> Vec<Problem> {
+    let mut found = unresponsive_nodes(observed);
     for node in observed {
-        // What was accepted is still the cause of other findings.
-        let is_there = |check: &&Finding| check.is_unmet() || check.status == Status::Ignored;
-        for check in node.checks.iter().filter(is_there) {
-            add(&mut found, &node.node, check);
+        // An ignored finding can still be the cause of other findings.
+        let is_failing = |check: &&Finding| check.is_unmet() || check.status == Status::Ignored;
+        for check in node.checks.iter().filter(is_failing) {
+            add_finding(&mut found, &node.node, check);
         }
     }
     links::merge(&mut found, observed);
     for problem in found.iter_mut().filter(|problem| problem.id == "in-cluster") {
         advise_reinstating(problem, observed);
     }
-    found.sort_by_key(|problem| ORDER.iter().position(|id| *id == problem.id).unwrap_or(ORDER.len()));
+    found.sort_by_key(|problem| CAUSAL_ORDER.iter().position(|id| *id == problem.id).unwrap_or(CAUSAL_ORDER.len()));
     let mut causes: Vec<Problem> = Vec::new();
     for problem in found {
         let explains = |cause: &&mut Problem| {
@@ -140,19 +142,19 @@ pub fn problems(observed: &[Observed], ignore: &[String]) -> Vec<Problem> {
             None => causes.push(problem),
         }
     }
-    let is_accepted = |problem: &Problem| ignore.contains(&problem.id);
+    let is_ignored = |problem: &Problem| ignore.contains(&problem.id);
     for cause in &mut causes {
-        cause.follows.retain(|effect| !is_accepted(effect));
+        cause.follows.retain(|effect| !is_ignored(effect));
     }
-    let (accepted, mut causes): (Vec<_>, Vec<_>) = causes.into_iter().partition(is_accepted);
-    let follows = accepted.into_iter().flat_map(|cause| cause.follows);
-    causes.extend(follows.filter(|effect| GRAVE.contains(&effect.id.as_str())));
+    let (ignored, mut causes): (Vec<_>, Vec<_>) = causes.into_iter().partition(is_ignored);
+    let follows = ignored.into_iter().flat_map(|cause| cause.follows);
+    causes.extend(follows.filter(|effect| CRITICAL.contains(&effect.id.as_str())));
     causes.sort_by_key(|cause| cause.severity != Severity::Error);
     causes
 }
 
-/// The same finding of several nodes is one.
-fn add(found: &mut Vec<Problem>, node: &str, check: &Finding) {
+/// Records a finding. Identical findings from several nodes are merged into one problem.
+fn add_finding(found: &mut Vec<Problem>, node: &str, check: &Finding) {
     let is_same = |known: &&mut Problem| known.id == check.id && known.finding == check.finding;
     match found.iter_mut().find(is_same) {
         Some(known) if known.seen_by.iter().any(|name| name == node) => {}
@@ -169,8 +171,9 @@ fn add(found: &mut Vec<Problem>, node: &str, check: &Finding) {
     }
 }
 
-/// A reinstalled member looks like a new node to itself. Only the other members know that it has been one of them.
-fn advise_reinstating(problem: &mut Problem, observed: &[Observed]) {
+/// Replaces the remedy for reinstalled members. Such a node cannot tell that it is not new: only the other members have
+/// a record of it.
+fn advise_reinstating(problem: &mut Problem, observed: &[NodeObservation]) {
     let facts = || observed.iter().filter_map(|node| node.facts.as_ref());
     let is_fresh = |name: &str| {
         facts().any(|own| {
@@ -189,26 +192,27 @@ fn advise_reinstating(problem: &mut Problem, observed: &[Observed]) {
     }
     let names = reinstalled.join(",");
     problem.hint = format!(
-        "the cluster still lists {names}: after a reinstallation, run sddc.pve.reinstate -e pve_reinstate={names}"
+        "the cluster's node list still contains {names}: after a reinstallation, run sddc.pve.reinstate -e \
+         pve_reinstate={names}"
     );
     if !others.is_empty() {
         problem.hint.push_str(&format!("; then join {} with sddc.pve.site", others.join(", ")));
     }
 }
 
-/// Nodes that did not answer: one problem for all that are silent in the same way.
-fn silent(observed: &[Observed]) -> Vec<Problem> {
+/// Returns the problems for nodes that did not respond. Nodes that failed in the same way share one problem.
+fn unresponsive_nodes(observed: &[NodeObservation]) -> Vec<Problem> {
     let mut found: Vec<Problem> = Vec::new();
     for node in observed.iter().filter(|node| node.facts.is_none()) {
-        let online = witnesses(observed, &node.node, true);
+        let online = members_reporting(observed, &node.node, true);
         let (id, seen_by) = match online.is_empty() {
-            true => (OFF, witnesses(observed, &node.node, false)),
-            false => (UNREACHED, online),
+            true => (NODE_OFF, members_reporting(observed, &node.node, false)),
+            false => (NODE_UNREACHABLE, online),
         };
-        // ssh says last what went wrong.
-        let reason = node.silence.trim().lines().last().unwrap_or_default();
+        // `ssh` prints the actual error last.
+        let reason = node.connection_error.trim().lines().last().unwrap_or_default();
         let reason = reason.rsplit(": ").next().unwrap_or_default().trim();
-        let state = if is_left_out(observed, &node.node) { LEFT_OUT } else { "" };
+        let state = if is_unlisted(observed, &node.node) { UNLISTED } else { "" };
         match found
             .iter_mut()
             .find(|known| (&*known.id, &*known.hint, &*known.finding) == (id, reason, state))
@@ -236,19 +240,19 @@ fn silent(observed: &[Observed]) -> Vec<Problem> {
             reason => format!(": {reason}"),
         };
         (problem.finding, problem.hint) = match problem.id.as_str() {
-            _ if problem.finding == LEFT_OUT => (
-                format!("{names} {is} in the inventory and not in the cluster, and can't be reached{reason}"),
-                "remove former nodes from the inventory; switch on new ones, and run sddc.pve.site"
+            _ if problem.finding == UNLISTED => (
+                format!("{names} {is} in the inventory but not in the cluster, and cannot be reached{reason}"),
+                "remove former nodes from the inventory; power on new nodes and run sddc.pve.site"
                     .to_owned(),
             ),
-            OFF => (
-                format!("{names} {is} off, or cut off from the network{reason}"),
-                "switch on what is off; where it is on, \"journalctl -b -p err\" at its console says more"
+            NODE_OFF => (
+                format!("{names} {is} powered off or disconnected from the network{reason}"),
+                "power on any node that is off; otherwise read \"journalctl -b -p err\" on its console"
                     .to_owned(),
             ),
             _ => (
-                format!("{names} {is} in the cluster, but the controller can't log in{reason}"),
-                "see what ssh says from the controller: address, user, host key and sshd".to_owned(),
+                format!("{names} {is} in the cluster, but the controller cannot log in{reason}"),
+                "try to log in with SSH from the controller, and check the address, user, host key and sshd".to_owned(),
             ),
         };
         problem.seen_by.sort();
@@ -257,33 +261,34 @@ fn silent(observed: &[Observed]) -> Vec<Problem> {
     found
 }
 
-/// Whether members report who is in their cluster, and none of them lists this node.
-fn is_left_out(observed: &[Observed], name: &str) -> bool {
+/// Returns whether at least one member reports a node list, and no such list contains this node.
+fn is_unlisted(observed: &[NodeObservation], name: &str) -> bool {
     let clusters = || observed.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
-    clusters().next().is_some() && !clusters().any(|one| one.nodes.iter().any(|listed| listed.name == name))
+    clusters().next().is_some() && !clusters().any(|cluster| cluster.nodes.iter().any(|listed| listed.name == name))
 }
 
-/// Members that have a node in the membership, or do not.
-fn witnesses(observed: &[Observed], name: &str, is_online: bool) -> Vec<String> {
-    let says_so = |other: &&Observed| {
+/// Returns the members that see the node `name` as online, or as offline if `is_online` is false.
+fn members_reporting(observed: &[NodeObservation], name: &str, is_online: bool) -> Vec<String> {
+    let reports_state = |other: &&NodeObservation| {
         let cluster = other.facts.as_ref().and_then(|facts| facts.cluster.as_ref());
         let mut listed = cluster.into_iter().flat_map(|cluster| &cluster.nodes);
         listed.any(|listed| listed.name == name && listed.online == Some(is_online))
     };
-    observed.iter().filter(says_so).map(|other| other.node.clone()).collect()
+    observed.iter().filter(reports_state).map(|other| other.node.clone()).collect()
 }
 
-/// Whether there would be no such effect without this cause.
-fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
-    let of = |names: &[String]| names.iter().all(|name| cause.seen_by.contains(name));
-    let is_there = of(&effect.seen_by);
-    // Of several nodes that are off, each is a cause of its own; what comes from all of them is reported with the first.
-    let blames = |is_guilty: &dyn Fn(&String) -> bool| {
+/// Returns whether `effect` is a consequence of `cause`.
+fn is_cause(cause: &Problem, effect: &Problem, observed: &[NodeObservation]) -> bool {
+    let all_see_cause = |names: &[String]| names.iter().all(|name| cause.seen_by.contains(name));
+    let is_colocated = all_see_cause(&effect.seen_by);
+    // If several nodes are down, each can be a separate cause. An effect that involves all of them is reported with the
+    // first.
+    let is_attributed = |is_suspect: &dyn Fn(&String) -> bool| {
         effect.about.iter().any(|name| cause.about.contains(name) || cause.seen_by.contains(name))
-            && effect.about.iter().all(is_guilty)
+            && effect.about.iter().all(is_suspect)
     };
-    let is_silent = |name: &String| observed.iter().any(|node| node.node == *name && node.facts.is_none());
-    let is_silent_or_own = |name: &String| is_silent(name) || cause.seen_by.contains(name);
+    let is_unresponsive = |name: &String| observed.iter().any(|node| node.node == *name && node.facts.is_none());
+    let is_unresponsive_or_reporter = |name: &String| is_unresponsive(name) || cause.seen_by.contains(name);
     let is_down = |unit: &str| {
         let facts = observed
             .iter()
@@ -292,27 +297,27 @@ fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
         facts.filter_map(|facts| facts.services.get(unit)).any(|service| !service.is_active())
     };
     match cause.id.as_str() {
-        OFF => blames(&is_silent),
-        UNREACHED => {
-            ["views-complete", "migration-login"].contains(&effect.id.as_str()) && blames(&is_silent)
+        NODE_OFF => is_attributed(&is_unresponsive),
+        NODE_UNREACHABLE => {
+            ["views-complete", "migration-login"].contains(&effect.id.as_str()) && is_attributed(&is_unresponsive)
         }
         "services-enabled" if is_down("pve-cluster") => {
-            blames(&is_silent_or_own) || is_there && !OF_THE_MACHINE.contains(&effect.id.as_str())
+            is_attributed(&is_unresponsive_or_reporter) || is_colocated && !INDEPENDENT_OF_PMXCFS.contains(&effect.id.as_str())
         }
-        "services-enabled" if effect.id == "certificates" => is_there && is_down("pveproxy"),
-        "in-cluster" => blames(&is_silent_or_own),
-        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| is_out(observed, name)) => {
-            blames(&is_silent_or_own) || is_there && is_of_membership(&effect.id)
+        "services-enabled" if effect.id == "certificates" => is_colocated && is_down("pveproxy"),
+        "in-cluster" => is_attributed(&is_unresponsive_or_reporter),
+        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| lacks_quorum(observed, name)) => {
+            is_attributed(&is_unresponsive_or_reporter) || is_colocated && depends_on_membership(&effect.id)
         }
         "links-connected" => {
-            let is_cut = |name: &String| is_silent(name) || cause.about.contains(name);
-            blames(&is_cut) || is_of_membership(&effect.id) && effect.seen_by.iter().all(is_cut)
+            let is_disconnected = |name: &String| is_unresponsive(name) || cause.about.contains(name);
+            is_attributed(&is_disconnected) || depends_on_membership(&effect.id) && effect.seen_by.iter().all(is_disconnected)
         }
-        // A resource that it has given up on has a cause of its own.
+        // A resource that the manager has given up on has a separate cause.
         "ha-services" => effect.id == "ha-manager" && effect.finding.contains("manager"),
         "time-synchronised" => effect.id == "clocks-agree",
-        "qdevice-votes" => effect.id == "quorate" && is_there,
-        "quorate" => is_there && OF_QUORUM.contains(&effect.id.as_str()),
+        "qdevice-votes" => effect.id == "quorate" && is_colocated,
+        "quorate" => is_colocated && REQUIRE_QUORUM.contains(&effect.id.as_str()),
         "ceph-monitors" | "ceph-osds" => {
             ["ceph-data", "ceph-copies", "ceph-health"].contains(&effect.id.as_str())
         }
@@ -320,12 +325,12 @@ fn is_cause(cause: &Problem, effect: &Problem, observed: &[Observed]) -> bool {
     }
 }
 
-fn is_of_membership(id: &str) -> bool {
-    ["quorate", "links-connected", "qdevice-votes"].contains(&id) || OF_QUORUM.contains(&id)
+fn depends_on_membership(id: &str) -> bool {
+    ["quorate", "links-connected", "qdevice-votes"].contains(&id) || REQUIRE_QUORUM.contains(&id)
 }
 
-/// Whether a node answers, and corosync does not run on it or is kept out.
-fn is_out(observed: &[Observed], name: &str) -> bool {
+/// Returns whether a node responds, but its corosync is either not running or has no quorum.
+fn lacks_quorum(observed: &[NodeObservation], name: &str) -> bool {
     let facts = observed.iter().find(|node| node.node == name).and_then(|node| node.facts.as_ref());
     facts.is_some_and(|facts| facts.quorum.as_ref().is_none_or(|votes| !votes.quorate))
 }

@@ -1,4 +1,4 @@
-//! What is wrong with a cluster that runs: its checks, their causes, and the metrics for alerts.
+//! Health of a running cluster: the checks, the analysis of root causes, and the metrics for alerting.
 
 pub mod causes;
 pub mod modules;

@@ -142,7 +142,7 @@ fn look(fake: &Fake, wanted: &Wanted) {
     let facts = gather(&node, TIMEOUT);
     run(&node, &facts, wanted, Purpose::Join, TIMEOUT).expect("no check is unknown");
     let expected = Expected { cluster_name: "prod".to_owned(), is_read_only: true, ..Expected::default() };
-    validate::look(&node, &expected, TIMEOUT);
+    validate::inspect(&node, &expected, TIMEOUT);
     drop((
         issue::list(&node),
         issue::problems(&node, &issue::TokenOptions::default()),

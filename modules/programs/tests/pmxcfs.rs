@@ -186,10 +186,10 @@ fn high_availability_is_not_left_armed_because_pmxcfs_is_down() {
 fn a_node_without_pmxcfs_is_diagnosed_without_a_wait_or_further_findings() {
     let fake = unmounted();
     let expected = health::validate::Expected { cluster_name: "oracle".to_owned(), ..Default::default() };
-    let mut look = health::validate::look(&fake.node(), &expected, LIMIT);
+    let mut look = health::validate::inspect(&fake.node(), &expected, LIMIT);
     health::validate::add_backups(&fake.node(), &expected, &mut look);
     health::validate::add_replication(&fake.node(), &expected, &mut look);
-    assert!(!look.is_good() && look.facts.unknown.is_empty() && look.facts.problems.is_empty());
+    assert!(!look.is_healthy() && look.facts.unknown.is_empty() && look.facts.problems.is_empty());
     assert!(fake.machine().clock < Duration::from_secs(5), "{:#?}", look.checks);
 }
 

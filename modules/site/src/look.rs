@@ -61,7 +61,7 @@ pub(crate) fn look_again(node: &Node, step: &mut Step<'_>) -> Result<Fields, Fai
 
 fn gather(node: &Node, step: &mut Step<'_>, found: Look) -> Result<Fields, Failure> {
     let (args, facts) = (step.args, step.facts());
-    step.say(&health::modules::pve_cluster_info::sentence(&facts));
+    step.say(&health::modules::pve_cluster_info::summary(&facts));
     // For the plays that follow.
     let mut info = json!(PublicFacts::from(facts.clone()));
     info["state"] = json!(facts.state);

@@ -3,7 +3,7 @@
 
 use ansible_module::Failure;
 use health::modules::pve_cluster_validate;
-use health::validate::upper_checks;
+use health::validate::workload_checks;
 use membership::modules::pve_cluster_trust;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -107,7 +107,7 @@ fn validation(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Failu
         cluster_name: Some(plan.cluster_name.clone()),
         nodes: Some(plan.expected.clone()),
         absent: plan.absent.clone(),
-        skip: upper_checks().map(str::to_owned).collect(),
+        skip: workload_checks().map(str::to_owned).collect(),
         stable_for: 0,
         ..step.defaults()?
     })

@@ -1,28 +1,30 @@
-//! Links that are down are seen from both ends, and by every node at the other end: what they have in common is the cause.
+//! Merges the findings about failed links. A failed link is reported from both ends, and by every peer, so the node
+//! that the reports have in common is the cause.
 
 use std::collections::BTreeSet;
 
-use super::{Observed, Problem};
+use super::{NodeObservation, Problem};
 
 const ID: &str = "links-connected";
-const HINT: &str = "check its cable, switch and firewall (UDP 5405 plus the link's number); \"corosync-cfgtool -n\" shows the links";
+const HINT: &str = "check the link's cable, switch and firewall (UDP port 5405 plus the link number); \"corosync-cfgtool -n\" shows \
+     the state of each link";
 
-/// Makes one problem of what several nodes say of links between nodes that answer.
-pub(super) fn merge(found: &mut Vec<Problem>, observed: &[Observed]) {
-    let is_of_peers = |problem: &Problem| problem.id == ID && !problem.about.is_empty();
-    let tellers: BTreeSet<&String> =
-        found.iter().filter(|problem| is_of_peers(problem)).flat_map(|problem| &problem.seen_by).collect();
-    let cut = cut(observed, &tellers);
-    let Some((first, ..)) = cut.first() else { return };
+/// Replaces the findings about links between responding nodes with a single problem.
+pub(super) fn merge(found: &mut Vec<Problem>, observed: &[NodeObservation]) {
+    let concerns_peers = |problem: &Problem| problem.id == ID && !problem.about.is_empty();
+    let reporters: BTreeSet<&String> =
+        found.iter().filter(|problem| concerns_peers(problem)).flat_map(|problem| &problem.seen_by).collect();
+    let failed = failed_links(observed, &reporters);
+    let Some((first, ..)) = failed.first() else { return };
     let (seen_by, severity) = (
-        tellers.into_iter().cloned().collect(),
-        found.iter().find(|problem| is_of_peers(problem)).map(|problem| problem.severity),
+        reporters.into_iter().cloned().collect(),
+        found.iter().find(|problem| concerns_peers(problem)).map(|problem| problem.severity),
     );
-    let numbers: BTreeSet<u8> = cut.iter().map(|(number, ..)| *number).collect();
-    let ends: BTreeSet<&String> = cut.iter().flat_map(|(_, one, other)| [one, other]).collect();
+    let numbers: BTreeSet<u8> = failed.iter().map(|(number, ..)| *number).collect();
+    let ends: BTreeSet<&String> = failed.iter().flat_map(|(_, one, other)| [one, other]).collect();
     let common: Vec<&&String> = ends
         .iter()
-        .filter(|name| cut.iter().all(|(_, one, other)| one == **name || other == **name))
+        .filter(|name| failed.iter().all(|(_, one, other)| one == **name || other == **name))
         .collect();
     let links = match numbers.len() {
         1 => format!("link {first}"),
@@ -32,14 +34,14 @@ pub(super) fn merge(found: &mut Vec<Problem>, observed: &[Observed]) {
         [node] => (format!("{links} of {node} down"), BTreeSet::from([(**node).clone()])),
         _ => {
             let pairs: BTreeSet<String> =
-                cut.iter().map(|(_, one, other)| format!("{one} and {other}")).collect();
+                failed.iter().map(|(_, one, other)| format!("{one} and {other}")).collect();
             let pairs = pairs.into_iter().collect::<Vec<_>>().join(", ");
             (format!("{links} down between {pairs}"), ends.into_iter().cloned().collect())
         }
     };
     let is = if numbers.len() == 1 { " is down" } else { " are down" };
     let finding = finding.replacen(" down", is, 1);
-    found.retain(|problem| !is_of_peers(problem));
+    found.retain(|problem| !concerns_peers(problem));
     found.extend(severity.map(|severity| Problem {
         id: ID.to_owned(),
         severity,
@@ -51,11 +53,11 @@ pub(super) fn merge(found: &mut Vec<Problem>, observed: &[Observed]) {
     }));
 }
 
-/// Each link that is down between two nodes that answer: its number and both ends.
-fn cut(observed: &[Observed], tellers: &BTreeSet<&String>) -> BTreeSet<(u8, String, String)> {
-    let answers = |name: &str| observed.iter().any(|node| node.node == name && node.facts.is_some());
-    let mut cut = BTreeSet::new();
-    for node in observed.iter().filter(|node| tellers.contains(&node.node)) {
+/// Returns the number and both ends of each link that is down between two responding nodes.
+fn failed_links(observed: &[NodeObservation], reporters: &BTreeSet<&String>) -> BTreeSet<(u8, String, String)> {
+    let responds = |name: &str| observed.iter().any(|node| node.node == name && node.facts.is_some());
+    let mut failed = BTreeSet::new();
+    for node in observed.iter().filter(|node| reporters.contains(&node.node)) {
         let Some(facts) = &node.facts else { continue };
         let Some(cluster) = &facts.cluster else { continue };
         for link in &facts.links {
@@ -63,12 +65,12 @@ fn cut(observed: &[Observed], tellers: &BTreeSet<&String>) -> BTreeSet<(u8, Stri
                 let Some(other) = cluster.nodes.iter().find(|other| other.nodeid == peer.nodeid) else {
                     continue;
                 };
-                if answers(&other.name) && other.name != node.node {
+                if responds(&other.name) && other.name != node.node {
                     let (one, two) = (node.node.clone(), other.name.clone());
-                    cut.insert((link.number, one.clone().min(two.clone()), one.max(two)));
+                    failed.insert((link.number, one.clone().min(two.clone()), one.max(two)));
                 }
             }
         }
     }
-    cut
+    failed
 }

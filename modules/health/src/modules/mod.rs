@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this area, each in its own directory.
 
 use ansible_module::Module;
 
@@ -9,7 +9,7 @@ pub mod pve_cluster_inventory_info;
 pub mod pve_cluster_validate;
 pub mod pve_metrics;
 
-/// Those of the program for nodes.
+/// The modules that are included in the `pve` binary, which runs on the nodes.
 pub static ON_NODES: &[&Module] = &[
     &pve_cluster_validate::MODULE,
     &pve_cluster_info::MODULE,

@@ -1,6 +1,7 @@
-//! Ceph reports on itself: its managers have an exporter, a module that is off at first (Ceph's manual, "Prometheus Module"). It can't
-//! choose who may ask. So it answers to its own host only, on whichever node a manager is now or later, and a gate at the node's address
-//! lets the monitoring hosts in.
+//! Manages Ceph's own exporter, a manager module that is disabled by default (Ceph manual, "Prometheus Module").
+//!
+//! The exporter has no access control. It is therefore bound to the loopback address on every current and future
+//! manager node, and a proxy on the node's address admits the monitoring hosts.
 
 use std::time::Duration;
 
@@ -10,125 +11,128 @@ use ipnet::IpNet;
 use serde_json::Value;
 use tools::{ceph, names};
 
-use super::gate::{self, Gate};
+use super::proxy::{self, Proxy};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 const MODULE: &str = "prometheus";
-/// Its port on each manager's node.
+/// The exporter's port on each manager node.
 pub const PORT: u16 = 9283;
-/// Says in Ceph's own store that we switched it on.
-const MARK: &str = "sddc_pve/monitoring";
-/// Where it listens. A manager's own setting goes before that of all of them.
-const ADDRESS: &str = "mgr/prometheus/server_addr";
-/// On by default since Reef. The alert CephPGImbalance reads counters.
-const WITHOUT_COUNTERS: &str = "mgr/prometheus/exclude_perf_counters";
+/// The key in Ceph's config-key store which records that this collection enabled the exporter.
+const OWNERSHIP_KEY: &str = "sddc_pve/monitoring";
+/// The setting for the exporter's listen address. A per-manager setting takes precedence over this shared one.
+const ADDRESS_SETTING: &str = "mgr/prometheus/server_addr";
+/// The setting that omits performance counters, enabled by default since Reef. The CephPGImbalance alert needs the
+/// counters.
+const EXCLUDE_COUNTERS: &str = "mgr/prometheus/exclude_perf_counters";
 const LOOPBACK: &str = "127.0.0.1";
 
-/// Whether this node has a manager of Ceph.
+/// Returns whether this node has a Ceph manager.
 pub fn has_manager(node: &Node) -> anyhow::Result<bool> {
     Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mgr.")))
 }
 
-/// Whether the exporter answers these clients, or everybody if there are none, and nobody else. One that somebody else had on before
-/// is right as it is.
-pub fn is_right(node: &Node, clients: &[IpNet]) -> anyhow::Result<bool> {
+/// Returns whether the exporter is reachable by exactly these clients, or by everyone if the list is empty. An exporter
+/// that was enabled outside this collection is accepted as it is.
+pub fn is_set_up(node: &Node, clients: &[IpNet]) -> anyhow::Result<bool> {
     if !has_manager(node)? {
-        return Ok(!gate::is_there(node));
+        return Ok(!proxy::is_present(node));
     }
-    if !is_on(node)? {
+    if !is_enabled(node)? {
         return Ok(false);
     }
-    if !is_ours(node)? {
+    if !is_managed(node)? {
         return Ok(true);
     }
     let settings = settings(node)?;
-    Ok(settings.is_limited() && !settings.lacks_counters(node)? && gate(node, clients)?.is_open(node)?)
+    Ok(settings.is_loopback_only() && !settings.lacks_counters(node)? && proxy_for(node, clients)?.is_set_up(node)?)
 }
 
-/// Switches it on, for all managers at once, and opens the gate of this node.
-pub fn switch_on(node: &Node, clients: &[IpNet]) -> anyhow::Result<()> {
+/// Enables the exporter on all managers and starts the proxy on this node.
+pub fn set_up(node: &Node, clients: &[IpNet]) -> anyhow::Result<()> {
     if !has_manager(node)? {
-        return gate::remove(node);
+        return proxy::remove(node);
     }
     let settings = settings(node)?;
-    if !is_on(node)? || !settings.is_limited() {
-        run_ceph(node, &["config-key", "set", MARK, MODULE])?;
-        run_ceph(node, &["config", "set", "mgr", ADDRESS, LOOPBACK])?;
-        settings.forget_managers(node)?;
-        if is_on(node)? {
-            // It takes another address only when it starts.
+    if !is_enabled(node)? || !settings.is_loopback_only() {
+        run_ceph(node, &["config-key", "set", OWNERSHIP_KEY, MODULE])?;
+        run_ceph(node, &["config", "set", "mgr", ADDRESS_SETTING, LOOPBACK])?;
+        settings.remove_overrides(node)?;
+        if is_enabled(node)? {
+            // The module reads its listen address only when it starts.
             run_ceph(node, &["mgr", "module", "disable", MODULE])?;
         }
         run_ceph(node, &["mgr", "module", "enable", MODULE])?;
     }
     if settings.lacks_counters(node)? {
-        run_ceph(node, &["config", "set", "mgr", WITHOUT_COUNTERS, "false"])?;
+        run_ceph(node, &["config", "set", "mgr", EXCLUDE_COUNTERS, "false"])?;
     }
-    gate(node, clients)?.open(node)
+    proxy_for(node, clients)?.set_up(node)
 }
 
-/// Whether nothing of it is left that is ours.
-pub fn is_off(node: &Node) -> anyhow::Result<bool> {
-    Ok(!(gate::is_there(node) || has_manager(node)? && is_ours(node)?))
+/// Returns whether everything that this collection set up for the exporter has been removed.
+pub fn is_removed(node: &Node) -> anyhow::Result<bool> {
+    Ok(!(proxy::is_present(node) || has_manager(node)? && is_managed(node)?))
 }
 
-/// Closes the gate, and switches the exporter off unless somebody else had it on before.
-pub fn switch_off(node: &Node) -> anyhow::Result<()> {
-    if gate::is_there(node) {
-        gate::remove(node)?;
+/// Removes the proxy and disables the exporter, unless the exporter was enabled outside this collection.
+pub fn remove(node: &Node) -> anyhow::Result<()> {
+    if proxy::is_present(node) {
+        proxy::remove(node)?;
     }
-    if !has_manager(node)? || !is_ours(node)? {
+    if !has_manager(node)? || !is_managed(node)? {
         return Ok(());
     }
     run_ceph(node, &["mgr", "module", "disable", MODULE])?;
     let settings = settings(node)?;
-    settings.forget_managers(node)?;
-    if settings.without_counters.as_deref() == Some("false") {
-        run_ceph(node, &["config", "rm", "mgr", WITHOUT_COUNTERS])?;
+    settings.remove_overrides(node)?;
+    if settings.exclude_counters.as_deref() == Some("false") {
+        run_ceph(node, &["config", "rm", "mgr", EXCLUDE_COUNTERS])?;
     }
-    run_ceph(node, &["config", "rm", "mgr", ADDRESS])?;
-    run_ceph(node, &["config-key", "rm", MARK])
+    run_ceph(node, &["config", "rm", "mgr", ADDRESS_SETTING])?;
+    run_ceph(node, &["config-key", "rm", OWNERSHIP_KEY])
 }
 
-fn gate<'a>(node: &Node, clients: &'a [IpNet]) -> anyhow::Result<Gate<'a>> {
+fn proxy_for<'a>(node: &Node, clients: &'a [IpNet]) -> anyhow::Result<Proxy<'a>> {
     let address = names::own_address(node)?;
-    Ok(Gate { address, port: PORT, clients })
+    Ok(Proxy { address, port: PORT, clients })
 }
 
-/// What Ceph's store says of the exporter: where it listens, and whether it leaves out the daemons' counters.
+/// The exporter's settings in Ceph's configuration database: its listen address, and whether it omits the daemons'
+/// performance counters.
 struct Settings {
-    of_all: Option<String>,
-    /// Names of settings that single managers have.
-    of_managers: Vec<String>,
-    without_counters: Option<String>,
+    shared_address: Option<String>,
+    /// The names of the per-manager address settings.
+    manager_overrides: Vec<String>,
+    exclude_counters: Option<String>,
 }
 
 impl Settings {
-    fn is_limited(&self) -> bool {
-        self.of_all.as_deref() == Some(LOOPBACK) && self.of_managers.is_empty()
+    fn is_loopback_only(&self) -> bool {
+        self.shared_address.as_deref() == Some(LOOPBACK) && self.manager_overrides.is_empty()
     }
 
-    /// What somebody has set stays, and a release without the setting fails to tell it.
+    /// Returns whether the counters are omitted by default. An explicit setting is respected. On a release without the
+    /// setting the query fails, and the result is false.
     fn lacks_counters(&self, node: &Node) -> anyhow::Result<bool> {
-        let ask = ceph::command(&["config", "get", "mgr", WITHOUT_COUNTERS], LIMIT);
-        Ok(self.without_counters.is_none() && node.run(&ask)?.stdout.trim() == "true")
+        let query = ceph::command(&["config", "get", "mgr", EXCLUDE_COUNTERS], COMMAND_TIMEOUT);
+        Ok(self.exclude_counters.is_none() && node.run(&query)?.stdout.trim() == "true")
     }
 
-    fn forget_managers(&self, node: &Node) -> anyhow::Result<()> {
-        self.of_managers.iter().try_for_each(|name| run_ceph(node, &["config", "rm", "mgr", name]))
+    fn remove_overrides(&self, node: &Node) -> anyhow::Result<()> {
+        self.manager_overrides.iter().try_for_each(|name| run_ceph(node, &["config", "rm", "mgr", name]))
     }
 }
 
 fn settings(node: &Node) -> anyhow::Result<Settings> {
     let output = ceph_output(node, &["config", "dump", "--format", "json"])?;
-    let all: Value = serde_json::from_str(output.stdout.trim()).context("ceph config dump prints no JSON")?;
-    let mut settings = Settings { of_all: None, of_managers: Vec::new(), without_counters: None };
+    let all: Value = serde_json::from_str(output.stdout.trim()).context("ceph config dump did not print valid JSON")?;
+    let mut settings = Settings { shared_address: None, manager_overrides: Vec::new(), exclude_counters: None };
     for entry in all.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
         match entry["name"].as_str() {
-            Some(ADDRESS) => settings.of_all = entry["value"].as_str().map(str::to_owned),
-            Some(WITHOUT_COUNTERS) => settings.without_counters = entry["value"].as_str().map(str::to_owned),
+            Some(ADDRESS_SETTING) => settings.shared_address = entry["value"].as_str().map(str::to_owned),
+            Some(EXCLUDE_COUNTERS) => settings.exclude_counters = entry["value"].as_str().map(str::to_owned),
             Some(name) if name.starts_with("mgr/prometheus/") && name.ends_with("/server_addr") => {
-                settings.of_managers.push(name.to_owned());
+                settings.manager_overrides.push(name.to_owned());
             }
             _ => {}
         }
@@ -136,15 +140,15 @@ fn settings(node: &Node) -> anyhow::Result<Settings> {
     Ok(settings)
 }
 
-fn is_on(node: &Node) -> anyhow::Result<bool> {
+fn is_enabled(node: &Node) -> anyhow::Result<bool> {
     let output = ceph_output(node, &["mgr", "module", "ls", "--format", "json"])?;
     let modules: Value =
-        serde_json::from_str(output.stdout.trim()).context("ceph mgr module ls prints no JSON")?;
+        serde_json::from_str(output.stdout.trim()).context("ceph mgr module ls did not print valid JSON")?;
     Ok(modules["enabled_modules"].as_array().into_iter().flatten().any(|name| name == MODULE))
 }
 
-fn is_ours(node: &Node) -> anyhow::Result<bool> {
-    Ok(node.run(&ceph::command(&["config-key", "exists", MARK], LIMIT))?.is_success())
+fn is_managed(node: &Node) -> anyhow::Result<bool> {
+    Ok(node.run(&ceph::command(&["config-key", "exists", OWNERSHIP_KEY], COMMAND_TIMEOUT))?.is_success())
 }
 
 fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
@@ -152,9 +156,9 @@ fn run_ceph(node: &Node, args: &[&str]) -> anyhow::Result<()> {
 }
 
 fn ceph_output(node: &Node, args: &[&str]) -> anyhow::Result<Output> {
-    let output = node.run(&ceph::command(args, LIMIT))?;
+    let output = node.run(&ceph::command(args, COMMAND_TIMEOUT))?;
     if !output.is_success() {
-        bail!("ceph {} fails: {}", args.join(" "), output.tail().replace('\n', " | "));
+        bail!("ceph {} failed: {}", args.join(" "), output.tail().replace('\n', " | "));
     }
     Ok(output)
 }
@@ -164,26 +168,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_are_missing_only_where_nobody_has_chosen_that() {
+    fn counters_count_as_missing_only_without_an_explicit_setting() {
         let (fake, answers) = fake::ceph::member(20);
         let lacks = || settings(&fake.node()).unwrap().lacks_counters(&fake.node()).unwrap();
-        answers.lock().unwrap()[format!("config get mgr {WITHOUT_COUNTERS}")] = true.into();
+        answers.lock().unwrap()[format!("config get mgr {EXCLUDE_COUNTERS}")] = true.into();
         assert!(lacks());
-        let chosen = serde_json::json!([{"section": "mgr", "name": WITHOUT_COUNTERS, "value": "true"}]);
-        answers.lock().unwrap()["config dump"] = chosen;
+        let explicit = serde_json::json!([{"section": "mgr", "name": EXCLUDE_COUNTERS, "value": "true"}]);
+        answers.lock().unwrap()["config dump"] = explicit;
         assert!(!lacks());
     }
 
     #[test]
-    fn both_releases_say_whether_their_exporter_is_on() {
+    fn exporter_state_is_detected_on_every_ceph_release() {
         for release in fake::ceph::RELEASES {
             let (fake, answers) = fake::ceph::member(release);
-            assert!(!is_on(&fake.node()).unwrap() && !settings(&fake.node()).unwrap().is_limited());
+            assert!(!is_enabled(&fake.node()).unwrap() && !settings(&fake.node()).unwrap().is_loopback_only());
             answers.lock().unwrap()["mgr module ls"]["enabled_modules"]
                 .as_array_mut()
                 .unwrap()
                 .push(MODULE.into());
-            assert!(is_on(&fake.node()).unwrap());
+            assert!(is_enabled(&fake.node()).unwrap());
         }
     }
 }

@@ -1,4 +1,5 @@
-//! What a look at a node found, in the words of Prometheus (its manual, "Exposition formats" and "Metric and label naming"). Pure.
+//! Renders the result of an inspection in the Prometheus text format (Prometheus manual, "Exposition formats" and
+//! "Metric and label naming"). This module is pure.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -8,14 +9,14 @@ use formats::dates;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::{Severity, Status};
 
-use crate::validate::Look;
+use crate::validate::Inspection;
 
-/// All metrics as a text.
+/// The text of the metrics file while it is being built.
 #[derive(Default)]
-struct Page(String);
+struct MetricsText(String);
 
-impl Page {
-    /// One metric, with a value for each set of labels.
+impl MetricsText {
+    /// Adds a metric with one value for each label set.
     fn add<'l>(
         &mut self,
         name: &str,
@@ -34,7 +35,7 @@ impl Page {
         }
     }
 
-    fn one(&mut self, name: &str, help: &str, value: f64) {
+    fn add_unlabelled(&mut self, name: &str, help: &str, value: f64) {
         self.add(name, help, [(Vec::new(), value)]);
     }
 }
@@ -43,82 +44,82 @@ fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-fn number(is_so: bool) -> f64 {
-    f64::from(u8::from(is_so))
+fn number(flag: bool) -> f64 {
+    f64::from(u8::from(flag))
 }
 
-/// The whole file. `serviced` names the nodes that are out of service.
+/// Renders the complete metrics file. `out_of_service` lists the nodes that are in maintenance.
 pub(super) fn render(
-    look: &Look,
-    serviced: &BTreeSet<String>,
+    inspection: &Inspection,
+    out_of_service: &BTreeSet<String>,
     offset: Option<f64>,
-    took: Duration,
+    duration: Duration,
     now: SystemTime,
 ) -> String {
-    let mut page = Page::default();
-    let facts = &look.facts;
+    let mut metrics = MetricsText::default();
+    let facts = &inspection.facts;
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
-    page.one("last_look_timestamp_seconds", "When the node was checked.", now.floor());
-    page.one("look_duration_seconds", "How long that took.", took.as_secs_f64());
-    page.one(
+    metrics.add_unlabelled("last_look_timestamp_seconds", "When the node was last checked.", now.floor());
+    metrics.add_unlabelled("look_duration_seconds", "How long the last check took.", duration.as_secs_f64());
+    metrics.add_unlabelled(
         "member",
-        "Whether the node is a member of its cluster that has quorum.",
+        "Whether the node is a cluster member with quorum.",
         number(facts.state == ClusterState::Member),
     );
     if let Some(votes) = &facts.quorum {
         let spare = f64::from(votes.total_votes) - f64::from(votes.quorum);
-        page.one("votes_expected", "Votes of all nodes that the cluster lists.", votes.expected_votes.into());
-        page.one("votes_present", "Votes that are present.", votes.total_votes.into());
-        page.one("votes_needed", "Votes needed for quorum.", votes.quorum.into());
-        page.one("votes_spare", "Votes that can still be lost.", spare);
+        metrics.add_unlabelled("votes_expected", "Total votes of all configured nodes.", votes.expected_votes.into());
+        metrics.add_unlabelled("votes_present", "Votes that are currently present.", votes.total_votes.into());
+        metrics.add_unlabelled("votes_needed", "Votes needed for quorum.", votes.quorum.into());
+        metrics.add_unlabelled("votes_spare", "Votes that can be lost without losing quorum.", spare);
     }
-    members(&mut page, facts, serviced);
-    let checks = look.checks.iter().filter(|check| check.status != Status::Skipped);
+    add_member_metrics(&mut metrics, facts, out_of_service);
+    let checks = inspection.checks.iter().filter(|check| check.status != Status::Skipped);
     let failed = checks.map(|check| {
         let severity = if check.severity == Severity::Error { "error" } else { "warning" };
         (vec![("check", check.id.clone()), ("severity", severity.to_owned())], number(check.is_unmet()))
     });
-    page.add("check_failed", "Checks of pve_cluster_validate, 1 where one fails.", failed);
-    let shown = look.checks.iter().filter(|check| check.is_unmet());
-    let shown = shown.map(|check| {
+    metrics.add("check_failed", "Whether a check of pve_cluster_validate failed.", failed);
+    let findings = inspection.checks.iter().filter(|check| check.is_unmet());
+    let findings = findings.map(|check| {
         let text = |text: &String| text.split_whitespace().collect::<Vec<_>>().join(" ");
         let (finding, hint) = (text(&check.finding), text(&check.hint));
         (vec![("check", check.id.clone()), ("finding", finding), ("hint", hint)], 1.0)
     });
-    page.add("finding", "What a check that fails has found, and what to do.", shown);
+    metrics.add("finding", "The finding and remedy of each failed check.", findings);
     let services =
         facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], number(unit.is_active())));
-    page.add("service_active", "Services of a member.", services);
-    let ends = facts.certificates.iter().filter_map(|certificate| {
-        let ends = dates::parse_utc(certificate.ends.as_deref()?)?;
-        Some((vec![("file", certificate.file.clone())], ends as f64))
+    metrics.add("service_active", "Whether a cluster service is active.", services);
+    let expiry = facts.certificates.iter().filter_map(|certificate| {
+        let expiry = dates::parse_utc(certificate.ends.as_deref()?)?;
+        Some((vec![("file", certificate.file.clone())], expiry as f64))
     });
-    page.add("certificate_end_timestamp_seconds", "When a certificate expires.", ends);
+    metrics.add("certificate_end_timestamp_seconds", "When a certificate expires.", expiry);
     if let Some(offset) = offset {
-        page.one("clock_offset_seconds", "How far the clock is off its reference.", offset);
+        metrics.add_unlabelled("clock_offset_seconds", "Offset of the clock from its time source.", offset);
     }
-    page.one("ha_active", "Whether the node is fenced when it loses quorum.", number(facts.ha.active));
-    page.one(
+    metrics.add_unlabelled("ha_active", "Whether the node is fenced when it loses quorum.", number(facts.ha.active));
+    metrics.add_unlabelled(
         "ha_resources",
-        "Resources of high availability in the cluster.",
+        "Number of HA resources in the cluster.",
         facts.ha.resources.len() as f64,
     );
-    page.0
+    metrics.0
 }
 
-fn members(page: &mut Page, facts: &NodeFacts, serviced: &BTreeSet<String>) {
+fn add_member_metrics(metrics: &mut MetricsText, facts: &NodeFacts, out_of_service: &BTreeSet<String>) {
     let Some(cluster) = &facts.cluster else { return };
     let in_maintenance = cluster.nodes.iter().map(|node| {
-        let is_serviced = serviced.contains(&node.name);
-        (vec![("peer", node.name.clone())], number(is_serviced))
+        let is_out_of_service = out_of_service.contains(&node.name);
+        (vec![("peer", node.name.clone())], number(is_out_of_service))
     });
-    let help = "Nodes of the cluster, this one too, 1 where one is out of service for maintenance.";
-    page.add("in_maintenance", help, in_maintenance);
-    page.one("config_version", "Version of corosync.conf.", cluster.config_version as f64);
+    let help = "Whether a cluster node, including this one, is out of service for maintenance.";
+    metrics.add("in_maintenance", help, in_maintenance);
+    metrics.add_unlabelled("config_version", "The config_version of corosync.conf.", cluster.config_version as f64);
     let others = cluster.nodes.iter().filter(|node| node.name != facts.node);
-    // A node whose corosync did not answer knows nothing of the others.
+    // If corosync did not respond, the state of the other nodes is unknown.
     let online = others.filter_map(|node| Some((vec![("peer", node.name.clone())], number(node.online?))));
-    page.add("peer_online", "Other nodes of the cluster, 1 where corosync has them.", online);
+    metrics.add("peer_online", "Whether another node is in the corosync membership.", online);
     let name = |id: u32| cluster.nodes.iter().find(|node| node.nodeid == id).map(|node| node.name.clone());
     let (mut up, mut latency) = (Vec::new(), Vec::new());
     for link in &facts.links {
@@ -129,8 +130,8 @@ fn members(page: &mut Page, facts: &NodeFacts, serviced: &BTreeSet<String>) {
             up.push((labels, number(peer.connected)));
         }
     }
-    page.add("link_up", "Links of corosync to each other node.", up);
-    page.add("link_latency_seconds", "Round trip of a link.", latency);
+    metrics.add("link_up", "Whether a corosync link to another node is connected.", up);
+    metrics.add("link_latency_seconds", "Round-trip time of a corosync link.", latency);
 }
 
 #[cfg(test)]
@@ -140,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    fn look() -> Look {
+    fn sample_inspection() -> Inspection {
         let node = |nodeid: u32, online: bool| ClusterNode {
             name: format!("pve{nodeid}"),
             nodeid,
@@ -181,7 +182,7 @@ mod tests {
             ..NodeFacts::default()
         };
         let failed = Finding::failed("it is\n\"broken\"", "mend it").unwrap();
-        Look {
+        Inspection {
             facts,
             view: None,
             checks: vec![
@@ -192,10 +193,10 @@ mod tests {
     }
 
     #[test]
-    fn a_look_becomes_metrics() {
-        let serviced = BTreeSet::from(["pve3".to_owned()]);
+    fn inspection_is_rendered_as_metrics() {
+        let out_of_service = BTreeSet::from(["pve3".to_owned()]);
         let now = UNIX_EPOCH + Duration::from_secs(100);
-        let text = render(&look(), &serviced, Some(-0.004), Duration::from_millis(250), now);
+        let text = render(&sample_inspection(), &out_of_service, Some(-0.004), Duration::from_millis(250), now);
         for line in [
             "sddc_pve_last_look_timestamp_seconds 100",
             "sddc_pve_look_duration_seconds 0.25",
@@ -213,26 +214,26 @@ mod tests {
         ] {
             assert!(text.lines().any(|own| own == line), "{line}:\n{text}");
         }
-        // Each metric once, with its help and its type before its values.
+        // Each metric appears once, with its help and type lines before its values.
         let names: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         let once: std::collections::BTreeSet<&&str> = names.iter().collect();
         assert_eq!(names.len(), once.len());
     }
 
     #[test]
-    fn who_has_no_answer_of_corosync_calls_nobody_off() {
-        let mut look = look();
-        for node in &mut look.facts.cluster.as_mut().unwrap().nodes {
+    fn peers_are_not_reported_offline_when_corosync_does_not_respond() {
+        let mut inspection = sample_inspection();
+        for node in &mut inspection.facts.cluster.as_mut().unwrap().nodes {
             node.online = None;
         }
-        let text = render(&look, &BTreeSet::new(), None, Duration::ZERO, UNIX_EPOCH);
+        let text = render(&inspection, &BTreeSet::new(), None, Duration::ZERO, UNIX_EPOCH);
         assert!(!text.contains("sddc_pve_peer_online"), "{text}");
     }
 
     #[test]
-    fn text_of_others_stays_text() {
-        let mut page = Page::default();
-        page.add("x", "X.", [(vec![("name", "a\"} 1\nb\\".to_owned())], 1.0)]);
-        assert_eq!(page.0.lines().last(), Some(r#"sddc_pve_x{name="a\"} 1\nb\\"} 1"#));
+    fn label_values_are_escaped() {
+        let mut metrics = MetricsText::default();
+        metrics.add("x", "X.", [(vec![("name", "a\"} 1\nb\\".to_owned())], 1.0)]);
+        assert_eq!(metrics.0.lines().last(), Some(r#"sddc_pve_x{name="a\"} 1\nb\\"} 1"#));
     }
 }

@@ -1,8 +1,8 @@
-//! Has a node report its metrics, again and again, to whoever asks its node exporter: a timer runs this program, which writes a file that the
-//! exporter reads. No user, no secret, no port of its own.
+//! Publishes a node's cluster metrics through its node exporter. A timer periodically runs the `pve` binary, which
+//! writes a file that the exporter reads. This requires no user account, secret or additional port.
 
 pub mod ceph;
-mod gate;
+mod proxy;
 mod metrics;
 
 use std::collections::BTreeSet;
@@ -16,55 +16,56 @@ use tools::{services, time_sync};
 
 use crate::validate::{self, Expected};
 
-/// The program's word for writing the file.
+/// The subcommand that writes the metrics file.
 pub const COMMAND: &str = "__metrics";
-/// Where Debian's prometheus-node-exporter looks for such files.
+/// The directory from which Debian's prometheus-node-exporter reads metrics files.
 const DIR: &str = "/var/lib/prometheus/node-exporter";
-/// The file with the metrics.
+/// The path of the metrics file.
 pub const FILE: &str = "/var/lib/prometheus/node-exporter/sddc_pve.prom";
 const UNIT: &str = "sddc-pve-metrics";
 const UNIT_DIR: &str = "/etc/systemd/system";
-const LIMIT: Duration = Duration::from_secs(10);
-/// They ask every other node, or need what others have seen.
-const OF_OTHERS: [&str; 4] = ["clocks-agree", "replicated", "views-complete", "views-agree"];
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Checks that are skipped because they query every other node or need the other members' views.
+const CROSS_NODE_CHECKS: [&str; 4] = ["clocks-agree", "replicated", "views-complete", "views-agree"];
 
-/// Looks at the node, and writes what it found.
+/// Inspects the node and writes the metrics file.
 pub fn write(node: &Node) -> anyhow::Result<()> {
-    let began = node.monotonic();
+    let started = node.monotonic();
     let conf = observe::shared_conf_if_mounted(node)?;
     let expected = Expected {
         cluster_name: conf.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned(),
-        // Ceph's own exporter reports more about Ceph.
+        // Ceph's own exporter reports on Ceph in more detail.
         skip: validate::checks()
             .iter()
             .map(|check| check.id.to_owned())
-            .filter(|id| OF_OTHERS.contains(&id.as_str()) || id.starts_with("ceph-"))
+            .filter(|id| CROSS_NODE_CHECKS.contains(&id.as_str()) || id.starts_with("ceph-"))
             .collect(),
-        // A nonce in /etc/pve every minute would be too much.
+        // Passing views prevents a nonce from being written to /etc/pve every minute.
         views: Some(Vec::new()),
         ..Expected::default()
     };
-    let mut look = validate::look(node, &expected, LIMIT);
-    validate::add_replication(node, &expected, &mut look);
-    add_latencies(node, &mut look.facts, LIMIT);
-    let offset = time_sync::query(node, LIMIT).ok().flatten().and_then(|sync| sync.offset);
-    // Without it all nodes count as in service: an alert too many, and none too few.
-    let serviced =
-        if look.facts.pmxcfs.mounted { maintenance::out_of_service(node) } else { Ok(BTreeSet::new()) };
-    let serviced = serviced.unwrap_or_else(|error| {
+    let mut inspection = validate::inspect(node, &expected, COMMAND_TIMEOUT);
+    validate::add_replication(node, &expected, &mut inspection);
+    add_latencies(node, &mut inspection.facts, COMMAND_TIMEOUT);
+    let offset = time_sync::query(node, COMMAND_TIMEOUT).ok().flatten().and_then(|sync| sync.offset);
+    // If the maintenance state is unavailable, all nodes count as in service. An unnecessary alert is better than a
+    // missed one.
+    let out_of_service =
+        if inspection.facts.pmxcfs.mounted { maintenance::out_of_service(node) } else { Ok(BTreeSet::new()) };
+    let out_of_service = out_of_service.unwrap_or_else(|error| {
         eprintln!("{error:#}");
         BTreeSet::new()
     });
-    let took = node.monotonic().saturating_sub(began);
-    let metrics = metrics::render(&look, &serviced, offset, took, node.now());
+    let duration = node.monotonic().saturating_sub(started);
+    let metrics = metrics::render(&inspection, &out_of_service, offset, duration, node.now());
     node.write(FILE, metrics.as_bytes(), FileMode::Public).map(drop)
 }
 
-fn unit(kind: &str) -> String {
+fn unit_path(kind: &str) -> String {
     format!("{UNIT_DIR}/{UNIT}.{kind}")
 }
 
-/// The units as they should be.
+/// Returns the type and desired content of each unit file.
 fn units(program: &str, interval: u64) -> [(&'static str, String); 2] {
     let service = format!(
         "[Unit]\nDescription=Write the cluster's metrics (sddc.pve)\n\n[Service]\nType=oneshot\nExecStart={program} \
@@ -78,51 +79,51 @@ fn units(program: &str, interval: u64) -> [(&'static str, String); 2] {
     [("service", service), ("timer", timer)]
 }
 
-/// Whether the node does it, by this version of the program.
+/// Returns whether the timer is active and runs this version of the `pve` binary at the given interval.
 pub fn is_set_up(node: &Node, interval: u64) -> anyhow::Result<bool> {
     for (kind, text) in units(&operation::program_path(), interval) {
-        if node.read(&unit(kind))?.as_deref() != Some(text.as_str()) {
+        if node.read(&unit_path(kind))?.as_deref() != Some(text.as_str()) {
             return Ok(false);
         }
     }
-    let timer = services::query(node, &[&format!("{UNIT}.timer")], LIMIT)?;
+    let timer = services::query(node, &[&format!("{UNIT}.timer")], COMMAND_TIMEOUT)?;
     Ok(timer.values().all(|timer| timer.is_active() && timer.is_enabled()) && node.exists(FILE))
 }
 
-/// Whether anything of it is there.
-pub fn is_there(node: &Node) -> bool {
-    ["service", "timer"].iter().any(|kind| node.exists(&unit(kind))) || node.exists(FILE)
+/// Returns whether any of the unit files or the metrics file exists.
+pub fn is_present(node: &Node) -> bool {
+    ["service", "timer"].iter().any(|kind| node.exists(&unit_path(kind))) || node.exists(FILE)
 }
 
-/// Has the node do it, and does it once.
+/// Installs and starts the timer, and writes the metrics once.
 pub fn set_up(node: &Node, interval: u64) -> anyhow::Result<()> {
     ensure!(
         node.exists(DIR),
-        "there is no {DIR}, where prometheus-node-exporter looks for files: install that Debian package"
+        "{DIR}, from which prometheus-node-exporter reads metrics, does not exist: install that Debian package"
     );
     let program = operation::install(node)?;
     for (kind, text) in units(&program, interval) {
-        node.write(&unit(kind), text.as_bytes(), FileMode::Public)?;
+        node.write(&unit_path(kind), text.as_bytes(), FileMode::Public)?;
     }
-    services::systemctl(node, &["daemon-reload"], LIMIT)?;
-    services::systemctl(node, &["enable", &format!("{UNIT}.timer")], LIMIT)?;
-    // It may run with another interval.
-    services::systemctl(node, &["restart", &format!("{UNIT}.timer")], LIMIT)?;
-    // Its first turn is half a minute after a boot.
-    let ran =
+    services::systemctl(node, &["daemon-reload"], COMMAND_TIMEOUT)?;
+    services::systemctl(node, &["enable", &format!("{UNIT}.timer")], COMMAND_TIMEOUT)?;
+    // The timer may already be running with a different interval.
+    services::systemctl(node, &["restart", &format!("{UNIT}.timer")], COMMAND_TIMEOUT)?;
+    // The timer first fires half a minute after boot, so write the file right away.
+    let output =
         node.run(&Cmd::new("systemctl", ["start", &format!("{UNIT}.service")], Duration::from_secs(60)))?;
-    ensure!(ran.is_success() && node.exists(FILE), "{UNIT}.service wrote no {FILE}: {}", ran.tail());
+    ensure!(output.is_success() && node.exists(FILE), "{UNIT}.service did not write {FILE}: {}", output.tail());
     Ok(())
 }
 
-/// Takes all of it away.
+/// Removes the timer, the service and the metrics file.
 pub fn remove(node: &Node) -> anyhow::Result<()> {
-    if node.exists(&unit("timer")) {
-        services::systemctl(node, &["disable", "--now", &format!("{UNIT}.timer")], LIMIT)?;
+    if node.exists(&unit_path("timer")) {
+        services::systemctl(node, &["disable", "--now", &format!("{UNIT}.timer")], COMMAND_TIMEOUT)?;
     }
     for kind in ["service", "timer"] {
-        node.remove(&unit(kind))?;
+        node.remove(&unit_path(kind))?;
     }
-    services::systemctl(node, &["daemon-reload"], LIMIT)?;
+    services::systemctl(node, &["daemon-reload"], COMMAND_TIMEOUT)?;
     node.remove(FILE).map(drop)
 }

@@ -1,4 +1,4 @@
-//! The checks of a cluster whose nodes have Ceph, from one answer of `ceph status`.
+//! Checks for a cluster that uses Ceph. They share the output of a single `ceph status` call.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -10,10 +10,10 @@ use host::Node;
 use serde_json::Value;
 use tools::ceph;
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// Checks that run where Ceph is in use.
-pub(super) const CHECKS: &[Check<Look>] = &[
+/// The checks that run if Ceph is in use.
+pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "ceph-monitors",
         "Ceph responds, all monitors are in quorum, and their clocks agree. Ceph checks run only if Ceph is \
@@ -45,7 +45,7 @@ pub(super) const CHECKS: &[Check<Look>] = &[
         "ceph-space",
         "No OSD, pool or monitor is nearly full.",
         "Add disks to `pve_ceph_osds`, or delete data that you no longer need.",
-        |ceph| health(ceph, "ceph-space", "add disks (pve_ceph_osds), or remove what is not needed"),
+        |ceph| health(ceph, "ceph-space", "add disks (pve_ceph_osds), or delete data that is no longer needed"),
     ),
     Check::warning(
         "ceph-keys",
@@ -54,15 +54,16 @@ pub(super) const CHECKS: &[Check<Look>] = &[
         keys,
     ),
     Check::warning("ceph-health", "Ceph reports no other warnings.", "Read `ceph health detail`.", |ceph| {
-        health(ceph, "ceph-health", DETAIL)
+        health(ceph, "ceph-health", DETAIL_HINT)
     }),
 ];
 
-const DETAIL: &str = "\"ceph health detail\" says more";
-const SILENT: &str = "Ceph does not answer";
+const DETAIL_HINT: &str = "run \"ceph health detail\" for more information";
+const NO_RESPONSE: &str = "Ceph does not respond";
 
-/// Checks of Ceph's own (its manual, "Health checks") by how they begin, each with the check here that reports it.
-const OWN: [(&str, &str); 21] = [
+/// Maps the name prefix of each Ceph health check (Ceph manual, "Health checks") to the ID of the check that reports it
+/// here.
+const HEALTH_CHECKS: [(&str, &str); 21] = [
     ("MON_DOWN", "ceph-monitors"),
     ("MON_CLOCK_SKEW", "ceph-monitors"),
     ("OSD_DOWN", "ceph-osds"),
@@ -86,17 +87,17 @@ const OWN: [(&str, &str); 21] = [
     ("MON_DISK_", "ceph-space"),
 ];
 
-/// What a check has to look at.
+/// The input to a Ceph check.
 pub(super) struct Subject<'a> {
     node: &'a Node,
-    /// The output of `ceph status`, or why there is none.
+    /// The output of `ceph status`, or the error that it failed with.
     status: anyhow::Result<Value>,
-    /// Read only when something is wrong.
+    /// The OSD tree, which is read only if there is a problem.
     tree: OnceCell<Value>,
     timeout: Duration,
 }
 
-/// Asks Ceph once for all checks; none runs where Ceph is not in use, or all are to be skipped.
+/// Queries Ceph once and runs all checks. Returns nothing if Ceph is not in use or all Ceph checks are skipped.
 pub(super) fn run(node: &Node, selection: Selection<'_>, timeout: Duration) -> Vec<Finding> {
     if selection.skips_all(CHECKS) {
         return Vec::new();
@@ -107,32 +108,32 @@ pub(super) fn run(node: &Node, selection: Selection<'_>, timeout: Duration) -> V
 
 fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     match &ceph.status {
-        Ok(status) => ceph.warnings(status, "ceph-monitors", DETAIL).unwrap_or_else(|| {
+        Ok(status) => ceph.warnings(status, "ceph-monitors", DETAIL_HINT).unwrap_or_else(|| {
             Finding::passed(format!("{} monitors", number(&status["monmap"]["num_mons"])))
         }),
         Err(error) => Finding::failed(
             format!("{error:#}"),
-            "bring up the nodes with monitors; \"ceph -s\" answers when most of them are there",
+            "bring the monitor nodes online; \"ceph -s\" responds once a majority of the monitors is up",
         ),
     }
 }
 
 fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
-    let down = "\"ceph osd tree\" shows where it is: \"systemctl reset-failed; systemctl start ceph-osd@ID\" there, or, if its disk has died, \
-                sddc.pve.ceph -e pve_ceph_replace=ID";
-    let out = "\"ceph osd tree\" shows it with a REWEIGHT of 0: \"ceph osd in ID\" puts it back in use, sddc.pve.ceph -e \
-               pve_ceph_drain=osd.ID removes it";
+    let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
+    let down = "find the OSD's node with \"ceph osd tree\" and run \"systemctl reset-failed; systemctl start ceph-osd@ID\" \
+         there; if its disk has failed, run sddc.pve.ceph -e pve_ceph_replace=ID";
+    let out = "\"ceph osd tree\" shows the OSD with a REWEIGHT of 0: put it back in use with \"ceph osd in ID\", or remove \
+         it with sddc.pve.ceph -e pve_ceph_drain=osd.ID";
     if let Some(failed) = ceph.warnings(status, "ceph-osds", down) {
         return failed;
     }
-    let [all, up, within] =
+    let [all, up, num_in] =
         ["num_osds", "num_up_osds", "num_in_osds"].map(|key| number(&status["osdmap"][key]));
-    if up < all || within < all {
-        let all = all.saturating_sub(ceph.tree().iter().filter(|osd| waits(osd)).count() as u64);
-        if up < all || within < all {
+    if up < all || num_in < all {
+        let all = all.saturating_sub(ceph.tree().iter().filter(|osd| awaits_replacement(osd)).count() as u64);
+        if up < all || num_in < all {
             let hint = if up < all { down } else { out };
-            let finding = format!("of {all} OSDs {up} are up and {within} in");
+            let finding = format!("of {all} OSDs, {up} are up and {num_in} are in");
             return Finding::failed_by(finding, hint, ceph.lost_hosts(status));
         }
     }
@@ -140,77 +141,78 @@ fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
-    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
-    if let Some(failed) = ceph.warnings(status, id, DETAIL) {
+    let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
+    if let Some(failed) = ceph.warnings(status, id, DETAIL_HINT) {
         return failed;
     }
-    // Ceph complains after a minute only.
+    // Ceph takes a minute to raise a health warning, so check the placement group states directly.
     let all = number(&status["pgmap"]["num_pgs"]);
     let mut found = Vec::new();
     for state in status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten() {
         let name = state["state_name"].as_str().unwrap_or_default();
-        if fault(name) == Some(id) {
+        if check_id_for_state(name) == Some(id) {
             found.push(format!("{} of {all} placement groups are {name}", number(&state["count"])));
         }
     }
     if found.is_empty() {
         return Finding::passed(format!("{all} placement groups"));
     }
-    Finding::failed_by(found.join("; "), DETAIL, ceph.lost_hosts(status))
+    Finding::failed_by(found.join("; "), DETAIL_HINT, ceph.lost_hosts(status))
 }
 
 fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
-    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
     ceph.warnings(status, id, hint).unwrap_or_else(|| Finding::passed(""))
 }
 
-/// Ceph has six health checks of this one cause.
+/// Reports insecure keys as one finding, although Ceph has six health checks for this one cause.
 fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Ok(status) = &ceph.status else { return Finding::skipped(SILENT) };
+    let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
     let has = |name: &str| status["health"]["checks"].get(name).is_some_and(|check| check["muted"] != true);
     let next = |step: &str| format!("sddc.pve.ceph -e pve_ceph_keys={step}");
     if has("AUTH_INSECURE_SERVICE_KEY_TYPE") || has("AUTH_INSECURE_SERVICE_TICKETS") {
-        let finding = "Ceph's daemons have old keys: anybody with a key who reaches Ceph's network can become its administrator \
-                       (CVE-2025-30156). Ceph works, and shows HEALTH_ERR";
-        return Finding::failed(finding, format!("{} replaces them, and no client notices", next("daemons")));
+        let finding = "the Ceph daemons use insecure keys: anyone with a key and access to the Ceph network can gain \
+             administrator rights (CVE-2025-30156). Ceph keeps working but reports HEALTH_ERR";
+        return Finding::failed(finding, format!("run {} to replace them; clients are not affected", next("daemons")));
     }
     if has("AUTH_INSECURE_CLIENT_KEY_TYPE") {
-        let finding = "clients of Ceph have old keys, whose messages can be forged (CVE-2025-30156)";
+        let finding = "Ceph clients use insecure keys, so their messages can be forged (CVE-2025-30156)";
         return Finding::failed(
             finding,
-            format!("{} gives them new ones, and says what follows", next("clients")),
+            format!("run {} to issue new keys; it then shows the next steps", next("clients")),
         );
     }
     if has("AUTH_INSECURE_KEYS_ALLOWED") || has("AUTH_INSECURE_KEYS_CREATABLE") {
         let finding =
-            "Ceph still lets in keys of the old type, whose messages can be forged (CVE-2025-30156)";
+            "Ceph still accepts keys of the old type, which allow messages to be forged (CVE-2025-30156)";
         return Finding::failed(
             finding,
-            format!("{} ends that, and locks out who has one", next("clients-refreshed")),
+            format!("run {} to reject them; this locks out any client that still uses one", next("clients-refreshed")),
         );
     }
-    // AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE: those keys expire within hours, and nobody need do anything.
+    // AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE needs no action, because those keys expire within hours.
     Finding::passed("")
 }
 
-/// The check here that reports one of Ceph's own.
-fn reporter(name: &str) -> &'static str {
+/// Returns the ID of the check that reports the given Ceph health check.
+fn check_id_for(name: &str) -> &'static str {
     let other = if ceph::is_old_key_check(name) { "ceph-keys" } else { "ceph-health" };
-    OWN.iter().find(|(begin, _)| name.starts_with(begin)).map_or(other, |(_, id)| id)
+    HEALTH_CHECKS.iter().find(|(prefix, _)| name.starts_with(prefix)).map_or(other, |(_, id)| id)
 }
 
 impl Subject<'_> {
-    /// The failure of a check by those of Ceph's own warnings that belong to it; `None` without any.
+    /// Returns a failure that lists the unmuted Ceph health warnings belonging to check `id`, or `None` if there are
+    /// none.
     fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
-        let (mut found, mut is_of_lost_host) = (Vec::new(), true);
+        let (mut found, mut is_due_to_lost_host) = (Vec::new(), true);
         for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
-            if reporter(name) == id && check["muted"] != true {
-                is_of_lost_host &= OF_A_LOST_HOST.iter().any(|begin| name.starts_with(begin));
+            if check_id_for(name) == id && check["muted"] != true {
+                is_due_to_lost_host &= HOST_DOWN_CHECKS.iter().any(|prefix| name.starts_with(prefix));
                 found.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
             }
         }
         (!found.is_empty()).then(|| {
-            let about = if is_of_lost_host { self.lost_hosts(status) } else { Vec::new() };
+            let about = if is_due_to_lost_host { self.lost_hosts(status) } else { Vec::new() };
             Finding::failed_by(found.join("; "), hint, about)
         })
     }
@@ -230,8 +232,9 @@ fn number(value: &Value) -> u64 {
     value.as_u64().unwrap_or(0)
 }
 
-/// The check that data in a state does not pass. Data that moves, as to a new disk, passes.
-fn fault(state: &str) -> Option<&'static str> {
+/// Returns the ID of the check that a placement group in this state fails. Data that is only being moved, for example
+/// to a new disk, fails none.
+fn check_id_for_state(state: &str) -> Option<&'static str> {
     let words: Vec<&str> = state.split('+').collect();
     let is_lost = |word: &&str| {
         ["inconsistent", "stale", "incomplete", "down"].contains(word) || word.ends_with("_unfound")
@@ -244,8 +247,8 @@ fn fault(state: &str) -> Option<&'static str> {
     }
 }
 
-/// Health checks, by how they begin, that fail for as long as a host with daemons of Ceph is off.
-const OF_A_LOST_HOST: [&str; 13] = [
+/// Name prefixes of the Ceph health checks that fail while a host with Ceph daemons is down.
+const HOST_DOWN_CHECKS: [&str; 13] = [
     "MON_DOWN",
     "OSD_DOWN",
     "OSD_HOST_DOWN",
@@ -261,18 +264,19 @@ const OF_A_LOST_HOST: [&str; 13] = [
     "MGR_DOWN",
 ];
 
-/// What Ceph answers; nothing where it does not.
+/// Runs a Ceph command and returns its JSON output, or null if the command fails.
 fn ceph_json(node: &Node, args: &[&str], timeout: Duration) -> Value {
     let output = node.run(&ceph::command_with_clamped_timeout(args, timeout)).ok().filter(|output| output.is_success());
     output.and_then(|output| serde_json::from_str(output.stdout.trim()).ok()).unwrap_or_default()
 }
 
-/// Whether an OSD of the tree was destroyed, and its place waits for another disk.
-fn waits(osd: &Value) -> bool {
+/// Returns whether an entry of the OSD tree is a destroyed OSD that is waiting for a replacement disk.
+fn awaits_replacement(osd: &Value) -> bool {
     osd["type"] == "osd" && osd["status"] == "destroyed"
 }
 
-/// Hosts of monitors without quorum, and of OSDs that are down or out. Proxmox VE names a monitor after its node.
+/// Returns the hosts of monitors that are out of quorum, and of OSDs that are down or out. Proxmox VE names a monitor
+/// after its node.
 fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) -> Vec<String> {
     let mut lost = BTreeSet::new();
     let dump = ceph_json(node, &["mon", "dump", "--format", "json"], timeout);
@@ -281,7 +285,7 @@ fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) ->
     let names = |value: &Value| value.as_str().map(str::to_owned);
     lost.extend(monitors.filter(|name| !in_quorum.contains(name)).filter_map(names));
     let is_lost = |osd: &&Value| {
-        osd["type"] == "osd" && !waits(osd) && (osd["status"] != "up" || osd["reweight"] == 0.0)
+        osd["type"] == "osd" && !awaits_replacement(osd) && (osd["status"] != "up" || osd["reweight"] == 0.0)
     };
     for osd in tree.iter().filter(is_lost) {
         let is_host = |host: &&Value| {
@@ -301,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_that_moves_is_there() {
+    fn placement_group_states_map_to_checks_and_rebalancing_passes() {
         for (state, check) in [
             ("active+clean+scrubbing+deep", None),
             ("active+remapped+backfilling", None),
@@ -311,24 +315,24 @@ mod tests {
             ("active+clean+inconsistent", Some("ceph-data")),
             ("active+recovery_unfound+degraded", Some("ceph-data")),
         ] {
-            assert_eq!(fault(state), check, "{state}");
+            assert_eq!(check_id_for_state(state), check, "{state}");
         }
     }
 
-    const ASK: &str = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 status --format json";
+    const STATUS_COMMAND: &str = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 status --format json";
     const HEALTHY: &str = r#"{"health":{"status":"HEALTH_OK","checks":{}},"monmap":{"num_mons":3},
         "osdmap":{"num_osds":3,"num_up_osds":3,"num_in_osds":3},
         "pgmap":{"num_pgs":33,"pgs_by_state":[{"state_name":"active+clean","count":32},{"state_name":"active+clean+scrubbing","count":1}]}}"#;
 
-    fn look(status: &str, code: i32) -> Vec<Finding> {
+    fn run_checks(status: &str, code: i32) -> Vec<Finding> {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
-        fake.answer(ASK, code, status);
+        fake.answer(STATUS_COMMAND, code, status);
         run(&fake.node(), Selection::default(), Duration::from_secs(9))
     }
 
     #[test]
-    fn without_ceph_nothing_is_asked() {
+    fn no_command_runs_without_ceph() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         assert!(
             run(&fake.node(), Selection::default(), Duration::from_secs(9)).is_empty()
@@ -337,17 +341,17 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_waits_for_a_disk_is_no_osd_that_is_down() {
-        let one_less =
+    fn destroyed_osd_awaiting_a_disk_does_not_count_as_down() {
+        let one_missing =
             HEALTHY.replace(r#""num_up_osds":3,"num_in_osds":3"#, r#""num_up_osds":2,"num_in_osds":2"#);
         for (state, is_unmet) in [("destroyed", false), ("down", true)] {
             let fake = Fake::standalone("pve1", "10.88.0.11");
             fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n");
-            fake.answer(ASK, 0, &one_less);
+            fake.answer(STATUS_COMMAND, 0, &one_missing);
             let tree = format!(
                 r#"{{"nodes":[{{"id":-3,"type":"host","name":"pve2","children":[1]}},{{"id":1,"type":"osd","status":"{state}","reweight":0}}]}}"#
             );
-            fake.answer(&ASK.replace("status", "osd tree"), 0, &tree);
+            fake.answer(&STATUS_COMMAND.replace("status", "osd tree"), 0, &tree);
             let checks = run(&fake.node(), Selection::default(), Duration::from_secs(15));
             let osds = checks.iter().find(|check| check.id == "ceph-osds").unwrap();
             assert_eq!(osds.is_unmet(), is_unmet, "{osds:?}");
@@ -355,14 +359,14 @@ mod tests {
     }
 
     #[test]
-    fn old_keys_are_one_finding_that_names_the_next_step() {
+    fn insecure_keys_are_one_finding_that_gives_the_next_step() {
         let unmet = |fake: &Fake| {
             let found = run(&fake.node(), Selection::default(), Duration::from_secs(15));
             Vec::from_iter(found.iter().filter(|check| check.is_unmet()).map(Finding::line))
         };
         assert_eq!(unmet(&fake::ceph::member(18).0), [""; 0]);
         let (fake, answers) = fake::ceph::member(20);
-        for (step, settles) in
+        for (step, resolved) in
             [("daemons ", "SERVICE"), ("clients ", "CLIENT"), ("clients-refreshed ", "KEYS")]
         {
             let lines = unmet(&fake);
@@ -370,14 +374,14 @@ mod tests {
             assert!(lines[0].contains(&format!("pve_ceph_keys={step}")), "{lines:?}");
             let mut answers = answers.lock().unwrap();
             let checks = answers["status"]["health"]["checks"].as_object_mut().unwrap();
-            checks.retain(|name, _| !name.starts_with(&format!("AUTH_INSECURE_{settles}")));
+            checks.retain(|name, _| !name.starts_with(&format!("AUTH_INSECURE_{resolved}")));
         }
         assert_eq!(unmet(&fake), [""; 0]);
     }
 
     #[test]
-    fn each_check_passes_and_fails() {
-        assert!(look(HEALTHY, 0).iter().all(|check| check.status == Status::Passed));
+    fn each_ceph_check_can_pass_and_fail() {
+        assert!(run_checks(HEALTHY, 0).iter().all(|check| check.status == Status::Passed));
         let health = |name: &str| {
             HEALTHY.replace(
                 r#""checks":{}"#,
@@ -397,20 +401,20 @@ mod tests {
             ("ceph-health", health("MGR_MODULE_DEPENDENCY")),
         ];
         for (id, status) in cases {
-            let unmet: Vec<String> = look(&status, 0)
+            let unmet: Vec<String> = run_checks(&status, 0)
                 .iter()
                 .filter(|check| check.is_unmet())
                 .map(|check| check.id.clone())
                 .collect();
             assert_eq!(unmet, [id], "{status}");
         }
-        // Nobody has to start one that runs.
-        let out = look(&HEALTHY.replace(r#""num_in_osds":3"#, r#""num_in_osds":2"#), 0);
+        // An OSD that is up but out does not need to be started.
+        let out = run_checks(&HEALTHY.replace(r#""num_in_osds":3"#, r#""num_in_osds":2"#), 0);
         assert!(out[1].hint.contains("ceph osd in ID"), "{out:?}");
-        let silent = look("", 1);
+        let unresponsive = run_checks("", 1);
         assert!(
-            silent[0].is_fatal() && silent[1..].iter().all(|check| check.status == Status::Skipped),
-            "{silent:?}"
+            unresponsive[0].is_fatal() && unresponsive[1..].iter().all(|check| check.status == Status::Skipped),
+            "{unresponsive:?}"
         );
     }
 }

@@ -12,22 +12,22 @@ pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["quorum"])?;
     let Some(votes) = &subject.facts.quorum else {
         return Finding::failed(
-            "corosync does not answer",
-            "correct what \"journalctl -u corosync\" complains of, then systemctl restart corosync",
+            "corosync does not respond",
+            "fix the errors shown by \"journalctl -u corosync\", then run systemctl restart corosync",
         );
     };
     let text = format!("{} of {} votes, quorum {}", votes.total_votes, votes.expected_votes, votes.quorum);
     if !votes.quorate {
         return Finding::failed_by(
             format!("no quorum: {text}"),
-            "bring the missing nodes up, or repair their links",
+            "bring the missing nodes online, or repair their links",
             subject.cluster.offline(),
         );
     }
     if subject.facts.pmxcfs.quorate != Some(true) {
         return Finding::failed(
-            format!("corosync is quorate ({text}), pmxcfs is not"),
-            "systemctl restart pve-cluster; \"journalctl -u pve-cluster\" says why",
+            format!("corosync has quorum ({text}), but pmxcfs does not"),
+            "run systemctl restart pve-cluster; \"journalctl -u pve-cluster\" shows the cause",
         );
     }
     Finding::passed(text)
@@ -37,7 +37,8 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if let Some(host) = subject.cluster.qdevice_paused.as_ref().filter(|_| !subject.cluster.qdevice) {
         return Finding::warned(
             format!(
-                "the quorum device at {host} was taken out while nodes joined or left, and is not back yet"
+                "the quorum device at {host} was removed temporarily while nodes joined or left, and has not been \
+                 restored yet"
             ),
             "run sddc.pve.site",
         );
@@ -47,9 +48,9 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let status = quorumtool::query(subject.node, subject.timeout)?.unwrap_or_default();
-    let hint = "start the QNetd host, open its port 5403/tcp, and run sddc.pve.qdevice";
-    if let Some(fault) = qdevice::problem(&conf, &status) {
-        return Finding::failed(fault, hint);
+    let hint = "start the QNetd host, open TCP port 5403 on it, and run sddc.pve.qdevice";
+    if let Some(problem) = qdevice::problem(&conf, &status) {
+        return Finding::failed(problem, hint);
     }
     let unit = services::query(subject.node, &[qdevice::UNIT], subject.timeout)?;
     if !unit.values().all(Service::is_enabled) {
@@ -73,19 +74,19 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         let own = local.config_version().unwrap_or(0);
         let finding = match own == version {
             true => {
-                format!("{LOCAL_CONF} differs from /etc/pve/corosync.conf, though both have version {own}")
+                format!("{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {own}")
             }
-            false => format!("{LOCAL_CONF} has version {own}, /etc/pve/corosync.conf has {version}"),
+            false => format!("{LOCAL_CONF} has version {own}, but /etc/pve/corosync.conf has version {version}"),
         };
-        return Finding::failed(finding, "systemctl restart pve-cluster copies it to corosync");
+        return Finding::failed(finding, "to update corosync's copy of the file, run systemctl restart pve-cluster");
     }
     let behind = subject.cluster.outdated_nodes();
     let behind: Vec<String> =
-        behind.map(|(node, has)| format!("corosync of {} has {has}", node.name)).collect();
+        behind.map(|(node, running)| format!("corosync on {} is running with version {running}", node.name)).collect();
     if !behind.is_empty() {
         return Finding::failed(
-            format!("the file has config version {version}, {}", behind.join(", ")),
-            "corosync-cfgtool -R, on any member, makes all of them read it again",
+            format!("corosync.conf has version {version}, but {}", behind.join(", ")),
+            "to make all members reload the file, on any member run corosync-cfgtool -R",
         );
     }
     Finding::passed(format!("config version {version}"))

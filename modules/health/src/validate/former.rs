@@ -1,4 +1,5 @@
-//! Leftovers of former members, their directories and root's keys, and the link without which a member keeps accepting such keys.
+//! Checks for the leftovers of former members (their directories and root keys), and for the authorized_keys link.
+//! Without that link, a member keeps accepting revoked keys.
 
 use std::collections::BTreeSet;
 
@@ -23,32 +24,35 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
         }
     }
     let keys = revoked_keys::still_authorised(subject.node, &listed)?;
-    found.extend(keys.iter().map(|key| format!("a key of root@{} in {}", key.node, key.entry.path)));
+    found.extend(keys.iter().map(|key| format!("a key for root@{} in {}", key.node, key.entry.path)));
     found.dedup();
     if found.is_empty() {
-        return Finding::passed("nothing is left of nodes that the cluster does not list");
+        return Finding::passed("there are no leftovers of former members");
     }
-    // Removing a node of that name would remove the current member.
+    // Do not suggest removing the node: that would remove the current member of the same name.
     if keys.iter().any(|key| listed.contains(key.node.as_str())) {
         return Finding::failed(
-            format!("left of former members or installations: {}", found.join(", ")),
+            format!("leftovers of former members or earlier installations: {}", found.join(", ")),
             format!(
-                "delete the keys whose fingerprints are in {RECORD}: whoever has such a key can log in as root"
+                "delete the keys whose fingerprints are listed in {RECORD}: anyone who holds such a key can log in \
+                 as root"
             ),
         );
     }
-    let finding = format!("left of nodes that the cluster does not list: {}", found.join(", "));
+    let finding = format!("leftovers of nodes that are no longer in the cluster: {}", found.join(", "));
     if !with_guests.is_empty() {
         let remedy = format!(
-            "first move the configuration of guests ({}) to the node that has their disks: mv \
-             /etc/pve/nodes/OLD/qemu-server/ID.conf /etc/pve/nodes/NODE/qemu-server/ (containers: lxc); then remove the rest",
+            "first move the guest configurations ({}) to the node that has their disks: mv \
+             /etc/pve/nodes/OLD/qemu-server/ID.conf /etc/pve/nodes/NODE/qemu-server/ (for containers, use lxc); then \
+             remove the other leftovers",
             with_guests.join(", ")
         );
         return Finding::failed(finding, remedy);
     }
     Finding::failed(
         finding,
-        "run sddc.pve.remove -e pve_remove=NAME for each: with such a key, that machine can log in as root",
+        "run sddc.pve.remove -e pve_remove=NAME for each node: as long as its key remains, that host can log in as \
+         root",
     )
 }
 
@@ -71,7 +75,8 @@ pub(super) fn root_keys_linked(subject: &Subject<'_>) -> anyhow::Result<Finding>
     };
     Finding::failed(
         format!(
-            "{AUTHORIZED_KEYS} is {state}, not a link to {SHARED}: keys that the cluster adds or revokes have no effect here"
+            "{AUTHORIZED_KEYS} is {state}, but should be a link to {SHARED}: keys that the cluster adds or revokes \
+             have no effect on this node"
         ),
         "run sddc.pve.trust, which restores the link and keeps this node's own keys",
     )

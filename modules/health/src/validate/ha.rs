@@ -1,5 +1,5 @@
-//! The checks of a cluster with resources of high availability: whether its manager is at work, and whether what was looked at before it
-//! was switched on still holds.
+//! Checks for a cluster with HA resources: whether the HA manager is active, and whether the conditions that were
+//! checked before enabling HA still hold.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use tools::lrm::ManagerStatus;
 
 use super::{Expected, View};
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// What can only be checked once high availability is in use.
-const MANAGER: Check<Look> = Check::error(
+/// The only check that cannot run until HA is in use.
+const MANAGER_CHECK: Check<CheckFn> = Check::error(
     "ha-manager",
     "The HA manager is active and armed, and manages every resource. No resource has failed or is frozen on \
      an offline node.",
@@ -27,12 +27,12 @@ const MANAGER: Check<Look> = Check::error(
     manager,
 );
 
-/// What is checked.
+/// Returns the descriptions of the HA checks.
 pub(super) fn checks() -> Vec<Check> {
     describe(&table())
 }
 
-/// Runs all of them; none where high availability has no resources, or all are to be skipped.
+/// Runs the HA checks. Returns nothing if there are no HA resources or all HA checks are skipped.
 pub(super) fn run(
     node: &Node,
     facts: &NodeFacts,
@@ -47,17 +47,17 @@ pub(super) fn run(
     let config = match Config::read(node) {
         Ok(config) if config.resources.is_empty() => return Vec::new(),
         Ok(config) => config,
-        Err(error) => return vec![selection.evaluate(&MANAGER, Err(error))],
+        Err(error) => return vec![selection.evaluate(&MANAGER_CHECK, Err(error))],
     };
     let views = expected.views.iter().flatten();
-    let room =
+    let capacity_of =
         |view: &View| view.room.clone().unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() });
-    let rooms = views.map(|view| (view.node.clone(), room(view))).collect();
+    let rooms = views.map(|view| (view.node.clone(), capacity_of(view))).collect();
     selection.run(&table, &Subject { node, facts, cluster, config: &config, capacities: rooms, timeout })
 }
 
-fn table() -> Vec<Check<Look>> {
-    [&[MANAGER], CHECKS].concat()
+fn table() -> Vec<Check<CheckFn>> {
+    [&[MANAGER_CHECK], CHECKS].concat()
 }
 
 fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -65,55 +65,57 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
     let offline = cluster.offline();
     if manager.is_disarmed() && node.exists(host::paths::OUTAGE) {
         return Finding::failed(
-            "high availability is still disarmed since the shutdown: nothing is started elsewhere when a node fails",
-            "sddc.pve.start arms it once its guests run, and shows those that do not",
+            "HA has been disarmed since the shutdown: if a node fails, its guests are not restarted elsewhere",
+            "run sddc.pve.start, which arms HA once the HA guests are running and lists any that are not",
         );
     }
     if manager.is_disarmed() {
-        let mut unwatched = offline;
-        unwatched.retain(|name| !manager.placed_on(name).is_empty());
-        let hint = match unwatched.is_empty() {
-            true => "ha-manager crm-command arm-ha".to_owned(),
+        let mut offline_with_guests = offline;
+        offline_with_guests.retain(|name| !manager.placed_on(name).is_empty());
+        let hint = match offline_with_guests.is_empty() {
+            true => "run ha-manager crm-command arm-ha".to_owned(),
             false => {
-                format!("{} may still run guests: {}", unwatched.join(", "), disarm::offline_remedy(&manager))
+                format!("{} may still be running guests: {}", offline_with_guests.join(", "), disarm::offline_remedy(&manager))
             }
         };
         return Finding::failed(
-            "high availability is disarmed: nothing is started elsewhere when a node fails",
+            "HA is disarmed: if a node fails, its guests are not restarted elsewhere",
             hint,
         );
     }
-    // Not attributed to the offline node, since the report would then omit the resources and this remedy.
+    // This finding is not attributed to the offline node, because the report would then omit the resources and the
+    // remedy.
     if let Some(frozen) = disarm::describe_frozen(&manager, &offline) {
         return Finding::failed(frozen, disarm::offline_remedy(&manager));
     }
     if !manager.has_active_master(node) {
         return Finding::failed(
-            "no manager of high availability is active",
-            "it begins some 20 s after the first resource: see \"systemctl status pve-ha-crm\" on each node",
+            "no HA manager is active",
+            "the manager starts about 20 s after the first resource is added: check \"systemctl status pve-ha-crm\" \
+             on each node",
         );
     }
     let managed = config.resources.iter().filter(|resource| resource.state() != "ignored");
-    let (mut waiting, mut given_up) = (Vec::new(), Vec::new());
+    let (mut waiting, mut failed) = (Vec::new(), Vec::new());
     for sid in managed.map(formats::ha_config::Section::sid) {
         match manager.state_of(&sid) {
             None => waiting.push(sid),
-            Some(state @ ("error" | "recovery")) => given_up.push(format!("{sid} ({state})")),
+            Some(state @ ("error" | "recovery")) => failed.push(format!("{sid} ({state})")),
             Some(_) => {}
         }
     }
-    if !given_up.is_empty() {
+    if !failed.is_empty() {
         return Finding::failed_by(
-            format!("it can't run {}", given_up.join(", ")),
-            "see \"journalctl -u pve-ha-lrm\" on its node; once the cause is repaired, set the resource's state to \
-             disabled, then to started",
+            format!("HA cannot run {}", failed.join(", ")),
+            "read \"journalctl -u pve-ha-lrm\" on the resource's node; after fixing the cause, set the resource's \
+             state to disabled and then to started",
             cluster.offline(),
         );
     }
     if !waiting.is_empty() {
         return Finding::failed(
-            format!("the manager has not picked up {}", waiting.join(", ")),
-            "it does so every 10 s: see \"journalctl -u pve-ha-crm\" on the master",
+            format!("the HA manager has not picked up {}", waiting.join(", ")),
+            "the manager picks up new resources every 10 s: read \"journalctl -u pve-ha-crm\" on the HA master",
         );
     }
     Finding::passed(format!("{} resources", config.resources.len()))
@@ -126,53 +128,53 @@ mod tests {
 
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(9);
+    const TIMEOUT: Duration = Duration::from_secs(9);
     const NOW: u64 = 1_795_359_600;
 
     fn member() -> Fake {
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"))
     }
 
-    fn look(resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
-        look_on(&member(), resources, status, expected)
+    fn run_checks(resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
+        run_checks_on(&member(), resources, status, expected)
     }
 
-    fn look_on(fake: &Fake, resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
+    fn run_checks_on(fake: &Fake, resources: &str, status: &str, expected: &Expected) -> Vec<Finding> {
         fake.machine().put_guest(100, "lxc", "pve1", "memory: 900\n");
         fake.write("/etc/pve/ha/resources.cfg", resources);
         fake.write("/etc/pve/ha/manager_status", status);
         let node = fake.node();
-        let facts = gather(&node, LIMIT);
-        run(&node, &facts, facts.cluster.as_ref().unwrap(), expected, LIMIT)
+        let facts = gather(&node, TIMEOUT);
+        run(&node, &facts, facts.cluster.as_ref().unwrap(), expected, TIMEOUT)
     }
 
     #[test]
-    fn without_resources_nothing_is_asked() {
-        assert!(look("", "", &Expected::default()).is_empty());
+    fn no_check_runs_without_ha_resources() {
+        assert!(run_checks("", "", &Expected::default()).is_empty());
     }
 
     #[test]
-    fn the_manager_is_at_work_on_every_resource() {
+    fn manager_must_be_active_and_manage_every_resource() {
         let status = |rest: &str, time: u64| format!(r#"{{"master_node":"pve2","timestamp":{time}{rest}}}"#);
         let service =
             |state: &str| format!(r#","service_status":{{"ct:100":{{"node":"pve1","state":"{state}"}}}}"#);
         let disarmed = r#","disarm":{"mode":"freeze","state":"disarmed"}"#;
         for (status, text) in [
             (status(&service("started"), NOW), ""),
-            (String::new(), "no manager"),
-            (status(&service("started"), NOW - 130), "no manager"),
+            (String::new(), "no HA manager"),
+            (status(&service("started"), NOW - 130), "no HA manager"),
             (status("", NOW), "has not picked up ct:100"),
-            (status(&service("error"), NOW), "can't run ct:100 (error)"),
+            (status(&service("error"), NOW), "cannot run ct:100 (error)"),
             (status(disarmed, NOW), "is disarmed"),
         ] {
-            let check = look("ct: 100\n\n", &status, &Expected::default()).remove(0);
+            let check = run_checks("ct: 100\n\n", &status, &Expected::default()).remove(0);
             assert_eq!(check.is_fatal(), !text.is_empty(), "{check:?}");
             assert!(check.finding.contains(text), "{text}: {check:?}");
         }
     }
 
     #[test]
-    fn who_compares_views_knows_how_much_memory_is_left() {
+    fn available_memory_is_taken_from_the_views() {
         let view = |name: &str, memory| View {
             node: name.into(),
             memory_available: Some(memory),
@@ -180,22 +182,22 @@ mod tests {
         };
         let memory = |views| {
             let expected = Expected { views, ..Expected::default() };
-            let checks = look("ct: 100\n\n", "", &expected);
+            let checks = run_checks("ct: 100\n\n", "", &expected);
             checks.into_iter().find(|check| check.id == "ha-memory").unwrap().finding
         };
-        assert!(memory(None).contains("not known"));
+        assert!(memory(None).contains("is unknown"));
         assert_eq!(memory(Some(vec![view("pve2", 1000)])), "");
-        assert!(memory(Some(vec![view("pve2", 800)])).contains("no room for ct:100 (900 MiB)"));
+        assert!(memory(Some(vec![view("pve2", 800)])).contains("not enough memory for ct:100 (900 MiB)"));
     }
 
     #[test]
-    fn frozen_resources_of_an_offline_node_are_a_finding_of_their_own() {
+    fn frozen_resources_of_an_offline_node_are_a_separate_finding() {
         let check = |home: &str, disarm: &str| {
             let fake = member();
             fake.machine().online = Some(["pve2".to_owned()].into());
             let services = format!(r#""service_status":{{"ct:100":{{"node":"{home}","state":"freeze"}}}}"#);
             let status = format!(r#"{{"timestamp":{NOW},{services}{disarm}}}"#);
-            look_on(&fake, "ct: 100\n\n", &status, &Expected::default()).remove(0)
+            run_checks_on(&fake, "ct: 100\n\n", &status, &Expected::default()).remove(0)
         };
         assert!(!check("pve2", "").is_fatal());
         let frozen = check("pve3", "");
@@ -203,9 +205,9 @@ mod tests {
             frozen.finding.contains("ct:100 on pve3") && frozen.hint.contains("--state ignored"),
             "{frozen:?}"
         );
-        // With a node to blame, the report would fold it into that node's failure.
+        // If the finding were attributed to a node, the report would fold it into that node's failure.
         assert!(frozen.is_fatal() && frozen.about.is_empty());
         let disarmed = check("pve3", r#","disarm":{"mode":"freeze","state":"disarmed"}"#);
-        assert!(disarmed.hint.contains("Only if it is powered off"), "{disarmed:?}");
+        assert!(disarmed.hint.contains("only if it is powered off"), "{disarmed:?}");
     }
 }

@@ -1,5 +1,5 @@
-//! Whether a cluster is as it should be, as one member sees it, and whether all members see the same. Each look
-//! is a list of checks; waiting until all pass is the caller's.
+//! Validates a cluster from the point of view of one member, and compares the views of all members. Each inspection
+//! produces a list of check results. The caller decides whether to wait until all checks pass.
 
 mod agreement;
 mod ceph;
@@ -27,9 +27,9 @@ use tools::corosync_log;
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// All of them, with those that are made where Ceph, high availability, backup jobs or replication are in use.
+/// Returns all checks, including those that run only if Ceph, HA, backup jobs or replication are in use.
 pub fn checks() -> Vec<Check> {
     [
         describe(CHECKS),
@@ -41,8 +41,8 @@ pub fn checks() -> Vec<Check> {
     .concat()
 }
 
-/// Ids of the checks of Ceph, high availability, backups and replication.
-pub fn upper_checks() -> impl Iterator<Item = &'static str> {
+/// Returns the IDs of the Ceph, HA, backup and replication checks.
+pub fn workload_checks() -> impl Iterator<Item = &'static str> {
     checks().into_iter().skip(CHECKS.len() + 1).map(|check| check.id)
 }
 
@@ -59,66 +59,67 @@ pub fn expand_groups(names: Vec<String>) -> Vec<String> {
     ids
 }
 
-/// What is expected of the cluster.
+/// The expected state of the cluster, and the checks to run.
 #[derive(Clone, Debug, Default)]
 pub struct Expected {
-    /// Cluster name.
+    /// The expected cluster name.
     pub cluster_name: String,
-    /// Names of all nodes; those listed when absent.
+    /// The names of all nodes. Defaults to the node list in corosync.conf.
     pub nodes: Option<Vec<String>>,
-    /// Members of which it is known that they are off.
+    /// Members that are known to be powered off.
     pub absent: Vec<String>,
-    /// Number of nodes.
+    /// The expected number of nodes.
     pub count: Option<usize>,
-    /// Links; those configured when absent.
+    /// The numbers of the required links. Defaults to the configured links.
     pub links: Option<Vec<u8>>,
-    /// What other members saw; nothing to compare when absent.
+    /// The other members' views. If this is `None`, no comparison is made.
     pub views: Option<Vec<View>>,
-    /// Checks that are not made.
+    /// IDs of the checks to skip.
     pub skip: Vec<String>,
-    /// Checks that may fail.
+    /// IDs of the checks whose failure is ignored.
     pub ignore: Vec<String>,
-    /// Nothing may be written, not even a lock.
+    /// Whether all writes are forbidden, including taking a lock.
     pub is_read_only: bool,
 }
 
 impl Expected {
-    /// Which checks are skipped and ignored.
+    /// Returns the selection of skipped and ignored checks.
     pub fn selection(&self) -> Selection<'_> {
         Selection { only: None, skip: &self.skip, ignore: &self.ignore }
     }
 }
 
-/// What a check has to look at.
+/// The input to a cluster check.
 struct Subject<'a> {
     node: &'a Node,
     facts: &'a NodeFacts,
     cluster: &'a ClusterConfig,
-    /// What this member sees, or why that could not be read.
+    /// This member's view, or the error that occurred while reading it.
     view: &'a anyhow::Result<Option<View>>,
     expected: &'a Expected,
-    /// For each program and connection.
+    /// Timeout for each command and connection.
     timeout: Duration,
 }
 
-/// One look at the cluster.
+/// The result of inspecting the cluster once.
 #[derive(Clone, Debug)]
-pub struct Look {
-    /// Facts of the node.
+pub struct Inspection {
+    /// The facts gathered from this node.
     pub facts: NodeFacts,
-    /// What it sees; `None` when it is in no cluster of that name.
+    /// This node's view, or `None` if it is not in a cluster with the expected name.
     pub view: Option<View>,
-    /// What was found.
+    /// The results of the checks.
     pub checks: Vec<Finding>,
 }
 
-impl Look {
-    /// Whether no check fails the whole.
-    pub fn is_good(&self) -> bool {
+impl Inspection {
+    /// Returns whether no check has failed with an error.
+    pub fn is_healthy(&self) -> bool {
         !self.checks.iter().any(Finding::is_fatal)
     }
 
-    /// Whether looking again can help: what other nodes saw earlier stays as it is.
+    /// Returns whether retrying is pointless, because the node is in no cluster or because only views are missing. The
+    /// views were collected earlier and do not change.
     fn is_final(&self) -> bool {
         let fatal = || self.checks.iter().filter(|check| check.is_fatal());
         (self.facts.cluster.is_none() && self.facts.problems.is_empty())
@@ -126,19 +127,19 @@ impl Look {
     }
 }
 
-/// Looks once.
-pub fn look(node: &Node, expected: &Expected, timeout: Duration) -> Look {
-    look_again(node, expected, timeout, None)
+/// Inspects the cluster once.
+pub fn inspect(node: &Node, expected: &Expected, timeout: Duration) -> Inspection {
+    inspect_with_nonce(node, expected, timeout, None)
 }
 
-/// Looks once more; what an earlier look wrote for the others is kept, since of many looks they would keep the last few
-/// only, and somebody else's not at all.
-fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Option<String>) -> Look {
+/// Inspects the cluster, reusing the nonce of an earlier inspection if one is given. The nonce file holds only the last
+/// few entries, so a new nonce for every attempt would push out those of concurrent validations.
+fn inspect_with_nonce(node: &Node, expected: &Expected, timeout: Duration, earlier_nonce: Option<String>) -> Inspection {
     let facts = gather(node, timeout);
-    // Not when views are compared: what was written for them is still to be read by the others.
+    // No nonce is written while views are compared, because the other members still have to read the one in the view.
     let nonce = match (&facts.cluster, expected.is_read_only || expected.views.is_some()) {
         (Some(cluster), false) if cluster.name == expected.cluster_name => {
-            written.or_else(|| view::write_nonce(node, &facts.node))
+            earlier_nonce.or_else(|| view::write_nonce(node, &facts.node))
         }
         _ => None,
     };
@@ -150,7 +151,7 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
         Some(cluster) => {
             let subject = Subject { node, facts: &facts, cluster, view: &view, expected, timeout };
             let mut checks = selection.run(CHECKS, &subject);
-            // That /etc/pve is not mounted is a finding already.
+            // An unmounted /etc/pve has already been reported by another check.
             if facts.pmxcfs.mounted && matches!(view, Ok(Some(_))) {
                 checks.extend(ceph::run(node, selection, timeout));
                 checks.extend(ha::run(node, &facts, cluster, expected, timeout));
@@ -158,83 +159,87 @@ fn look_again(node: &Node, expected: &Expected, timeout: Duration, written: Opti
             checks
         }
     };
-    // Why a view could not be read is the finding of `views-agree`.
-    Look { facts, view: view.ok().flatten(), checks }
+    // An error in reading the view is reported by `views-agree`.
+    Inspection { facts, view: view.ok().flatten(), checks }
 }
 
-/// Adds whether guests can move to the next member. Not part of each look: waiting would not help. A cluster that is not used for that
-/// has been formed all the same, so it is an error only in a report.
-pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, look: &mut Look) {
+/// Adds the check that guests can migrate to the next member. It is not part of every inspection because waiting would
+/// not help. A cluster can be formed successfully without supporting migration, so a failure is an error only in a
+/// report.
+pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspection: &mut Inspection) {
     let (selection, mut check) = (expected.selection(), migration::CHECK);
     if !is_report {
         check.severity = Severity::Warning;
     }
-    let is_quorate = look.view.is_some() && look.facts.pmxcfs.quorate == Some(true);
-    // Who compares views has made this check with its own.
+    let is_quorate = inspection.view.is_some() && inspection.facts.pmxcfs.quorate == Some(true);
+    // A member that compares views already ran this check when it produced its own view.
     if is_quorate && expected.views.is_none() && !selection.skips_all(&[check]) {
-        look.checks.extend(migration::look(node, &look.facts).map(|found| selection.evaluate(&check, found)));
+        inspection.checks.extend(migration::run(node, &inspection.facts).map(|found| selection.evaluate(&check, found)));
     }
 }
 
-/// Adds whether the guests of this node have their backups. Not part of each look: it asks storages, which takes seconds, and waiting
-/// would not help.
-pub fn add_backups(node: &Node, expected: &Expected, look: &mut Look) {
+/// Adds the check that this node's guests have recent backups. It is not part of every inspection because querying the
+/// storages takes seconds, and waiting would not help.
+pub fn add_backups(node: &Node, expected: &Expected, inspection: &mut Inspection) {
     let selection = expected.selection();
-    if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
-        look.checks
-            .extend(overdue::check_guests(node, &look.facts).map(|found| selection.evaluate(&overdue::CHECK, found)));
+    if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
+        inspection.checks
+            .extend(overdue::check_guests(node, &inspection.facts).map(|found| selection.evaluate(&overdue::CHECK, found)));
     }
 }
 
-/// Adds how the replication of this node's guests fares. Not part of each look: a job that has failed is repeated minutes later.
-pub fn add_replication(node: &Node, expected: &Expected, look: &mut Look) {
+/// Adds the check of this node's replication jobs. It is not part of every inspection because a failed job is not
+/// retried until minutes later.
+pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspection) {
     let (selection, check) = (expected.selection(), replication::CHECK);
-    if look.view.is_some() && look.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
-        look.checks
-            .extend(replication::look(node, &look.facts.node).map(|found| selection.evaluate(&check, found)));
+    if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
+        inspection.checks
+            .extend(replication::run(node, &inspection.facts.node).map(|found| selection.evaluate(&check, found)));
     }
 }
 
-/// Adds this node's storages and replicas to its view, for whoever asks where guests of high availability can start.
-pub fn add_room(node: &Node, look: &mut Look, timeout: Duration) {
-    if let Some(room) = look.view.as_mut().and_then(|view| view.room.as_mut()) {
-        add_storages(node, &mut look.facts, timeout);
-        *room = (&look.facts).into();
+/// Adds this node's storages and replicas to its view. They are needed to determine where HA guests can start.
+pub fn add_capacity(node: &Node, inspection: &mut Inspection, timeout: Duration) {
+    if let Some(capacity) = inspection.view.as_mut().and_then(|view| view.room.as_mut()) {
+        add_storages(node, &mut inspection.facts, timeout);
+        *capacity = (&inspection.facts).into();
     }
 }
 
-/// What waiting for a good cluster saw.
+/// The result of waiting for the cluster to become healthy.
 #[derive(Debug)]
-pub struct Waited {
-    /// The last look.
-    pub look: Look,
-    /// How many there were.
-    pub looks: u32,
-    /// The deadline passed while all was good, and had not been for as long as it should.
-    pub is_unproven: bool,
+pub struct WaitResult {
+    /// The last inspection.
+    pub inspection: Inspection,
+    /// The number of inspections.
+    pub attempts: u32,
+    /// Whether the cluster was healthy at the deadline, but had not yet been healthy for the required time.
+    pub is_unverified: bool,
 }
 
-/// Looks until all is good, and members and links have not changed for `stable_for`, or the deadline passes; the last look in
-/// any case. Time before the first look counts where corosync's log reports it.
-pub fn wait_until_good(
+/// Polls until all checks pass and the members and links have been unchanged for `stable_for`, or until the deadline
+/// passes. Returns the last inspection in either case. Time before the first inspection counts if corosync's log covers
+/// it.
+pub fn wait_until_healthy(
     node: &Node,
     expected: &Expected,
     stable_for: Duration,
     deadline: Deadline,
-) -> anyhow::Result<Waited> {
-    // The look at the deadline is the one that is reported, so it too leaves the programs of a busy node time to answer.
+) -> anyhow::Result<WaitResult> {
+    // The inspection at the deadline is the one that is reported, so it must also allow enough time for commands on a
+    // busy node.
     let (shortest, longest) = (Duration::from_secs(5), Duration::from_secs(10));
-    let (mut last, mut looks, mut good_since) = (None::<Look>, 0, None);
-    let waited = deadline.wait(node, "the cluster to be healthy", LOOK, || {
-        let limit = deadline.remaining(node).clamp(shortest, longest);
-        // What was written in worse times may not have come to the others.
-        let earlier = last.take().filter(Look::is_good).and_then(|look| look.view?.nonce);
-        let observed = look_again(node, expected, limit, earlier);
-        looks += 1;
-        let is_good = observed.is_good();
-        let since = if is_good { *good_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
-        if !is_good {
-            good_since = None;
+    let (mut last, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
+    let waited = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
+        let timeout = deadline.remaining(node).clamp(shortest, longest);
+        // A nonce written while the cluster was unhealthy may not have reached the other members.
+        let earlier_nonce = last.take().filter(Inspection::is_healthy).and_then(|inspection| inspection.view?.nonce);
+        let observed = inspect_with_nonce(node, expected, timeout, earlier_nonce);
+        attempts += 1;
+        let is_healthy = observed.is_healthy();
+        let since = if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
+        if !is_healthy {
+            healthy_since = None;
         }
         let is_stable = || {
             let members =
@@ -244,21 +249,21 @@ pub fn wait_until_good(
                     node,
                     members,
                     stable_for,
-                    LOOK.min(deadline.remaining(node)),
-                    limit,
+                    POLL_INTERVAL.min(deadline.remaining(node)),
+                    timeout,
                 )
         };
-        let is_over = observed.is_final() || (is_good && is_stable());
+        let is_done = observed.is_final() || (is_healthy && is_stable());
         last = Some(observed);
-        Ok(if is_over { Progress::Done(()) } else { Progress::Pending(String::new()) })
+        Ok(if is_done { Progress::Done(()) } else { Progress::Pending(String::new()) })
     });
     match last {
-        Some(look) => {
-            let is_unproven = waited.is_err() && look.is_good();
-            Ok(Waited { look, looks, is_unproven })
+        Some(inspection) => {
+            let is_unverified = waited.is_err() && inspection.is_healthy();
+            Ok(WaitResult { inspection, attempts, is_unverified })
         }
-        // Only when the wait itself failed before the first look.
-        None => waited.and_then(|()| anyhow::bail!("the cluster was never looked at: please report it")),
+        // This happens only if the wait itself failed before the first inspection.
+        None => waited.and_then(|()| anyhow::bail!("the cluster was never inspected: please report this as a bug")),
     }
 }
 

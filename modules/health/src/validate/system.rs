@@ -15,100 +15,104 @@ use super::Subject;
 
 pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if subject.expected.is_read_only {
-        return Finding::skipped("nothing is written in check mode");
+        return Finding::skipped("check mode does not allow writes");
     }
     let limit = Deadline::after(subject.node, Duration::from_secs(2));
     let name = format!("sddc-pve-validate-{}", subject.facts.node);
     match ClusterLock::acquire(subject.node, &name, limit) {
         Ok(_lock) => {
-            // It may be writable again only now.
+            // /etc/pve may have just become writable again, so release the locks that finished operations could not
+            // remove.
             cluster_lock::release_stale(subject.node)?;
-            Finding::passed("a lock can be made and removed")
+            Finding::passed("a lock can be created and removed")
         }
         Err(error) => Finding::failed(
             format!("{error:#}"),
-            "without quorum /etc/pve is read-only: get it back first; with it, systemctl restart pve-cluster",
+            "/etc/pve is read-only without quorum, so restore quorum first; if the cluster has quorum, run systemctl \
+             restart pve-cluster",
         ),
     }
 }
 
 pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     anyhow::ensure!(!subject.facts.services.is_empty(), "systemd did not list the services");
-    let (mut wrong, mut units) = (Vec::new(), Vec::new());
+    let (mut problems, mut units) = (Vec::new(), Vec::new());
     for name in MEMBER_UNITS {
         let state = subject.facts.services.get(name).cloned().unwrap_or_default();
         if !state.is_active() {
-            wrong.push(format!("{name} is {}", state.active));
+            problems.push(format!("{name} is {}", state.active));
         }
         if !state.is_enabled() {
-            let word = if state.is_installed() { state.enabled.as_str() } else { "not installed" };
-            wrong.push(format!("{name} is {word}"));
+            let enablement = if state.is_installed() { state.enabled.as_str() } else { "not installed" };
+            problems.push(format!("{name} is {enablement}"));
         }
         units.extend((!state.is_active() || !state.is_enabled()).then_some(name));
     }
-    if wrong.is_empty() {
-        return Finding::passed(format!("{} run and are enabled", MEMBER_UNITS.join(", ")));
+    if problems.is_empty() {
+        return Finding::passed(format!("{} are running and enabled", MEMBER_UNITS.join(", ")));
     }
     let pmxcfs = &subject.facts.pmxcfs;
-    wrong.extend((!pmxcfs.mounted).then(|| "/etc/pve is not mounted".to_owned()));
+    problems.extend((!pmxcfs.mounted).then(|| "/etc/pve is not mounted".to_owned()));
     let hint = match pmxcfs.in_the_way.join(", ").as_str() {
         "" => format!(
-            "sddc.pve.recover starts what is down; by hand: systemctl enable --now {}. \"journalctl -u {}\" has the reason",
+            "start the services with sddc.pve.recover, or manually with systemctl enable --now {}. \"journalctl -u \
+             {}\" shows the cause",
             units.join(" "),
             units[0]
         ),
         files => format!(
-            "move {files} out of /etc/pve, since pmxcfs does not start on top of files, then run sddc.pve.recover"
+            "pmxcfs cannot mount over existing files: move {files} out of /etc/pve, then run sddc.pve.recover"
         ),
     };
-    Finding::failed(wrong.join("; "), hint)
+    Finding::failed(problems.join("; "), hint)
 }
 
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let traces: Vec<String> =
-        subject.facts.remnants.iter().map(|trace| format!("{}: {}", trace.path, trace.detail)).collect();
-    if traces.is_empty() {
-        return Finding::passed("nothing is left unfinished");
+    let leftovers: Vec<String> =
+        subject.facts.remnants.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
+    if leftovers.is_empty() {
+        return Finding::passed("no operation is unfinished");
     }
     Finding::failed(
-        traces.join("; "),
-        "run the same playbook again: it waits for the running operation, or settles the interrupted one",
+        leftovers.join("; "),
+        "run the same playbook again: it waits for a running operation, and resumes or rolls back an interrupted one",
     )
 }
 
 pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let node = subject.node;
-    let left = Vec::from_iter(
+    let not_started = Vec::from_iter(
         Hold::load(node)?.unwrap_or_default().guests.iter().map(|guest| guest.vmid.to_string()),
     );
-    let hint = "sddc.pve.start starts them, as does the end of sddc.pve.reinstate";
+    let hint = "run sddc.pve.start to start them; sddc.pve.reinstate also starts them when it finishes";
     if outage::is_holding(node) {
-        return Finding::failed("the guests and scheduled jobs of this node are held", hint);
+        return Finding::failed("this node's guests and scheduled jobs are on hold", hint);
     }
-    if !left.is_empty() {
-        let hint = "sddc.pve.start tries again, and shows the reason; pve_start_skip leaves a guest off";
-        return Finding::failed(format!("these guests did not start: {}", left.join(", ")), hint);
+    if !not_started.is_empty() {
+        let hint = "run sddc.pve.start to retry and see the reason, or use pve_start_skip to leave a guest stopped";
+        return Finding::failed(format!("these guests did not start: {}", not_started.join(", ")), hint);
     }
     if node.exists(outage::restored::HELD_JOBS) {
         return Finding::failed(
-            "HA and the scheduled jobs are held back since the restore",
+            "HA and the scheduled jobs have been on hold since the restore",
             "run sddc.pve.start on all members",
         );
     }
-    // A node that is online reports for itself.
+    // A node that is online reports this itself.
     let mut waiting = node.list(outage::failback::HELD)?;
     waiting.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
     if !waiting.is_empty() {
         let hint = format!(
-            "run sddc.pve.start once that node is complete. If the node does not come back, switch failback on, and remove {}",
+            "run sddc.pve.start once that node is fully restored. If the node will not return, enable failback and \
+             remove {}",
             outage::failback::HELD
         );
         return Finding::failed(
-            format!("failback is off for HA resources that wait for {}", waiting.join(", ")),
+            format!("failback is disabled for HA resources that are waiting for {}", waiting.join(", ")),
             hint,
         );
     }
-    Finding::passed("guests start with this node")
+    Finding::passed("no guests are on hold")
 }
 
 pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -120,19 +124,20 @@ pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         true => Finding::failed(
             "this node has not loaded the applied SDN configuration, so guests on VNets may not start here",
             format!(
-                "run \"pvesh set /nodes/{own}/network\". That also applies this node's pending network changes, but none of SDN"
+                "run \"pvesh set /nodes/{own}/network\". This also applies the node's pending network changes, but \
+                 not pending SDN changes"
             ),
         ),
-        false => Finding::passed("no applied SDN configuration is missing here"),
+        false => Finding::passed("this node is not missing any applied SDN configuration"),
     }
 }
 
 pub(super) fn time_synchronised(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let hint = "install and start chrony, and give it a time server the node can reach";
+    let hint = "install and start chrony, and configure a time server that the node can reach";
     match time_sync::query(subject.node, subject.timeout)? {
-        None => Finding::failed("neither chrony nor systemd knows whether the clock is synchronised", hint),
-        Some(sync) if sync.is_synchronised => Finding::passed(format!("{} keeps the clock", sync.source)),
-        Some(sync) => Finding::failed(format!("the clock is not synchronised, says {}", sync.source), hint),
+        None => Finding::failed("neither chrony nor systemd reports whether the clock is synchronised", hint),
+        Some(sync) if sync.is_synchronised => Finding::passed(format!("the clock is synchronised by {}", sync.source)),
+        Some(sync) => Finding::failed(format!("the clock is not synchronised according to {}", sync.source), hint),
     }
 }
 

@@ -1,15 +1,15 @@
-//! The table of checks: ids, what each makes sure of, and which function looks. Those of Ceph and of high availability have
-//! other subjects, and tables of their own.
+//! The table of cluster checks, with the ID, condition, remedy and function of each. The Ceph and HA checks take
+//! different inputs and have their own tables.
 
 use formats::check::Check;
 use formats::finding::Finding;
 
 use super::{Subject, agreement, certificates, corosync, former, members, system};
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// Where it fails there is no subject, and no other check runs.
-pub(super) const IN_CLUSTER: Check<Look> = Check::error(
+/// The prerequisite for all other checks. If it fails, there is no cluster to inspect and no other check runs.
+pub(super) const IN_CLUSTER: Check<CheckFn> = Check::error(
     "in-cluster",
     "The node is a member of the specified cluster.",
     "Correct `cluster_name` or the inventory, or join the node with `site`.",
@@ -17,7 +17,7 @@ pub(super) const IN_CLUSTER: Check<Look> = Check::error(
 );
 
 /// All checks, in the order of the report.
-pub(super) const CHECKS: &[Check<Look>] = &[
+pub(super) const CHECKS: &[Check<CheckFn>] = &[
     IN_CLUSTER,
     Check::error(
         "quorate",

@@ -1,4 +1,4 @@
-//! What one member sees of its cluster, in a form that must be the same on all members.
+//! One member's view of its cluster, in a form that can be compared between members.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,9 +13,9 @@ use host::paths::NONCES;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Files of pmxcfs that change by themselves, or are a node's own: nothing to compare.
-/// A login with a second factor writes `tfa.cfg`, and the keys of tickets change once a day.
-const MOVING: [&str; 8] = [
+/// Files in pmxcfs that are excluded from the comparison because they change automatically or are specific to a node. A
+/// login with a second factor writes `tfa.cfg`, and the ticket keys are rotated daily.
+const VOLATILE_FILES: [&str; 8] = [
     "lrm_status",
     "manager_status",
     "crm_commands",
@@ -26,41 +26,41 @@ const MOVING: [&str; 8] = [
     "authkey.key",
 ];
 
-/// What one node keeps there.
+/// The number of nonces that a node keeps in its nonce file.
 const NONCES_KEPT: usize = 8;
 
-/// What a member sees.
+/// The state of the cluster as one member sees it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct View {
-    /// Who saw it.
+    /// The name of the member that this view comes from.
     pub node: String,
-    /// Cluster name.
+    /// The name of the cluster.
     pub cluster: String,
-    /// Config version.
+    /// The `config_version` of corosync.conf.
     pub config_version: u64,
     /// SHA-256 of corosync.conf.
     pub digest: String,
-    /// Names of the nodes that corosync has in the membership.
+    /// The names of the nodes in the corosync membership.
     pub members: Vec<String>,
     /// Address of each node on each link.
     pub rings: BTreeMap<String, BTreeMap<u8, String>>,
-    /// Fingerprint of the certificate authority.
+    /// Fingerprint of the cluster CA.
     pub ca_fingerprint: Option<String>,
     /// Fingerprint of each node's own certificate.
     pub fingerprints: BTreeMap<String, Option<String>>,
-    /// SHA-256 over /etc/pve, without what moves by itself.
+    /// SHA-256 of the contents of /etc/pve, excluding volatile files.
     pub pve_digest: String,
-    /// What the node wrote below /etc/pve for the others to read.
+    /// The value that the node wrote to /etc/pve for the other members to read back.
     pub nonce: Option<String>,
-    /// MiB of memory that its guests could still take. Each node has its own.
+    /// Memory that is still available for guests, in MiB. This differs between nodes.
     pub memory_available: Option<u64>,
-    /// All that it has for guests, where high availability has any. Each node has its own.
+    /// The node's capacity for guests, if the cluster has HA resources. This differs between nodes.
     pub room: Option<NodeCapacity>,
 }
 
 impl View {
-    /// What this node sees; `None` when it is in no cluster of that name.
+    /// Builds this node's view. Returns `None` if the node is not in a cluster with that name.
     pub fn of(node: &Node, facts: &NodeFacts, cluster_name: &str) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == cluster_name) else {
             return Ok(None);
@@ -96,7 +96,7 @@ impl View {
         }))
     }
 
-    /// What is another thing in another view; empty when both show the same.
+    /// Returns the names of the parts in which the two views differ, or an empty list if they agree.
     pub fn differences(&self, other: &Self) -> Vec<&'static str> {
         let parts = [
             ("cluster name", self.cluster == other.cluster),
@@ -104,41 +104,44 @@ impl View {
             ("corosync.conf", self.digest == other.digest),
             ("members", self.members == other.members),
             ("addresses", self.rings == other.rings),
-            ("certificate authority", self.ca_fingerprint == other.ca_fingerprint),
+            ("CA", self.ca_fingerprint == other.ca_fingerprint),
             ("certificates", self.fingerprints == other.fingerprints),
-            ("content of /etc/pve", self.pve_digest == other.pve_digest),
+            ("contents of /etc/pve", self.pve_digest == other.pve_digest),
         ];
         parts.into_iter().filter(|(_, same)| !same).map(|(what, _)| what).collect()
     }
 }
 
-/// Where a node writes what the others are to read.
+/// Returns the path of a node's nonce file.
 fn nonce_path(name: &str) -> String {
     format!("{NONCES}/{name}")
 }
 
-/// Writes something new for the others to read; `None` where /etc/pve takes no writes, which a check of its own reports.
+/// Writes a new nonce for the other members to read. Returns `None` if /etc/pve is not writable, which a separate check
+/// reports.
 pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
     let since = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let nonce = format!("{}-{}", since.as_nanos(), std::process::id());
     let path = node.path(&nonce_path(name));
     node.create_private_dir(NONCES).ok()?;
-    // Of a few runs: who validates at the same moment still reads what was written for him.
+    // Keep the nonces of the last few runs, so that a concurrent validation still finds its own.
     let before = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
     let lines: Vec<&str> = std::iter::once(nonce.as_str()).chain(before.lines()).take(NONCES_KEPT).collect();
-    // Not by a rename: one small file, written again each time, by its own node only.
+    // An atomic rename is unnecessary: the file is small, is rewritten on every run, and has only one node writing to
+    // it.
     fs::write(path, format!("{}\n", lines.join("\n"))).ok()?;
     Some(nonce)
 }
 
-/// Whether what a node wrote is read here.
-pub(super) fn is_nonce_read(node: &Node, name: &str, nonce: &str) -> anyhow::Result<bool> {
+/// Returns whether the nonce written by the node `name` is visible on this node.
+pub(super) fn is_nonce_visible(node: &Node, name: &str, nonce: &str) -> anyhow::Result<bool> {
     Ok(node.read(&nonce_path(name))?.is_some_and(|text| text.lines().any(|line| line.trim() == nonce)))
 }
 
-/// Folders that people and services change at any time, as each backup does with its guest's configuration: views are of different
-/// moments, and what is written meanwhile is no difference between members. That writes arrive is proven by nonces.
-fn is_busy(path: &str) -> bool {
+/// Returns whether users or services may change this directory at any time. For example, every backup changes its
+/// guest's configuration. Views are taken at different moments, so such a write must not count as a difference between
+/// members. The nonces verify that writes are replicated.
+fn is_volatile_directory(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
     path == "ha"
         || path == "priv/lock"
@@ -146,47 +149,48 @@ fn is_busy(path: &str) -> bool {
         || (path.starts_with("nodes/") && ["qemu-server", "lxc"].contains(&name))
 }
 
-/// One digest of the files of /etc/pve: their paths and contents. Dot files are pmxcfs's own status, and links point to each node's own
-/// directory.
+/// Returns a digest of the paths and contents of the files in /etc/pve. Dot files are skipped because they hold the
+/// status of pmxcfs, and symbolic links because they point to each node's own directory.
 pub fn pve_digest(node: &Node) -> anyhow::Result<String> {
-    let mut whole = Sha256::new();
-    add(&mut whole, &node.path("/etc/pve"), "")?;
-    Ok(whole.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    let mut hasher = Sha256::new();
+    hash_directory(&mut hasher, &node.path("/etc/pve"), "")?;
+    Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// PVE replaces such a file by another one beside it, `lrm_status.tmp.1234`, which a look may meet.
-fn is_moving(name: &str) -> bool {
-    let is_draft = |moving: &&str| name.strip_prefix(*moving).is_some_and(|rest| rest.starts_with(".tmp."));
-    MOVING.contains(&name) || MOVING.iter().any(is_draft)
+/// Returns whether this is a volatile file or its temporary copy. Proxmox VE replaces such a file through a sibling
+/// such as `lrm_status.tmp.1234`, which an inspection may encounter.
+fn is_volatile_file(name: &str) -> bool {
+    let is_temporary_copy = |volatile: &&str| name.strip_prefix(*volatile).is_some_and(|rest| rest.starts_with(".tmp."));
+    VOLATILE_FILES.contains(&name) || VOLATILE_FILES.iter().any(is_temporary_copy)
 }
 
-fn add(whole: &mut Sha256, dir: &Path, prefix: &str) -> anyhow::Result<()> {
-    let reading = |path: &str| format!("cannot read \"/etc/pve/{path}\"");
+fn hash_directory(hasher: &mut Sha256, dir: &Path, prefix: &str) -> anyhow::Result<()> {
+    let read_error = |path: &str| format!("cannot read \"/etc/pve/{path}\"");
     let mut entries = Vec::new();
-    for entry in fs::read_dir(dir).with_context(|| reading(prefix))? {
-        let entry = entry.with_context(|| reading(prefix))?;
+    for entry in fs::read_dir(dir).with_context(|| read_error(prefix))? {
+        let entry = entry.with_context(|| read_error(prefix))?;
         entries.push((entry.file_name().to_string_lossy().into_owned(), entry));
     }
     entries.sort_by(|a: &(String, _), b| a.0.cmp(&b.0));
     for (name, entry) in entries {
         let path = format!("{prefix}{name}");
-        let kind = entry.file_type().with_context(|| reading(&path))?;
-        if name.starts_with('.') || kind.is_symlink() || is_moving(&name) || is_busy(&path) {
+        let kind = entry.file_type().with_context(|| read_error(&path))?;
+        if name.starts_with('.') || kind.is_symlink() || is_volatile_file(&name) || is_volatile_directory(&path) {
             continue;
         }
         if kind.is_dir() {
-            whole.update(format!("{path}/\0"));
-            add(whole, &entry.path(), &format!("{path}/"))?;
+            hasher.update(format!("{path}/\0"));
+            hash_directory(hasher, &entry.path(), &format!("{path}/"))?;
             continue;
         }
         match fs::read(entry.path()) {
             Ok(content) => {
-                whole.update(format!("{path}\0{}\0", content.len()));
-                whole.update(&content);
+                hasher.update(format!("{path}\0{}\0", content.len()));
+                hasher.update(&content);
             }
-            // It was removed between the two looks: the next one is right.
+            // The file was removed after the directory was listed. The next inspection will be consistent.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error).with_context(|| reading(&path)),
+            Err(error) => return Err(error).with_context(|| read_error(&path)),
         }
     }
     Ok(())
@@ -199,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_at_any_time_is_no_difference() {
+    fn volatile_files_do_not_affect_the_digest() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let before = pve_digest(&fake.node()).unwrap();
         fake.write("/etc/pve/nodes/pve1/lrm_status", "{}");

@@ -205,7 +205,7 @@ fn who_validates_still_finds_what_was_written_for_him() {
     let path = "/etc/pve/priv/sddc-pve-seen/pve1";
     let before = fake.machine().read(path);
     let expected = validate::Expected { cluster_name: CLUSTER.to_owned(), ..Default::default() };
-    validate::look(&fake.node(), &expected, Duration::from_secs(5));
+    validate::inspect(&fake.node(), &expected, Duration::from_secs(5));
     let after = fake.machine().read(path);
     assert!(after.ends_with(&before) && after.lines().count() == 3, "{after}");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Failure;
-use health::validate::upper_checks;
+use health::validate::workload_checks;
 use membership::plan::Device;
 use membership::preflight::Purpose;
 use serde::Serialize;
@@ -89,7 +89,7 @@ impl Plan {
             members: &self.expected,
             absent: &self.absent,
             // Ceph or high availability that recovers, as after a boot, says nothing against the cluster: `check` reports them.
-            not_validated: upper_checks().collect(),
+            not_validated: workload_checks().collect(),
             patience: self
                 .parts
                 .iter()

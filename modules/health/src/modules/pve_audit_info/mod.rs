@@ -1,4 +1,4 @@
-//! `pve_audit_info`: reads and verifies the audit trail of a node.
+//! `pve_audit_info`: reads and verifies a node's audit log.
 
 pub mod spec;
 
@@ -10,16 +10,16 @@ use tools::names;
 
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     names::ensure_root(node)?;
     let mut found = log::read(node)?;
-    let msg = sentence(&found);
+    let msg = summary(&found);
     let surplus = found.entries.len().saturating_sub(args.count);
     found.entries.drain(..surplus);
     Ok(Outcome::unchanged(msg)
@@ -32,22 +32,22 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
         .with("elapsed", steps.elapsed(node)))
 }
 
-/// `pve audit verify`: prints the verdict; success is a trail with nothing wrong.
+/// Implements `pve audit verify`. Prints the result and returns whether the audit log is intact.
 pub fn verify(node: &Node) -> anyhow::Result<bool> {
     names::ensure_root(node)?;
     let found = log::read(node)?;
-    println!("{}", sentence(&found));
+    println!("{}", summary(&found));
     found.findings.iter().for_each(|finding| println!("- {finding}"));
     Ok(found.ok)
 }
 
-fn sentence(found: &log::AuditLog) -> String {
+fn summary(found: &log::AuditLog) -> String {
     let files = found.files.len();
-    let since = if found.is_complete { "from the first on" } else { "older ones were rotated out" };
+    let coverage = if found.is_complete { "the log is complete" } else { "older lines were rotated out" };
     match (found.lines, found.ok) {
-        (0, true) => "no operation was ever recorded here".to_owned(),
-        (lines, true) => format!("{lines} lines in {files} files, each follows the one before it; {since}"),
-        (lines, false) => format!("{lines} lines in {files} files, {} faults", found.findings.len()),
+        (0, true) => "no operations have been recorded on this node".to_owned(),
+        (lines, true) => format!("{lines} lines in {files} files, with an intact hash chain; {coverage}"),
+        (lines, false) => format!("{lines} lines in {files} files, {} problems found", found.findings.len()),
     }
 }
 
@@ -61,13 +61,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_trail_is_shown_and_judged() {
+    fn audit_log_is_returned_and_verified() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         for operation in ["create", "admit", "join"] {
             append(&fake.node(), Entry { operation: operation.into(), ..Entry::default() }).unwrap();
         }
-        let look = || fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"count": 2}))));
-        let found = look();
+        let call_module = || fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"count": 2}))));
+        let found = call_module();
         assert_eq!(
             (&found["ok"], &found["lines"], &found["changed"]),
             (&json!(true), &json!(3), &json!(false))
@@ -78,7 +78,7 @@ mod tests {
         assert!(verify(&fake.node()).unwrap());
         let text = fake.machine().read(LOG).replace("create", "nothing");
         fake.write(LOG, text);
-        let found = look();
+        let found = call_module();
         assert_eq!(found["ok"], false, "{found:?}");
         assert!(!verify(&fake.node()).unwrap());
     }

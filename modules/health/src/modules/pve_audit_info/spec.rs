@@ -1,79 +1,81 @@
-//! The table of `pve_audit_info`.
+//! The options, return values and documentation of `pve_audit_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// How many of the newest entries to return.
+    /// The number of most recent entries to return.
     #[option(default = 50, range = 1..=1024)]
     pub count: usize,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Reads only, so check mode makes no difference."],
+    check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
     returns: &[
         MSG,
         Ret::new(
             "ok",
             Kind::Bool,
-            &["Every line is as it was written, follows the one before it, and none is missing."],
+            &["Whether the log is intact: no line was modified or removed, and each line chains to the previous \
+                 one."],
         ),
-        Ret::new("lines", Kind::Int, &["Number of lines in all files."]),
+        Ret::new("lines", Kind::Int, &["The total number of lines in all files."]),
         Ret::new(
             "is_complete",
             Kind::Bool,
-            &["The first operation ever is in it; else older lines were rotated out."],
+            &["Whether the log goes back to the first operation. If not, older lines were rotated out."],
         ),
-        Ret::new("findings", Kind::List, &["What is wrong, each with file and line."]).elements(Kind::Str),
-        Ret::new("files", Kind::List, &["Files of the trail, the oldest first."]).elements(Kind::Str),
-        Ret::new("entries", Kind::List, &["The newest entries, the oldest of them first."])
+        Ret::new("findings", Kind::List, &["The problems that were found, each with its file and line."]).elements(Kind::Str),
+        Ret::new("files", Kind::List, &["The audit log files, oldest first."]).elements(Kind::Str),
+        Ret::new("entries", Kind::List, &["The most recent entries, in chronological order."])
             .elements(Kind::Dict)
             .contains(&[
-                Ret::new("time", Kind::Str, &["When it ended, in UTC."]),
-                Ret::new("node", Kind::Str, &["Node that it ran on."]),
-                Ret::new("cluster", Kind::Str, &["Cluster name."]),
-                Ret::new("operation", Kind::Str, &["What was done, such as V(join) or V(issue_token)."]),
-                Ret::new("method", Kind::Str, &["How, such as V(brokered)."]),
-                Ret::new("credential", Kind::Str, &["Id of the credential that was used."]),
-                Ret::new("subjects", Kind::List, &["Nodes that it was about."]).elements(Kind::Str),
-                Ret::new("who", Kind::Dict, &["User, sudo user and address of the controller."]),
+                Ret::new("time", Kind::Str, &["The time at which the operation finished, in UTC."]),
+                Ret::new("node", Kind::Str, &["The node on which the operation ran."]),
+                Ret::new("cluster", Kind::Str, &["The cluster name."]),
+                Ret::new("operation", Kind::Str, &["The kind of operation, such as V(join) or V(issue_token)."]),
+                Ret::new("method", Kind::Str, &["The method that was used, such as V(brokered)."]),
+                Ret::new("credential", Kind::Str, &["The ID of the credential that was used."]),
+                Ret::new("subjects", Kind::List, &["The nodes that the operation concerned."]).elements(Kind::Str),
+                Ret::new("who", Kind::Dict, &["The user, the sudo user and the controller's address."]),
                 Ret::new("result", Kind::Str, &["V(succeeded), V(failed) or V(rolled_back)."]),
-                Ret::new("duration", Kind::Float, &["Seconds."]),
-                Ret::new("id", Kind::Str, &["Id of the operation's journal."]),
-                Ret::new("previous", Kind::Str, &["Hash of the line before it."]),
+                Ret::new("duration", Kind::Float, &["The duration in seconds."]),
+                Ret::new("id", Kind::Str, &["The ID of the operation's journal."]),
+                Ret::new("previous", Kind::Str, &["The hash of the previous line."]),
             ]),
         ELAPSED,
     ],
     notes: &[
-        "Each line carries the SHA-256 hash of the line before it, over rotation by logrotate too, and the journal \
-         has a copy of each line. So a line that was changed or removed is found, and lines that were cut off the \
-         end are, as long as the journal remembers. A root user who rewrites both is not found: send the journal to \
-         another machine where that matters.",
-        "C(pve audit verify) does the same at a shell.",
+        "Each line contains the SHA-256 hash of the previous line, even across rotation by logrotate, and is also \
+         copied to the system journal. Modified and removed lines are therefore detected, and so is truncation for as \
+         long as the journal retains its copies. A root user who rewrites both is not detected. If that is a concern, \
+         forward the journal to another host.",
+        "C(pve audit verify) performs the same verification from a shell.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_join", "Writes to the trail, as every operation does.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_join", "Writes to the audit log, as every operation does.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     ..Spec::new(
         "pve_audit_info",
-        "Read and verify the audit trail of a Proxmox VE node",
+        "Read and verify the audit log of a Proxmox VE node",
         &[
-            "Returns who did what to the cluster on this node, from C(/var/log/pve-cluster-audit.jsonl) and what logrotate \
-             rotated, and says whether anything in it was changed.",
+            "Returns the cluster operations that ran on this node and who started them, from \
+             C(/var/log/pve-cluster-audit.jsonl) and its rotated copies. Also reports whether the log has been \
+             modified.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Verify the audit trail
+const EXAMPLES: &str = r#"- name: Verify the audit log
   sddc.pve.pve_audit_info:
   register: audit
   failed_when: not audit.ok

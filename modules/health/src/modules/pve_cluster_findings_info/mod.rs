@@ -1,5 +1,5 @@
-//! `pve_cluster_findings_info`: what all nodes found of their cluster, causes first and each once. Runs on one member, which also
-//! compares what the members see.
+//! `pve_cluster_findings_info`: combines the findings of all nodes and reports each root cause once. It runs on one
+//! member, which also compares the members' views.
 
 pub mod spec;
 
@@ -15,27 +15,27 @@ use membership::modules::pve_inventory_info;
 use serde_json::{Map, Value, json};
 use tools::names;
 
-use crate::causes::{self, Observed};
+use crate::causes::{self, NodeObservation};
 use crate::validate::{self, Expected, View};
-use spec::{Args, Reported};
+use spec::{Args, HostReport};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What can only be judged with the inventory and all views at hand.
-const COMPARED: [&str; 5] = ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
+/// The checks that need the inventory and the views of all members.
+const CLUSTER_WIDE_CHECKS: [&str; 5] = ["members-complete", "replicated", "views-complete", "views-agree", "ha-guests"];
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let faults: Vec<String> = args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
-    if !faults.is_empty() {
-        return Err(Failure::new(faults.join("; ")));
+    let inventory_errors: Vec<String> = args.hosts.iter().filter_map(pve_inventory_info::spec::number_problem).collect();
+    if !inventory_errors.is_empty() {
+        return Err(Failure::new(inventory_errors.join("; ")));
     }
     let hosts: Vec<Host> = args.hosts.into_iter().map(Host::from).collect();
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let mut seen: Vec<Observed> =
-        hosts.iter().zip(&nodes).map(|(host, node)| seen_on(host, node, args.seen.get(&host.host))).collect();
+    let mut seen: Vec<NodeObservation> =
+        hosts.iter().zip(&nodes).map(|(host, node)| observation_of(host, node, args.seen.get(&host.host))).collect();
     let expected = Expected {
         cluster_name: args.cluster_name.clone(),
         nodes: Some(nodes.iter().map(|node| node.name.clone()).collect()),
@@ -43,13 +43,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         skip: validate::checks()
             .iter()
             .map(|check| check.id.to_owned())
-            .filter(|id| !COMPARED.contains(&id.as_str()))
+            .filter(|id| !CLUSTER_WIDE_CHECKS.contains(&id.as_str()))
             .collect(),
         ignore: args.ignore.clone(),
         is_read_only: is_check,
         ..Expected::default()
     };
-    compare(node, &mut seen, &expected, Duration::from_secs(args.timeout))?;
+    compare_views(node, &mut seen, &expected, Duration::from_secs(args.timeout))?;
 
     let problems = causes::problems(&seen, &args.ignore);
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
@@ -61,7 +61,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         return Err(Failure::new(msg).with("shown", shown.join("\n")));
     }
     let msg = match errors {
-        0 => format!("{cluster} is healthy: {}", size(&seen)),
+        0 => format!("{cluster} is healthy: {}", describe_size(&seen)),
         _ => format!("{cluster} is not healthy"),
     };
     shown.push(msg.clone());
@@ -71,44 +71,44 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     Ok(if args.report_only { outcome } else { outcome.with("shown", shown.join("\n")) })
 }
 
-/// A host as the inventory and its own look have it.
-fn seen_on(host: &Host, node: &DesiredNode, report: Option<&Reported>) -> Observed {
+/// Combines a host's inventory entry with the result of its own validation.
+fn observation_of(host: &Host, node: &DesiredNode, report: Option<&HostReport>) -> NodeObservation {
     let facts: Option<NodeFacts> = host.info.as_deref().cloned();
     let (mut checks, msg) = report
         .map(|report| (report.checks.clone(), report.msg.clone()))
-        .unwrap_or_else(|| (Vec::new(), "outside of --limit".to_owned()));
-    let is_unproven = report.is_some_and(|report| !report.ok) && !checks.iter().any(Finding::is_fatal);
-    if facts.is_some() && is_unproven {
-        let finding = Finding::failed(msg.clone(), "see \"journalctl -u corosync\" on the node");
-        checks.push(Finding::of_check(causes::UNPROVEN, Severity::Error, finding));
+        .unwrap_or_else(|| (Vec::new(), "excluded by --limit".to_owned()));
+    let is_unverified = report.is_some_and(|report| !report.ok) && !checks.iter().any(Finding::is_fatal);
+    if facts.is_some() && is_unverified {
+        let finding = Finding::failed(msg.clone(), "read \"journalctl -u corosync\" on the node");
+        checks.push(Finding::of_check(causes::NOT_VERIFIED, Severity::Error, finding));
     }
-    Observed { node: node.name.clone(), facts, checks, silence: msg }
+    NodeObservation { node: node.name.clone(), facts, checks, connection_error: msg }
 }
 
-/// Compares on this member what all of them see.
-fn compare(node: &Node, seen: &mut [Observed], expected: &Expected, limit: Duration) -> anyhow::Result<()> {
+/// Compares the views of all members, and adds the results to this member's checks.
+fn compare_views(node: &Node, seen: &mut [NodeObservation], expected: &Expected, timeout: Duration) -> anyhow::Result<()> {
     let is_member = |facts: &NodeFacts| {
         facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
     };
     let own = names::own_name(node)?;
     let is_own =
-        |one: &&mut Observed| one.facts.as_ref().is_some_and(|facts| facts.node == own && is_member(facts));
-    let is_whole = seen.iter().all(|node| node.facts.is_some());
+        |observation: &&mut NodeObservation| observation.facts.as_ref().is_some_and(|facts| facts.node == own && is_member(facts));
+    let all_responded = seen.iter().all(|node| node.facts.is_some());
     let Some(here) = seen.iter_mut().find(is_own) else { return Ok(()) };
-    // Nobody waits for a node that is off.
-    let limit = if is_whole { limit } else { Duration::ZERO };
-    let look = validate::wait_until_good(node, expected, Duration::ZERO, Deadline::after(node, limit))?.look;
-    for check in look.checks.into_iter().filter(|check| COMPARED.contains(&check.id.as_str())) {
-        match here.checks.iter_mut().find(|made| made.id == check.id) {
-            Some(made) => *made = check,
+    // Do not wait for agreement if a node is down.
+    let timeout = if all_responded { timeout } else { Duration::ZERO };
+    let validation = validate::wait_until_healthy(node, expected, Duration::ZERO, Deadline::after(node, timeout))?.inspection;
+    for check in validation.checks.into_iter().filter(|check| CLUSTER_WIDE_CHECKS.contains(&check.id.as_str())) {
+        match here.checks.iter_mut().find(|existing| existing.id == check.id) {
+            Some(existing) => *existing = check,
             None => here.checks.push(check),
         }
     }
     Ok(())
 }
 
-/// `3 nodes, 3 of 3 votes`.
-fn size(seen: &[Observed]) -> String {
+/// Describes the size of the cluster, for example `3 nodes, 3 of 3 votes`.
+fn describe_size(seen: &[NodeObservation]) -> String {
     let nodes = if seen.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", seen.len()) };
     let votes = seen.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
     match votes {
@@ -117,14 +117,14 @@ fn size(seen: &[Observed]) -> String {
     }
 }
 
-fn checks(seen: &[Observed]) -> Map<String, Value> {
+fn checks(seen: &[NodeObservation]) -> Map<String, Value> {
     seen.iter().map(|node| (node.node.clone(), json!(node.checks))).collect()
 }
 
-/// Nodes that answered, and failed no check but for warnings.
-fn passed(seen: &[Observed]) -> Vec<&str> {
-    let is_good = |node: &&Observed| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
-    seen.iter().filter(is_good).map(|node| node.node.as_str()).collect()
+/// Returns the nodes that responded and had no failed checks other than warnings.
+fn passed(seen: &[NodeObservation]) -> Vec<&str> {
+    let has_passed = |node: &&NodeObservation| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
+    seen.iter().filter(has_passed).map(|node| node.node.as_str()).collect()
 }
 
 #[cfg(test)]
@@ -143,9 +143,9 @@ mod tests {
             &crate::modules::pve_cluster_validate::MODULE,
             json!({"cluster_name": "oracle", "report_only": true}),
         );
-        let look = fields(run_module(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
-        let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": look["info"]})];
-        let mut seen = json!({"pve1": {"checks": look["checks"], "view": look["view"], "ok": true}});
+        let validation = fields(run_module(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
+        let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": validation["info"]})];
+        let mut seen = json!({"pve1": {"checks": validation["checks"], "view": validation["view"], "ok": true}});
         for (host, report) in others.as_object().unwrap() {
             hosts.push(json!({"host": host, "reached_at": "10.88.0.12"}));
             seen[host] = report.clone();
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_cluster_is_one_line() {
+    fn healthy_cluster_is_reported_in_one_line() {
         let result = findings(json!({}), json!({}));
         assert_eq!(result["shown"], "oracle is healthy: 1 node, 1 of 1 votes");
         assert_eq!((&result["ok"], &result["findings"]), (&json!(true), &json!([])));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_answer_fails_the_task_with_one_problem_and_no_other_field() {
+    fn unresponsive_node_fails_the_task_with_one_problem_and_no_extra_fields() {
         let off = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
         let result = findings(off.clone(), json!({}));
         assert_eq!(result["msg"], "oracle is not healthy: 1 problem, see above");

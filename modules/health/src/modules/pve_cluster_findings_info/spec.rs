@@ -1,6 +1,6 @@
-//! The table of `pve_cluster_findings_info`.
+//! The options, return values and documentation of `pve_cluster_findings_info`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use std::collections::BTreeMap;
 
@@ -13,95 +13,96 @@ use serde::Deserialize;
 
 use crate::validate::View;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The hosts of the inventory group, as M(sddc.pve.pve_inventory_info) takes them.
+    /// The hosts of the inventory group, in the format that M(sddc.pve.pve_inventory_info) accepts.
     #[option(most = limits::NODES)]
     pub hosts: Vec<HostEntry>,
-    /// What M(sddc.pve.pve_cluster_validate) returned with O(sddc.pve.pve_cluster_validate#module:report_only) on each
-    /// host, by its name in the inventory: C(checks), C(view), C(ok) and C(msg). Of a host that did not answer, C(msg)
-    /// says why. A host that is missing here was outside of C(--limit).
-    pub seen: BTreeMap<String, Reported>,
-    /// Findings that are accepted, by id. They are silent, with what follows from them, except for lost quorum and data
-    /// of Ceph that can't be used.
+    /// The result of M(sddc.pve.pve_cluster_validate) with O(sddc.pve.pve_cluster_validate#module:report_only) on each
+    /// host, keyed by inventory name: C(checks), C(view), C(ok) and C(msg). For a host that did not respond, C(msg)
+    /// gives the reason. A host that is missing here is assumed to be excluded by C(--limit).
+    pub seen: BTreeMap<String, HostReport>,
+    /// IDs of findings to ignore. Neither they nor their consequences are reported, unless the consequence is lost
+    /// quorum or unavailable Ceph data.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Return what is wrong instead of failing for it.
+    /// Return the problems instead of failing.
     #[option(default = false)]
     pub report_only: bool,
-    /// Seconds within which the members must agree.
+    /// How long to wait for the members' views to agree, in seconds.
     #[option(default = 5, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// What came of looking at a host.
+/// The result of validating one host.
 #[derive(Clone, Deserialize, Default)]
 #[serde(default)]
-pub struct Reported {
+pub struct HostReport {
     pub checks: Vec<Finding>,
     pub view: Option<View>,
     pub ok: bool,
     pub msg: String,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Reads only, so check mode makes no difference."],
+    check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
     returns: &[
-        Ret::new("ok", Kind::Bool, &["Whether nothing is wrong except for warnings."]),
+        Ret::new("ok", Kind::Bool, &["Whether no errors were found. Warnings do not count."]),
         Ret::new(
             "findings",
             Kind::List,
-            &["What is wrong: causes only, errors before warnings, each once."],
+            &["The root causes, each listed once, with errors before warnings."],
         )
         .elements(Kind::Dict)
         .contains(&[
             Ret::new(
                 "id",
                 Kind::Str,
-                &["The check that found it; V(node-off), V(node-unreachable) or V(not-proven) where it takes all nodes to see it."],
+                &["The ID of the check that found the problem. Problems that no single node can detect have the ID \
+                     V(node-off), V(node-unreachable) or V(not-proven)."],
             ),
             Ret::new("severity", Kind::Str, &["V(error), V(warning) or V(info)."]),
-            Ret::new("finding", Kind::Str, &["What is wrong."]),
-            Ret::new("hint", Kind::Str, &["What to do about it."]),
-            Ret::new("seen_by", Kind::List, &["The nodes that see it."]).elements(Kind::Str),
-            Ret::new("follows", Kind::List, &["What is only wrong because of it, in the same form."])
+            Ret::new("finding", Kind::Str, &["A description of the problem."]),
+            Ret::new("hint", Kind::Str, &["The suggested remedy."]),
+            Ret::new("seen_by", Kind::List, &["The nodes that reported the problem."]).elements(Kind::Str),
+            Ret::new("follows", Kind::List, &["The consequences of this problem, in the same format."])
                 .elements(Kind::Dict),
         ]),
-        Ret::new("checks", Kind::Dict, &["All checks of each node, by its name."]),
-        Ret::new("passed", Kind::List, &["Nodes that answered, and failed no check but for warnings."]).elements(Kind::Str),
-        Ret::new("shown", Kind::Str, &["The lines that are shown on the screen."]),
-        Ret::new("nodes", Kind::List, &["As M(sddc.pve.pve_inventory_info) returns it."]).elements(Kind::Dict),
-        Ret::new("node_of", Kind::Dict, &["As M(sddc.pve.pve_inventory_info) returns it."]),
-        Ret::new("name_of", Kind::Dict, &["As M(sddc.pve.pve_inventory_info) returns it."]),
-        Ret::new("host_of", Kind::Dict, &["As M(sddc.pve.pve_inventory_info) returns it."]),
+        Ret::new("checks", Kind::Dict, &["The results of all checks, keyed by node name."]),
+        Ret::new("passed", Kind::List, &["The nodes that responded and had no failed checks other than warnings."]).elements(Kind::Str),
+        Ret::new("shown", Kind::Str, &["The text that is displayed on the screen."]),
+        Ret::new("nodes", Kind::List, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]).elements(Kind::Dict),
+        Ret::new("node_of", Kind::Dict, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]),
+        Ret::new("name_of", Kind::Dict, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]),
+        Ret::new("host_of", Kind::Dict, &["The same as in the result of M(sddc.pve.pve_inventory_info)."]),
         MSG,
     ],
     notes: &[
-        "A failure has its reasons on the screen above it, and C(msg) alone as a result.",
+        "If the task fails, the problems are displayed above the failure, and the result contains only C(msg).",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the checks, on every member."),
+        SeeAlso::Module("sddc.pve.pve_cluster_validate", "Runs the checks on each member."),
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     former_name: Some("pve_cluster_findings"),
     ..Spec::new(
         "pve_cluster_findings_info",
-        "Report what is wrong with a Proxmox VE cluster, causes first",
+        "Report the root causes of problems in a Proxmox VE cluster",
         &[
-            "Takes what every node found, compares on one member what they see, and reports each cause once: with \
-             the nodes that see it, what to do, and what follows from it. So a node without power is one finding, \
-             and not one for each of its links, monitors and disks.",
+            "Takes the findings of all nodes, compares their views on one member, and reports each root cause once, \
+             with the nodes that see it, its remedy and its consequences. A node that has lost power is therefore one \
+             finding instead of one for each of its links, monitors and disks.",
         ],
     )
 };
@@ -110,19 +111,19 @@ const EXAMPLES: &str = r#"- name: Check the cluster from every node
   sddc.pve.pve_cluster_validate:
     cluster_name: sddc-cluster
     report_only: true
-  register: look
+  register: validation
   ignore_unreachable: true
 
-- name: Report what is wrong
+- name: Report the problems
   sddc.pve.pve_cluster_findings_info:
     cluster_name: sddc-cluster
     hosts:
       - host: node1
-        info: "{{ hostvars['node1'].look.info | default(omit) }}"
+        info: "{{ hostvars['node1'].validation.info | default(omit) }}"
       - host: node2
-        info: "{{ hostvars['node2'].look.info | default(omit) }}"
+        info: "{{ hostvars['node2'].validation.info | default(omit) }}"
     seen:
-      node1: "{{ hostvars['node1'].look | dict2items | selectattr('key', 'in', ['checks', 'view', 'ok', 'msg']) | items2dict }}"
-      node2: "{{ hostvars['node2'].look | dict2items | selectattr('key', 'in', ['checks', 'view', 'ok', 'msg']) | items2dict }}"
+      node1: "{{ hostvars['node1'].validation | dict2items | selectattr('key', 'in', ['checks', 'view', 'ok', 'msg']) | items2dict }}"
+      node2: "{{ hostvars['node2'].validation | dict2items | selectattr('key', 'in', ['checks', 'view', 'ok', 'msg']) | items2dict }}"
   run_once: true
 "#;

@@ -1,4 +1,4 @@
-//! `pve_cluster_info`: the facts of a node, and nothing else. Reads; never changes.
+//! `pve_cluster_info`: returns the facts of a node. The module is read-only.
 
 pub mod spec;
 
@@ -12,40 +12,40 @@ use observe::gather::{add_latencies, add_storages, gather};
 
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let limit = Duration::from_secs(args.timeout);
-    let mut info = steps.run(node, "gather facts", || gather(node, limit));
+    let timeout = Duration::from_secs(args.timeout);
+    let mut info = steps.run(node, "gather facts", || gather(node, timeout));
     if args.link_latency {
-        steps.run(node, "ask for round trips", || add_latencies(node, &mut info, limit));
+        steps.run(node, "ask for round trips", || add_latencies(node, &mut info, timeout));
     }
     if args.storages {
-        steps.run(node, "ask for storages and replicas", || add_storages(node, &mut info, limit));
+        steps.run(node, "ask for storages and replicas", || add_storages(node, &mut info, timeout));
     }
-    let found: Result<Outcome, Failure> = Ok(Outcome::unchanged(sentence(&info)).with("info", &info));
+    let found: Result<Outcome, Failure> = Ok(Outcome::unchanged(summary(&info)).with("info", &info));
     steps.warnings = info.problems;
     steps.finish(node, found)
 }
 
-/// What a node is, in a sentence.
-pub fn sentence(info: &NodeFacts) -> String {
+/// Describes the node's cluster state in one sentence.
+pub fn summary(info: &NodeFacts) -> String {
     let node = &info.node;
     let cluster = info.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
     match info.state {
         ClusterState::NotInstalled => format!("node {node:?}: Proxmox VE is not installed"),
         ClusterState::Standalone => format!("node {node:?} is not in a cluster"),
         ClusterState::Remnants => {
-            let mut traces: Vec<&str> = info.remnants.iter().map(|remnant| remnant.id.as_str()).collect();
-            traces.dedup();
-            format!("node {node:?} is not in a cluster, but has traces of one: {}", traces.join(", "))
+            let mut leftovers: Vec<&str> = info.remnants.iter().map(|remnant| remnant.id.as_str()).collect();
+            leftovers.dedup();
+            format!("node {node:?} is not in a cluster, but has leftovers of one: {}", leftovers.join(", "))
         }
-        ClusterState::Member => format!("node {node:?} is a member of {cluster:?}, which is quorate"),
-        ClusterState::NoQuorum => format!("node {node:?} is a member of {cluster:?}, without quorum"),
+        ClusterState::Member => format!("node {node:?} is a member of {cluster:?} and has quorum"),
+        ClusterState::NoQuorum => format!("node {node:?} is a member of {cluster:?} but has no quorum"),
     }
 }
 
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_a_standalone_node_and_of_a_member() {
+    fn reports_the_facts_of_a_standalone_node_and_of_a_member() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert_eq!(result["msg"], "node \"pve1\" is not in a cluster");
@@ -68,12 +68,12 @@ mod tests {
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
-        assert_eq!(result["msg"], "node \"pve1\" is a member of \"oracle\", which is quorate");
+        assert_eq!(result["msg"], "node \"pve1\" is a member of \"oracle\" and has quorum");
         assert_eq!(result["info"]["cluster"]["nodes"][2]["links"]["0"], "10.88.0.13");
     }
 
     #[test]
-    fn every_fact_is_documented_and_nothing_else() {
+    fn documented_facts_match_the_returned_facts() {
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_are_reported_for_links_that_are_up() {
+    fn latency_is_reported_for_connected_links() {
         let dual = "30-dual-link/11-link1-of-pve3-down-pve1";
         let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("30-dual-link/10-conf"));
         for (tool, leaf) in [
@@ -106,22 +106,22 @@ mod tests {
         ] {
             fake.answer(tool, 0, &golden::stdout(&format!("{dual}/{leaf}")));
         }
-        let fields_of = |args: serde_json::Value| {
+        let latencies = |args: serde_json::Value| {
             let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
-            let of =
+            let latency =
                 |link: usize, peer: usize| result["info"]["links"][link]["peers"][peer]["latency"].clone();
-            [of(0, 0), of(1, 0), of(0, 1), of(1, 1)]
+            [latency(0, 0), latency(1, 0), latency(0, 1), latency(1, 1)]
         };
-        // The last path is down; knet goes on reporting what it measured while it was up.
+        // The last link is down, but knet still reports the latency that it measured while the link was up.
         assert_eq!(
-            fields_of(json!({"link_latency": true})),
+            latencies(json!({"link_latency": true})),
             [json!(389), json!(257), json!(343), json!(null)]
         );
-        assert_eq!(fields_of(json!({})), [json!(null), json!(null), json!(null), json!(null)]);
+        assert_eq!(latencies(json!({})), [json!(null), json!(null), json!(null), json!(null)]);
     }
 
     #[test]
-    fn what_could_not_be_read_is_a_warning() {
+    fn unreadable_fact_causes_a_warning() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.answer("ip -json address", 1, "");
         let outcome = run_module(run, &fake.node(), &invocation(&MODULE, json!({"timeout": 2}))).unwrap();
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_on_the_node_changes() {
+    fn module_does_not_modify_the_node() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let before = fake::harness::read_tree(&fake.path("/"));
         run_module(run, &fake.node(), &invocation(&MODULE, json!({}))).unwrap();

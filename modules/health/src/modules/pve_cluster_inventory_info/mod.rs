@@ -1,4 +1,4 @@
-//! `pve_cluster_inventory_info`: a running cluster as an inventory. Reads; never changes.
+//! `pve_cluster_inventory_info`: generates an inventory from a running cluster. The module is read-only.
 
 pub mod spec;
 mod text;
@@ -16,27 +16,27 @@ use serde_json::{Map, Value, json};
 use tools::{disks, names};
 
 use spec::Args;
-use text::Text;
+use text::InventoryWriter;
 
 const PYTHON: (&str, &str) = ("ansible_python_interpreter", "/usr/bin/python3");
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
-    let limit = Duration::from_secs(args.timeout);
-    let facts = gather(node, limit);
+    let timeout = Duration::from_secs(args.timeout);
+    let facts = gather(node, timeout);
     let cluster = facts.cluster.as_ref().with_context(|| {
-        let cause = facts.cluster_problem.as_deref().unwrap_or("it is in no cluster");
-        format!("{} has no cluster to write down: {cause}. Name a member of one", facts.node)
+        let cause = facts.cluster_problem.as_deref().unwrap_or("the node is not in a cluster");
+        format!("cannot generate an inventory from {}: {cause}. Specify a cluster member instead", facts.node)
     })?;
-    let mut text = Text::default();
-    text.comment("Written from the running cluster. See what a playbook would change before you run it:");
+    let mut text = InventoryWriter::default();
+    text.comment("Generated from the running cluster. Before you run a playbook, preview its changes:");
     text.comment("  ansible-playbook -i hosts.ini sddc.pve.site --check --diff");
-    nodes(node, cluster, &mut text, limit)?;
+    describe_nodes(node, cluster, &mut text, timeout)?;
     if let Some(host) = cluster.qdevice_host.as_ref().or(cluster.qdevice_paused.as_ref()) {
         text.group("qnetd");
         let variables = [("ansible_host", host.as_str()), ("ansible_user", "root"), PYTHON];
@@ -50,21 +50,22 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     }
     text.variable(PYTHON.0, json!(PYTHON.1));
     if tools::ceph::is_used(node)? {
-        describe_ceph(node, cluster, &mut text, limit)?;
+        describe_ceph(node, cluster, &mut text, timeout)?;
     }
     describe_ha(&ha::Config::read(node)?, &mut text);
-    let msg = format!("the cluster {} has {} nodes", cluster.name, cluster.nodes.len());
-    Ok(text.left_out.iter().fold(Outcome::unchanged(msg).with("inventory", &text.written), Outcome::warn))
+    let msg = format!("cluster {} has {} nodes", cluster.name, cluster.nodes.len());
+    Ok(text.omissions.iter().fold(Outcome::unchanged(msg).with("inventory", &text.content), Outcome::warn))
 }
 
-fn nodes(node: &Node, cluster: &ClusterConfig, text: &mut Text, limit: Duration) -> anyhow::Result<()> {
+fn describe_nodes(node: &Node, cluster: &ClusterConfig, text: &mut InventoryWriter, timeout: Duration) -> anyhow::Result<()> {
     let links = CorosyncConf::parse(&cluster.text)?.cluster_links();
-    // corosync.conf may have names.
+    // corosync.conf may contain host names instead of addresses.
     let resolved = |address: &String| {
         match address.parse::<IpAddr>() {
         Ok(_) => Ok(address.clone()),
-        Err(_) => names::resolve(node, address, limit)?.into_iter().next().with_context(|| {
-            format!("corosync.conf has the address {address:?}, which this node does not resolve: add it to /etc/hosts")
+        Err(_) => names::resolve(node, address, timeout)?.into_iter().next().with_context(|| {
+            format!("corosync.conf contains the address {address:?}, which this node cannot resolve: add it to \
+                 /etc/hosts")
         }),
     }
     };
@@ -74,7 +75,7 @@ fn nodes(node: &Node, cluster: &ClusterConfig, text: &mut Text, limit: Duration)
         let mut variables = vec![("ansible_host".to_owned(), resolved(address)?)];
         for (number, address) in &member.links {
             let priority =
-                links.get(number).and_then(|link| link.priority()).map(|of| format!(",priority={of}"));
+                links.get(number).and_then(|link| link.priority()).map(|value| format!(",priority={value}"));
             variables.push((format!("pve_link{number}"), resolved(address)? + &priority.unwrap_or_default()));
         }
         variables.push(("pve_nodeid".to_owned(), member.nodeid.to_string()));
@@ -84,19 +85,19 @@ fn nodes(node: &Node, cluster: &ClusterConfig, text: &mut Text, limit: Duration)
     Ok(())
 }
 
-/// Every list is written, also an empty one: a default would add daemons or a pool.
+/// Writes the Ceph variables. Even empty lists are written, because the defaults would add daemons or a pool.
 fn describe_ceph(
     node: &Node,
     cluster: &ClusterConfig,
-    text: &mut Text,
-    limit: Duration,
+    text: &mut InventoryWriter,
+    timeout: Duration,
 ) -> anyhow::Result<()> {
-    let facts = ceph::facts::gather(node, limit)?;
+    let facts = ceph::facts::gather(node, timeout)?;
     let (conf, status) = facts
         .conf
         .zip(facts.status)
-        .context("Ceph does not answer on this node: name a member that runs it")?;
-    text.comment("Ceph. Its daemons, OSDs and pools are kept, also those that are not named here.");
+        .context("Ceph does not respond on this node: specify a member that runs Ceph")?;
+    text.comment("Ceph. Existing daemons, OSDs and pools are kept even if they are not listed here.");
     text.variable("pve_ceph_network", json!(conf.public_network));
     text.variable("pve_ceph_cluster_network", json!(conf.cluster_network));
     let member = |name: &&String| cluster.nodes.iter().any(|node| node.name == **name);
@@ -121,20 +122,20 @@ fn describe_ceph(
                 let used = facts.disks.iter().filter(|disk| !disk.osds.is_empty());
                 Ok(used.map(|disk| disk.names.first().cloned()).collect())
             }
-            false => disks::osd_disk_names(node, name, limit),
+            false => disks::osd_disk_names(node, name, timeout),
         };
         match listed {
             Ok(disks) => {
                 let named = Vec::from_iter(disks.iter().flatten());
                 if named.is_empty() || named.len() < disks.len() {
-                    text.left_out.push(format!(
-                        "OSDs of {name} whose disks have no lasting name are not in pve_ceph_osds"
+                    text.omissions.push(format!(
+                        "pve_ceph_osds omits the OSDs on {name} whose disks have no persistent name"
                     ));
                 }
                 osds.insert(name.clone(), json!(named));
             }
             Err(error) => {
-                text.left_out.push(format!("the disks of {name} are not in pve_ceph_osds: {error:#}"))
+                text.omissions.push(format!("pve_ceph_osds omits the disks of {name}: {error:#}"))
             }
         }
     }
@@ -142,26 +143,27 @@ fn describe_ceph(
     Ok(())
 }
 
-/// Names and rules. States and comments are left to the cluster, where they change from day to day.
-fn describe_ha(config: &ha::Config, text: &mut Text) {
+/// Writes the HA resources and rules. Their states and comments are omitted, because they change in the cluster from
+/// day to day.
+fn describe_ha(config: &ha::Config, text: &mut InventoryWriter) {
     if config.resources.is_empty() {
         return;
     }
-    text.comment("High availability. The settings of each guest stay as they are.");
+    text.comment("High availability. The existing settings of each guest are kept.");
     text.variable("pve_ha_resources", config.resources.iter().map(|resource| resource.sid()).collect());
     let mut rules = Vec::new();
     for rule in config.rules.iter().filter(|rule| rule.is_enabled()) {
         if let Some(unknown) = rule.unrecognised() {
-            text.left_out.push(format!("the rule {} is not in pve_ha_rules: it has {unknown}", rule.id));
+            text.omissions.push(format!("pve_ha_rules omits the rule {} because it uses {unknown}", rule.id));
             continue;
         }
         let mut written = json!({ "name": rule.id, "resources": rule.list("resources") });
-        let is_about_nodes = rule.kind == "node-affinity";
-        if is_about_nodes {
+        let is_node_affinity = rule.kind == "node-affinity";
+        if is_node_affinity {
             written["nodes"] = json!(rule.list("nodes"));
             written["strict"] = json!(rule.is_strict());
         }
-        if !is_about_nodes || rule.is_negative() {
+        if !is_node_affinity || rule.is_negative() {
             written["affinity"] = json!(rule.value("affinity"));
         }
         rules.push(written);

@@ -1,31 +1,32 @@
-//! The table of `pve_cluster_inventory_info`.
+//! The options, return values and documentation of `pve_cluster_inventory_info`.
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::shared_spec::{AUTHOR, MSG, REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// The account that Ansible is to log in with. Any other than root gets C(ansible_become).
+    /// The account that Ansible logs in with. For any account other than root, C(ansible_become) is set.
     #[option(default = "root")]
     pub user: String,
-    /// Seconds that each program may take.
+    /// Timeout for each command, in seconds.
     #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Changes nothing in either mode."],
+    check_mode_details: &["The module is read-only, so it behaves the same in check mode."],
     examples: EXAMPLES,
-    returns: &[MSG, Ret::new("inventory", Kind::Str, &["The inventory, in the INI format."])],
+    returns: &[MSG, Ret::new("inventory", Kind::Str, &["The inventory in INI format."])],
     notes: &[
-        "What it can't write down is left out with a warning. The playbooks keep what an inventory does not name.",
+        "Anything that cannot be expressed in the inventory is omitted with a warning. The playbooks keep whatever \
+         the inventory does not mention.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_cluster_info", "Reports the facts of one node.")],
     requirements: &[REQUIRES_ROOT],
@@ -33,14 +34,15 @@ const TABLE: Spec = Spec {
     version_added: "1.1.0",
     ..Spec::new(
         "pve_cluster_inventory_info",
-        "Write down a running Proxmox VE cluster as an inventory",
+        "Generate an inventory from a running Proxmox VE cluster",
         &[
-            "Asks one member for the nodes, links, quorum device, Ceph and high availability of its cluster, however that was made.",
+            "Queries one member for the nodes, links, quorum device, Ceph and HA configuration of its cluster, \
+             regardless of how the cluster was created.",
         ],
     )
 };
 
-const EXAMPLES: &str = r"- name: Write the cluster down
+const EXAMPLES: &str = r"- name: Generate an inventory from the cluster
   sddc.pve.pve_cluster_inventory_info:
   run_once: true
   register: cluster

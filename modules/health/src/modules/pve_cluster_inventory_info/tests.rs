@@ -1,4 +1,4 @@
-//! A cluster that was made by hand, as an inventory.
+//! Tests that generate an inventory from a manually created cluster.
 
 use fake::Fake;
 use fake::harness::{run_module, fields, invocation};
@@ -11,7 +11,7 @@ fn call(fake: &Fake) -> Map<String, Value> {
 }
 
 #[test]
-fn nodes_links_device_and_rules_are_written_down() {
+fn inventory_contains_nodes_links_quorum_device_and_ha_rules() {
     let mut conf = CorosyncConf::parse(&conf_with_second_node().replace("10.88.0.11", "pve1")).unwrap();
     let mut links = conf.cluster_links();
     links.entry(2).or_default().addresses =
@@ -47,16 +47,16 @@ fn nodes_links_device_and_rules_are_written_down() {
 }
 
 #[test]
-fn a_template_of_a_node_does_not_get_into_the_inventory() {
+fn template_from_a_node_is_not_written_to_the_inventory() {
     let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.write("/etc/pve/ha/resources.cfg", "vm: {{lookup('pipe','id')}}\n");
     let result = call(&fake);
     assert!(!result["inventory"].to_string().contains("lookup"), "{result:?}");
-    assert!(result["warnings"].to_string().contains("pve_ha_resources is left out"));
+    assert!(result["warnings"].to_string().contains("pve_ha_resources was omitted"));
 }
 
 #[test]
-fn a_lone_node_is_refused() {
+fn standalone_node_is_refused() {
     let result = call(&Fake::standalone("pve1", "10.88.0.11"));
-    assert!(result["msg"].to_string().contains("pve1 has no cluster to write down"), "{result:?}");
+    assert!(result["msg"].to_string().contains("cannot generate an inventory from pve1"), "{result:?}");
 }

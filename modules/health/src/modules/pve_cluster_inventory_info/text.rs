@@ -1,58 +1,60 @@
-//! An inventory in the INI format. Ansible evaluates templates in it, and these words come from a node: so only plain ones are written.
+//! Writes an inventory in INI format. Ansible evaluates templates in an inventory, and the values come from a node, so
+//! only values made of safe characters are written.
 
 use serde_json::Value;
 
-/// The text so far.
+/// The inventory while it is being built.
 #[derive(Default)]
-pub(super) struct Text {
-    pub written: String,
-    /// What is missing in it, and why.
-    pub left_out: Vec<String>,
+pub(super) struct InventoryWriter {
+    pub content: String,
+    /// A warning for each item that was omitted, with the reason.
+    pub omissions: Vec<String>,
 }
 
-impl Text {
+impl InventoryWriter {
     pub fn comment(&mut self, line: &str) {
-        self.written += &format!("; {line}\n");
+        self.content += &format!("; {line}\n");
     }
 
     pub fn group(&mut self, name: &str) {
-        self.written += &format!("\n[{name}]\n");
+        self.content += &format!("\n[{name}]\n");
     }
 
     pub fn host(&mut self, name: &str, variables: &[(String, String)]) {
-        if !is_plain(name) || variables.iter().any(|(_, value)| !is_plain(value)) {
-            return self.leave_out(&format!("the host {name:?}"));
+        if !is_safe(name) || variables.iter().any(|(_, value)| !is_safe(value)) {
+            return self.omit(&format!("host {name:?}"));
         }
         let variables = variables.iter().map(|(key, value)| format!(" {key}={value}"));
-        self.written += &format!("{name}{}\n", variables.collect::<String>());
+        self.content += &format!("{name}{}\n", variables.collect::<String>());
     }
 
-    /// Nothing where there is no value.
+    /// Writes a variable, unless its value is null or an empty string.
     pub fn variable(&mut self, name: &str, value: Value) {
         if value.is_null() || value == "" {
             return;
         }
         match literal(&value) {
-            Some(literal) => self.written += &format!("{name}={literal}\n"),
-            None => self.leave_out(name),
+            Some(literal) => self.content += &format!("{name}={literal}\n"),
+            None => self.omit(name),
         }
     }
 
-    fn leave_out(&mut self, what: &str) {
-        self.left_out.push(format!("{what} is left out, since it has unusual characters: add it by hand"));
+    fn omit(&mut self, what: &str) {
+        self.omissions.push(format!("{what} was omitted because it contains unusual characters: add it manually"));
     }
 }
 
-fn is_plain(word: &str) -> bool {
-    word.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-:/,=+@ ".contains(letter))
+fn is_safe(value: &str) -> bool {
+    value.chars().all(|character| character.is_ascii_alphanumeric() || "._-:/,=+@ ".contains(character))
 }
 
-/// As Python writes it, which is how Ansible reads a value.
+/// Formats a value as a Python literal, which is how Ansible parses it. Returns `None` if it contains unsafe
+/// characters.
 fn literal(value: &Value) -> Option<String> {
-    let quoted = |text: &str| is_plain(text).then(|| format!("\"{text}\""));
+    let quoted = |text: &str| is_safe(text).then(|| format!("\"{text}\""));
     Some(match value {
         Value::Null => "None".to_owned(),
-        Value::Bool(is_so) => if *is_so { "True" } else { "False" }.to_owned(),
+        Value::Bool(flag) => if *flag { "True" } else { "False" }.to_owned(),
         Value::Number(number) => number.to_string(),
         Value::String(text) => quoted(text)?,
         Value::Array(values) => {

@@ -1,5 +1,5 @@
-//! `pve_cluster_validate`: whether the cluster is as it should be, as this member sees it, and whether all
-//! members see the same. Changes nothing but a lock that it takes and gives back, and a file for the others to read.
+//! `pve_cluster_validate`: checks the cluster from the point of view of this member, and compares the views of all
+//! members. Its only writes are a lock that it releases again and a test file for the other members to read.
 
 mod names;
 pub mod spec;
@@ -16,39 +16,39 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::causes;
-use crate::validate::{self, Expected, Look, View, Waited};
+use crate::validate::{self, Expected, Inspection, View, WaitResult};
 use spec::Args;
 
-/// For the one small program that reports them.
-const LATENCIES: Duration = Duration::from_secs(10);
+/// Timeout for the additional queries of link latencies and storages.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module = Module {
     spec: &spec::SPEC,
     run: |call| {
-        are_views(&call.params["views"])?;
+        validate_views(&call.params["views"])?;
         match call.params["report_only"] == true {
-            // A report says what a host lacks.
+            // In a report, a missing Proxmox VE installation is a finding, not a failure.
             true => run(&Node::real(), call.args()?, call.check_mode),
             false => module_support::requirements::on_proxmox(call, run),
         }
     },
 };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failure> {
     if args.stable_for >= args.timeout {
         return Err(Failure::new(format!(
-            "option \"stable_for\" is {}: it must be less than \"timeout\", which is {}",
+            "option \"stable_for\" ({}) must be less than \"timeout\" ({})",
             args.stable_for, args.timeout
         )));
     }
-    // What can't be read is a finding of the checks.
+    // Read errors are ignored here because the checks report them.
     let conf = observe::shared_conf_if_mounted(node).ok().flatten();
     let listed = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
     let members = tools::pmxcfs::members_if_mounted(node).ok().flatten();
     for name in args.nodes.iter_mut().flatten().chain(&mut args.absent) {
-        *name = names::listed_as(name, &listed, members.as_ref());
+        *name = names::resolve(name, &listed, members.as_ref());
     }
     let mut unjoined = Vec::new();
     if is_check && !args.report_only {
@@ -63,7 +63,7 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     args.cluster_name = args.cluster_name.or_else(|| own_cluster(node));
     if args.cluster_name.is_none() {
         return Err(Failure::new(
-            "this node is not in a cluster: create one with pve_cluster_create, or let it join",
+            "this node is not in a cluster: create one with pve_cluster_create, or join an existing one",
         ));
     }
     let (is_report_only, has_backups) = (args.report_only, args.backups);
@@ -73,71 +73,73 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     let timeout = args.timeout;
     let expected = Expected { is_read_only: is_check, ..args.into() };
     expected.selection().ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
-    let Waited { mut look, looks, is_unproven } = steps.attempt(node, "check until all is well", || {
-        validate::wait_until_good(node, &expected, stable_for, deadline)
+    let WaitResult { mut inspection, attempts, is_unverified } = steps.attempt(node, "check until all is well", || {
+        validate::wait_until_healthy(node, &expected, stable_for, deadline)
     })?;
-    validate::add_migration(node, &expected, is_report_only, &mut look);
+    validate::add_migration(node, &expected, is_report_only, &mut inspection);
     if has_backups {
-        validate::add_backups(node, &expected, &mut look);
-        validate::add_replication(node, &expected, &mut look);
-        validate::add_room(node, &mut look, LATENCIES);
+        validate::add_backups(node, &expected, &mut inspection);
+        validate::add_replication(node, &expected, &mut inspection);
+        validate::add_capacity(node, &mut inspection, QUERY_TIMEOUT);
     }
 
-    let fatal = fatal_lines(&look.checks);
+    let fatal = fatal_lines(&inspection.checks);
     if is_report_only {
-        add_latencies(node, &mut look.facts, LATENCIES);
+        add_latencies(node, &mut inspection.facts, QUERY_TIMEOUT);
     } else {
-        let shown = look.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
+        let shown = inspection.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
         steps.warnings = warning_lines(&shown.collect::<Vec<_>>());
     }
-    let ok = fatal.is_empty() && !is_unproven;
+    let ok = fatal.is_empty() && !is_unverified;
     if !unjoined.is_empty() {
-        steps.warnings.push(format!("check mode: the cluster does not list {} yet", unjoined.join(", ")));
+        steps.warnings.push(format!("check mode: the cluster does not include {} yet", unjoined.join(", ")));
     }
-    let is_whole = ok && unjoined.is_empty();
-    let mut fields = json!({ "view": look.view, "checks": look.checks, "looks": looks, "ok": is_whole });
+    let is_complete = ok && unjoined.is_empty();
+    let mut fields = json!({ "view": inspection.view, "checks": inspection.checks, "looks": attempts, "ok": is_complete });
     if is_report_only {
-        fields["info"] = json!(look.facts);
+        fields["info"] = json!(inspection.facts);
     }
-    let (cluster, own, elapsed) = (&expected.cluster_name, &look.facts.node, steps.elapsed(node));
-    let unproven = format!(
-        "cluster {cluster:?} is healthy now, but did not stay so for {} s within {timeout} s, as {own:?} sees it after \
-         {looks} attempts: look for links or members that come and go (\"journalctl -u corosync\"), or raise timeout",
+    let (cluster, own, elapsed) = (&expected.cluster_name, &inspection.facts.node, steps.elapsed(node));
+    let unverified = format!(
+        "cluster {cluster:?} is currently healthy, but did not stay healthy for {} s within the timeout of {timeout} \
+         s (seen from {own:?}, {attempts} attempts): check for flapping links or members with \"journalctl -u \
+         corosync\", or increase timeout",
         stable_for.as_secs()
     );
     let failed = format!(
-        "cluster {cluster:?} is not healthy, seen from {own:?} after {looks} attempts in {elapsed:.0} of {timeout} s: {} of \
-         {} checks failed\n{}",
+        "cluster {cluster:?} is not healthy as seen from {own:?} after {attempts} attempts in {elapsed:.0} s (timeout \
+         {timeout} s): {} of {} checks failed\n{}",
         fatal.len(),
-        look.checks.len(),
+        inspection.checks.len(),
         fatal.join("\n")
     );
-    let ended = match (ok, is_unproven) {
-        (true, _) => Ok(Outcome::unchanged(sentence(&look)).with_fields(fields)),
+    let result = match (ok, is_unverified) {
+        (true, _) => Ok(Outcome::unchanged(summary(&inspection)).with_fields(fields)),
         (false, _) if is_report_only => {
-            let msg = if is_unproven { unproven } else { failed };
+            let msg = if is_unverified { unverified } else { failed };
             Ok(Outcome::unchanged(msg).with_fields(fields))
         }
-        (false, true) => Err(Failure::new(unproven).with_fields(fields)),
+        (false, true) => Err(Failure::new(unverified).with_fields(fields)),
         (false, false) => Err(Failure::new(failed).with_fields(fields)),
     };
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }
 
-/// The elements are raw, so that one may be null.
-fn are_views(views: &Value) -> Result<(), Failure> {
+/// Validates the elements of the option `views`. They are declared as raw so that an element can be null.
+fn validate_views(views: &Value) -> Result<(), Failure> {
     let is_view = |view: &Value| view.is_null() || view.is_object() && View::deserialize(view).is_ok();
     match views.as_array().into_iter().flatten().position(|view| !is_view(view)) {
         None => Ok(()),
-        Some(at) => Err(Failure::new(format!(
-            "element {} of option \"views\" is not a view: pass what this module returned as \"view\" on each member, \
-             and names of nodes in \"nodes\"",
-            at + 1
+        Some(index) => Err(Failure::new(format!(
+            "element {} of option \"views\" is not a view: pass the \"view\" that this module returned on each \
+             member; node names belong in \"nodes\"",
+            index + 1
         ))),
     }
 }
 
-/// corosync has a copy of its file also where pmxcfs does not run.
+/// Returns the name of this node's cluster. Falls back to corosync's copy of corosync.conf, which exists even if pmxcfs
+/// is not running.
 fn own_cluster(node: &Node) -> Option<String> {
     let name =
         |path: &str| Some(CorosyncConf::parse(&node.read(path).ok()??).ok()?.cluster_name()?.to_owned());
@@ -150,16 +152,16 @@ fn not_validated() -> Outcome {
     Outcome::unchanged(text).with_fields(fields).warn(text)
 }
 
-fn sentence(look: &Look) -> String {
-    let passed = look.checks.iter().filter(|check| check.status == Status::Passed).count();
+fn summary(inspection: &Inspection) -> String {
+    let passed = inspection.checks.iter().filter(|check| check.status == Status::Passed).count();
     let (cluster, members) =
-        look.view.as_ref().map(|view| (view.cluster.as_str(), view.members.len())).unwrap_or_default();
-    let listed = look.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_whole = listed.into_iter().all(|node| node.online == Some(true));
-    let online = if is_whole { "all online" } else { "not all of them online" };
+        inspection.view.as_ref().map(|view| (view.cluster.as_str(), view.members.len())).unwrap_or_default();
+    let listed = inspection.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let all_online = listed.into_iter().all(|node| node.online == Some(true));
+    let online = if all_online { "all online" } else { "but not all nodes are online" };
     format!(
         "cluster {cluster:?} has {members} members, {online}: {passed} checks passed on {:?}",
-        look.facts.node
+        inspection.facts.node
     )
 }
 
@@ -175,13 +177,13 @@ mod tests {
         let fake =
             Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
         crate::validate::tests::link_root_keys(&fake);
-        // The first program lets pmxcfs show what follows from the files.
+        // The fake pmxcfs derives its status from the files when the first command runs.
         let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
         fake
     }
 
     #[test]
-    fn a_good_cluster_gives_a_view_for_the_others_to_compare() {
+    fn healthy_cluster_returns_a_view_for_comparison() {
         let fake = member();
         let before = read_tree(&fake.path("/"));
         let call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": ["pve1"]}));
@@ -202,27 +204,27 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_says_what_was_seen_last_and_how_long_was_waited() {
+    fn failure_reports_the_last_findings_and_the_time_waited() {
         let fake = member();
         let args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 3});
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert_eq!(result["failed"], true);
         let lines: Vec<&str> = result["msg"].as_str().unwrap().lines().collect();
         assert!(
-            lines[0].starts_with("cluster \"oracle\" is not healthy, seen from \"pve1\" after "),
+            lines[0].starts_with("cluster \"oracle\" is not healthy as seen from \"pve1\" after "),
             "{lines:?}"
         );
-        assert!(lines[0].ends_with(" in 3 of 3 s: 1 of 20 checks failed"), "{lines:?}");
+        assert!(lines[0].ends_with(" in 3 s (timeout 3 s): 1 of 20 checks failed"), "{lines:?}");
         assert_eq!(
             lines[1],
-            "[ERROR members-complete] not listed: pve2 (bring the nodes up, let them join, or take \
-                              them out of the cluster)"
+            "[ERROR members-complete] missing from the node list: pve2 (bring the nodes online, join them, or remove \
+             them from the cluster)"
         );
         assert!(result["looks"].as_u64().unwrap() > 3);
     }
 
     #[test]
-    fn checks_that_are_skipped_are_named_and_cost_nothing() {
+    fn skipped_checks_are_listed_but_run_no_commands() {
         let fake = member();
         let run = |skip: &str| {
             let args = json!({"cluster_name": "oracle", "nodes": ["pve1"], "skip": [skip]});
@@ -242,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_name_in_skip_stands_for_all_checks_with_its_prefix() {
+    fn group_name_in_skip_stands_for_all_checks_with_its_prefix() {
         for group in ["ceph", "ha"] {
             let prefix = format!("{group}-");
             let mut expected: Vec<&str> = validate::checks().iter().map(|check| check.id).collect();
@@ -257,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_ignored_is_silent_and_a_report_never_fails() {
+    fn ignored_checks_do_not_warn_and_a_report_never_fails() {
         let fake = member();
         let run = |more: serde_json::Value| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
@@ -272,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clusters_name_is_read_and_nodes_are_taken_as_an_inventory_has_them() {
+    fn cluster_name_is_detected_and_nodes_may_be_given_by_fqdn_or_address() {
         for args in [json!({}), json!({"nodes": ["pve1.example.org"]}), json!({"nodes": ["10.88.0.11"]})] {
             let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
             assert_eq!(
@@ -287,14 +289,14 @@ mod tests {
     }
 
     #[test]
-    fn in_check_mode_nodes_that_would_have_joined_are_a_warning_and_never_healthy() {
+    fn unjoined_nodes_in_check_mode_cause_a_warning_and_are_never_healthy() {
         let call = |more: &str| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
             args[more] = json!(true);
             fake::fixtures::with_check_mode(invocation(&MODULE, args), true)
         };
         for (fake, warning) in [
-            (member(), "does not list pve2 yet"),
+            (member(), "does not include pve2 yet"),
             (Fake::standalone("pve2", "10.88.0.12"), "not in a cluster yet"),
         ] {
             let mut plain = call("backups");
@@ -308,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn names_in_place_of_views_are_the_users_mistake() {
+    fn invalid_elements_in_views_are_refused() {
         for views in [json!(["pve1"]), json!([null, {"members": 3}])] {
             let result = fields((MODULE.run)(&invocation(&MODULE, json!({"views": views}))));
             assert!(
@@ -319,20 +321,20 @@ mod tests {
     }
 
     #[test]
-    fn a_time_to_stay_good_that_cannot_pass_is_refused() {
+    fn stable_for_must_be_less_than_the_timeout() {
         let args = json!({"cluster_name": "oracle", "stable_for": 5, "timeout": 5});
         let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
-        assert_eq!(result["msg"], "option \"stable_for\" is 5: it must be less than \"timeout\", which is 5");
+        assert_eq!(result["msg"], "option \"stable_for\" (5) must be less than \"timeout\" (5)");
     }
 
     #[test]
-    fn a_node_without_a_view_is_a_missing_view_and_no_defect() {
+    fn null_view_is_reported_as_a_missing_view() {
         let fake = member();
         let args =
             json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "views": [null], "timeout": 1});
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert!(
-            result["msg"].as_str().unwrap().contains("[ERROR views-complete] no view of pve2"),
+            result["msg"].as_str().unwrap().contains("[ERROR views-complete] no view was supplied for pve2"),
             "{result:?}"
         );
     }

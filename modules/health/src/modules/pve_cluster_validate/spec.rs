@@ -1,4 +1,4 @@
-//! The table of `pve_cluster_validate`.
+//! The options, return values and documentation of `pve_cluster_validate`.
 
 use ansible_module::{Kind, Options, Relations, Ret, SeeAlso, Spec};
 use module_support::limits;
@@ -7,26 +7,26 @@ use serde::Deserialize;
 
 use crate::validate::{Expected, View, expand_groups};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Name that the cluster should have. That of this node's cluster when not given.
+    /// The expected cluster name. Defaults to the name of this node's cluster.
     pub cluster_name: Option<String>,
-    /// All nodes that the cluster should have, no more and no fewer: their names, with or without a domain, or their
-    /// addresses. When neither this nor O(count) is given, the nodes that the cluster lists.
+    /// The exact set of nodes that the cluster should have, given by name (with or without a domain) or by address. If
+    /// neither this option nor O(count) is set, the cluster's own node list is used.
     #[option(most = limits::NODES)]
     pub nodes: Option<Vec<String>>,
-    /// Members that are known to be off, as for maintenance. That they are off is a warning.
+    /// Members that are known to be powered off, for example for maintenance. Their absence is only a warning.
     #[option(default = [])]
     pub absent: Vec<String>,
-    /// Number of nodes that the cluster should have.
+    /// The number of nodes that the cluster should have.
     #[option(range = 1..=1024)]
     pub count: Option<usize>,
-    /// Numbers of the links that must be connected to every other node. Those that are configured when not given.
+    /// The numbers of the links that must be connected to every other node. Defaults to all configured links.
     #[option(range = 0..=7)]
     pub links: Option<Vec<u8>>,
-    /// What this module returned as RV(view) on the members, to be compared. This node's own may be among them. A
-    /// C(null), which a node that is not a member returns, counts as no view of it.
+    /// The views to compare, as returned by this module in RV(view) on each member. The list may include this node's
+    /// own view. A node that is not a member returns C(null), which counts as a missing view.
     #[option(kind = Raw, most = limits::NODES)]
     pub views: Option<Vec<Option<View>>>,
     /// IDs of checks to skip. The group names V(ceph) and V(ha) stand for all Ceph checks and all HA checks.
@@ -34,22 +34,24 @@ pub struct Args {
     /// Skip these groups to validate cluster membership while Ceph or HA is still recovering, for example after a reboot.
     #[option(default = [])]
     pub skip: Vec<String>,
-    /// Checks whose failure is known and accepted. They are still made and returned, without failure or warning.
+    /// IDs of checks whose failure is known and accepted. They still run and are returned, but cause neither a failure
+    /// nor a warning.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Whether guests without a recent backup or replica are named, once after the other checks. It takes some seconds.
+    /// Whether to report guests without a recent backup or replica. This runs once, after the other checks, and takes a
+    /// few seconds.
     #[option(default = false)]
     pub backups: bool,
-    /// Return what was found without failure or warning, with the facts of the node, as
-    /// M(sddc.pve.pve_cluster_findings_info) takes it.
+    /// Return the findings and the node's facts without failing or warning, as input for
+    /// M(sddc.pve.pve_cluster_findings_info).
     #[option(default = false)]
     pub report_only: bool,
-    /// Seconds for which members and links must not have changed when all checks pass, within O(timeout). What corosync
-    /// logged before the module began counts; where it logged nothing, all checks must keep passing for as long. A
-    /// cluster that does not settle fails.
+    /// How long the members and links must have been unchanged once all checks pass, in seconds. This must be reached
+    /// within O(timeout). Time before the module started counts if corosync's log covers it. Otherwise, all checks must
+    /// keep passing for this long. The module fails if the cluster does not become stable.
     #[option(default = 0, range = 0..=86400)]
     pub stable_for: u64,
-    /// Seconds after which it gives up. It checks twice a second.
+    /// How long to keep retrying, in seconds. The checks run twice a second.
     #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -70,7 +72,7 @@ impl From<Args> for Expected {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -78,24 +80,27 @@ const TABLE: Spec = Spec {
     relations: Relations { mutually_exclusive: &[&["nodes", "count"]], ..Relations::NONE },
     supports_check_mode: true,
     check_mode_details: &[
-        "Changes nothing in either mode, except for a file of its own below C(/etc/pve/priv/sddc-pve-seen) that the other \
-         members should read, and a lock that it takes and gives back. In check mode both are left out.",
-        "Since tasks before this one have not created or joined anything in check mode, a node in no cluster, and O(nodes) \
-         that the cluster does not list, are then a warning, with RV(ok=false). Not so with O(report_only).",
+        "The module changes nothing in either mode, except that it writes a test file below \
+         C(/etc/pve/priv/sddc-pve-seen) for the other members to read, and takes and releases a lock. Check mode \
+         skips both.",
+        "In check mode, earlier tasks have not actually created a cluster or joined any nodes. A node that is not in \
+         a cluster, and O(nodes) that are missing from the node list, therefore cause only a warning and \
+         RV(ok=false). This does not apply with O(report_only).",
     ],
     examples: EXAMPLES,
     returns: RETURNS,
     notes: &[
-        "What is compared when O(views) is given: configuration, members, addresses, authority and certificates, the \
-         content of C(/etc/pve) (without what changes by itself: C(lrm_status), C(manager_status), C(crm_commands), \
-         locks, pmxcfs's own dot files), and that what each member wrote is read here.",
-        "The exit status of C(pvecm add) is 0 even when the join failed. This module checks the result.",
+        "If O(views) is given, the module compares the configuration, members, addresses, CA, certificates and the \
+         contents of C(/etc/pve). Files that change automatically are excluded: C(lrm_status), C(manager_status), \
+         C(crm_commands), locks and the dot files of pmxcfs. It also checks that this node can read the test file \
+         that each member wrote.",
+        "C(pvecm add) exits with status 0 even if the join failed. This module checks the actual result.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_info", "Describes instead of judging."),
+        SeeAlso::Module("sddc.pve.pve_cluster_info", "Describes a cluster instead of checking its health."),
         SeeAlso::Module(
             "sddc.pve.pve_cluster_findings_info",
-            "Reports what all members found, causes first.",
+            "Reports the root causes of the findings of all members.",
         ),
         SeeAlso::Module("sddc.pve.pve_preflight", "Checks a node before it joins."),
     ],
@@ -103,11 +108,12 @@ const TABLE: Spec = Spec {
     author: AUTHOR,
     ..Spec::new(
         "pve_cluster_validate",
-        "Prove that a Proxmox VE cluster is healthy",
+        "Verify that a Proxmox VE cluster is healthy",
         &[
-            "Runs on a member and retries until every check passes or O(timeout) is over, and then fails with what it saw \
-             last.",
-            "Run it on every member, then once with what they returned as C(view): the members must see the same.",
+            "Runs on a member and retries until every check passes. If O(timeout) expires first, the module fails \
+             with the findings of the last attempt.",
+            "To verify that all members agree, run the module on every member, and then once more with the C(view) \
+             that each of them returned.",
         ],
     )
 };
@@ -121,7 +127,7 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
     nodes: [node1, node2, node3, node4]
   register: seen
 
-- name: Compare what the members see
+- name: Compare the views of all members
   sddc.pve.pve_cluster_validate:
     cluster_name: sddc-cluster
     nodes: [node1, node2, node3, node4]
@@ -140,36 +146,38 @@ const RETURNS: &[Ret] = &[
     Ret::new(
         "view",
         Kind::Dict,
-        &["What this member sees, for the comparison; C(null) when it is not in a cluster of that name."],
+        &["This member's view of the cluster, for comparison with the others. C(null) if the node is not in a \
+             cluster with the expected name."],
     )
     .returned("always")
     .contains(&[
-        Ret::new("node", Kind::Str, &["Who saw it."]),
-        Ret::new("cluster", Kind::Str, &["Cluster name."]),
-        Ret::new("config_version", Kind::Int, &["Config version."]),
-        Ret::new("digest", Kind::Str, &["SHA-256 of corosync.conf."]),
-        Ret::new("members", Kind::List, &["Nodes in corosync's membership."]).elements(Kind::Str),
-        Ret::new("rings", Kind::Dict, &["Address of each node on each link."]),
+        Ret::new("node", Kind::Str, &["The member that this view comes from."]),
+        Ret::new("cluster", Kind::Str, &["The cluster name."]),
+        Ret::new("config_version", Kind::Int, &["The configuration version of corosync.conf."]),
+        Ret::new("digest", Kind::Str, &["The SHA-256 hash of corosync.conf."]),
+        Ret::new("members", Kind::List, &["The nodes in the corosync membership."]).elements(Kind::Str),
+        Ret::new("rings", Kind::Dict, &["The address of each node on each link."]),
         Ret::new(
             "ca_fingerprint",
             Kind::Str,
-            &["SHA-256 fingerprint of the cluster's certificate authority."],
+            &["The SHA-256 fingerprint of the cluster CA."],
         ),
-        Ret::new("fingerprints", Kind::Dict, &["SHA-256 fingerprint of each node's certificate."]),
-        Ret::new("pve_digest", Kind::Str, &["SHA-256 over the content of C(/etc/pve)."]),
-        Ret::new("nonce", Kind::Str, &["What it wrote for the others to read; C(null) in check mode."]),
-        Ret::new("room", Kind::Dict, &["All that it has for guests, where high availability has any; else C(null)."]),
-        Ret::new("memory_available", Kind::Int, &["MiB of memory that guests could still take on the node."]),
+        Ret::new("fingerprints", Kind::Dict, &["The SHA-256 fingerprint of each node's certificate."]),
+        Ret::new("pve_digest", Kind::Str, &["The SHA-256 hash of the contents of C(/etc/pve)."]),
+        Ret::new("nonce", Kind::Str, &["The value that the node wrote for the other members to read, or C(null) in check mode."]),
+        Ret::new("room", Kind::Dict, &["The node's capacity for guests, or C(null) if the cluster has no HA resources."]),
+        Ret::new("memory_available", Kind::Int, &["The memory that is still available for guests on the node, in MiB."]),
     ]),
     CHECKS,
     Ret::new("ok", Kind::Bool, &["Whether every check passed."]),
     Ret::new(
         "info",
         Kind::Dict,
-        &["The facts of the node, as M(sddc.pve.pve_cluster_info) returns them, with the round trips of links."],
+        &["The node's facts as returned by M(sddc.pve.pve_cluster_info), including the round-trip times of the \
+             links."],
     )
     .returned("with O(report_only)"),
-    Ret::new("looks", Kind::Int, &["Number of attempts."]).sample("1"),
+    Ret::new("looks", Kind::Int, &["The number of attempts."]).sample("1"),
     MSG,
     ELAPSED,
     STEPS,

@@ -1,4 +1,4 @@
-//! `pve_metrics`: has a node write what Prometheus should know of its cluster.
+//! `pve_metrics`: configures a node to export its cluster metrics to Prometheus.
 
 pub mod spec;
 
@@ -12,61 +12,61 @@ use module_support::steps::Steps;
 use crate::monitor;
 use spec::{Args, State};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let interval = args.interval;
     let clients =
-        args.clients.iter().flatten().map(|text| client(text)).collect::<Result<Vec<IpNet>, Failure>>()?;
+        args.clients.iter().flatten().map(|text| parse_client(text)).collect::<Result<Vec<IpNet>, Failure>>()?;
     let mut steps = Steps::start(node);
-    let is_wanted = args.state == State::Present;
-    let is_timer_right = steps.attempt(node, "look at the timer", || match args.state {
+    let is_requested = args.state == State::Present;
+    let is_timer_current = steps.attempt(node, "look at the timer", || match args.state {
         State::Present => monitor::is_set_up(node, interval),
-        State::Absent => Ok(!monitor::is_there(node)),
+        State::Absent => Ok(!monitor::is_present(node)),
     })?;
-    let is_ceph_right = steps.attempt(node, "look at Ceph's exporter", || match args.state {
-        State::Present => monitor::ceph::is_right(node, &clients),
-        State::Absent => monitor::ceph::is_off(node),
+    let is_ceph_current = steps.attempt(node, "look at Ceph's exporter", || match args.state {
+        State::Present => monitor::ceph::is_set_up(node, &clients),
+        State::Absent => monitor::ceph::is_removed(node),
     })?;
     let has_manager = monitor::ceph::has_manager(node).map_err(|error| Failure::new(format!("{error:#}")))?;
-    let is_right = is_timer_right && is_ceph_right;
-    let msg = match (args.state, is_right, is_check) {
-        (State::Present, true, _) => "the node writes its metrics",
-        (State::Present, false, true) => "the node would write its metrics",
-        (State::Present, false, false) => "the node writes its metrics from now on",
-        (State::Absent, true, _) => "the node writes no metrics",
-        (State::Absent, false, true) => "the node would write no metrics any more",
-        (State::Absent, false, false) => "the node writes no metrics any more",
+    let is_current = is_timer_current && is_ceph_current;
+    let msg = match (args.state, is_current, is_check) {
+        (State::Present, true, _) => "the metrics export is already set up",
+        (State::Present, false, true) => "the metrics export would be set up",
+        (State::Present, false, false) => "the metrics export was set up",
+        (State::Absent, true, _) => "the metrics export is not set up",
+        (State::Absent, false, true) => "the metrics export would be removed",
+        (State::Absent, false, false) => "the metrics export was removed",
     };
-    if !is_timer_right && !is_check {
+    if !is_timer_current && !is_check {
         steps.attempt(node, "change the timer", || match args.state {
             State::Present => monitor::set_up(node, interval),
             State::Absent => monitor::remove(node),
         })?;
     }
-    if !is_ceph_right && !is_check {
+    if !is_ceph_current && !is_check {
         steps.attempt(node, "switch Ceph's exporter", || match args.state {
-            State::Present => monitor::ceph::switch_on(node, &clients),
-            State::Absent => monitor::ceph::switch_off(node),
+            State::Present => monitor::ceph::set_up(node, &clients),
+            State::Absent => monitor::ceph::remove(node),
         })?;
     }
-    let ceph_port = (is_wanted && has_manager).then_some(monitor::ceph::PORT);
+    let ceph_port = (is_requested && has_manager).then_some(monitor::ceph::PORT);
     steps.finish(
         node,
         Ok::<_, Failure>(
-            Outcome::new(!is_right, msg).with("file", monitor::FILE).with("ceph_port", ceph_port),
+            Outcome::new(!is_current, msg).with("file", monitor::FILE).with("ceph_port", ceph_port),
         ),
     )
 }
 
-fn client(text: &str) -> Result<IpNet, Failure> {
+fn parse_client(text: &str) -> Result<IpNet, Failure> {
     let address = text.parse::<IpAddr>().map(IpNet::from);
     address.or_else(|_| text.parse()).map_err(|_| {
         Failure::new(format!(
-            "clients has {text:?}: give addresses or networks, as in 10.10.1.30 or 10.10.1.0/24"
+            "option \"clients\" contains {text:?}: specify addresses or networks, such as 10.10.1.30 or 10.10.1.0/24"
         ))
     })
 }
@@ -84,13 +84,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_the_exporter_nothing_is_written() {
+    fn nothing_is_written_without_the_node_exporter() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let before = state(&fake);
         let refused = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({}))));
         assert!(refused["msg"].as_str().unwrap().contains("prometheus-node-exporter"), "{refused:?}");
-        let foretold = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, json!({})), true)));
-        assert_eq!(foretold["changed"], true);
+        let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, json!({})), true)));
+        assert_eq!(predicted["changed"], true);
         assert_unchanged(&fake, &before);
         assert_eq!(
             fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"state": "absent"}))))["changed"],
@@ -98,7 +98,7 @@ mod tests {
         );
     }
 
-    /// A node with Debian's exporter, whose timer writes the file.
+    /// Returns a node with Debian's node exporter, on which starting the service writes the metrics file.
     fn with_exporter() -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/var/lib/prometheus/node-exporter/.keep", "");
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_set_up_once_and_leaves_nothing() {
+    fn setup_is_idempotent_and_removal_leaves_nothing_behind() {
         let fake = with_exporter();
         assert!(changed(&fake, json!({})));
         assert!(!changed(&fake, json!({})));
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_that_is_invalid_is_refused() {
+    fn invalid_interval_is_refused() {
         let fake = with_exporter();
         for interval in [0, 9, 121, -60] {
             let refused =
@@ -144,33 +144,33 @@ mod tests {
         }
     }
 
-    /// Ceph's own store and its module, as `ceph` reports them.
+    /// A fake of Ceph's configuration and exporter module, as `ceph` reports them.
     #[derive(Default)]
-    struct Store {
-        is_on: bool,
-        is_ours: bool,
+    struct FakeCeph {
+        is_enabled: bool,
+        is_managed: bool,
         settings: BTreeMap<String, String>,
     }
 
-    impl Store {
-        fn answer(&mut self, asked: &str) -> Option<(i32, String)> {
+    impl FakeCeph {
+        fn respond(&mut self, command: &str) -> Option<(i32, String)> {
             let done = Some((0, String::new()));
-            let words: Vec<&str> = asked.split(' ').collect();
-            match words.as_slice() {
+            let arguments: Vec<&str> = command.split(' ').collect();
+            match arguments.as_slice() {
                 ["mgr", "module", "ls", ..] => {
-                    let module = if self.is_on { "prometheus" } else { "iostat" };
+                    let module = if self.is_enabled { "prometheus" } else { "iostat" };
                     Some((0, format!(r#"{{"enabled_modules": ["{module}"]}}"#)))
                 }
-                ["mgr", "module", verb, "prometheus"] => (self.is_on = *verb == "enable", done).1,
-                ["config-key", "exists", _] => Some((if self.is_ours { 0 } else { 2 }, String::new())),
-                ["config-key", verb, ..] => (self.is_ours = *verb == "set", done).1,
+                ["mgr", "module", verb, "prometheus"] => (self.is_enabled = *verb == "enable", done).1,
+                ["config-key", "exists", _] => Some((if self.is_managed { 0 } else { 2 }, String::new())),
+                ["config-key", verb, ..] => (self.is_managed = *verb == "set", done).1,
                 ["config", "dump", ..] => {
                     let all: Vec<_> = self.settings.iter().map(|(name, value)| {
                         json!({"section": "mgr", "name": name, "level": "advanced", "value": value, "mask": ""})
                     }).collect();
                     Some((0, json!(all).to_string()))
                 }
-                // As Quincy, which has no such setting.
+                // Behave like Quincy, which does not have this setting.
                 ["config", "get", ..] => Some((2, String::new())),
                 ["config", "set", "mgr", name, value] => {
                     self.settings.insert((*name).to_owned(), (*value).to_owned());
@@ -182,14 +182,14 @@ mod tests {
         }
     }
 
-    fn with_manager(store: &Arc<Mutex<Store>>) -> Fake {
+    fn with_manager(store: &Arc<Mutex<FakeCeph>>) -> Fake {
         let fake = with_exporter();
         fake.write("/var/lib/ceph/mgr/ceph-pve1/keyring", "x");
         let store = Arc::clone(store);
         fake.on(move |_, cmd| {
             let line = cmd.line();
-            let (_, asked) = line.split_once("--connect-timeout 55 ")?;
-            let (code, stdout) = store.lock().unwrap().answer(asked)?;
+            let (_, command) = line.split_once("--connect-timeout 55 ")?;
+            let (code, stdout) = store.lock().unwrap().respond(command)?;
             Some(Ok(host::Output { code: Some(code), stdout, stderr: String::new() }))
         });
         fake
@@ -198,18 +198,18 @@ mod tests {
     const SOCKET: &str = "/etc/systemd/system/sddc-pve-ceph-metrics.socket";
 
     #[test]
-    fn cephs_exporter_answers_the_named_clients_and_goes() {
-        let store = Arc::new(Mutex::new(Store::default()));
-        // As an earlier release set it.
+    fn ceph_exporter_is_limited_to_the_clients_and_can_be_removed() {
+        let store = Arc::new(Mutex::new(FakeCeph::default()));
+        // An earlier release created this per-manager setting.
         let earlier = ("mgr/prometheus/pve1/server_addr".to_owned(), "10.88.0.11".to_owned());
         store.lock().unwrap().settings.extend([earlier]);
         let fake = with_manager(&store);
-        let wanted = json!({"clients": ["10.88.0.30", "10.99.0.0/24"]});
-        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, wanted.clone())));
+        let args = json!({"clients": ["10.88.0.30", "10.99.0.0/24"]});
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args.clone())));
         assert_eq!(result.get("ceph_port"), Some(&json!(9283)), "{result:?}");
-        assert!(!changed(&fake, wanted));
-        let listens = BTreeMap::from([("mgr/prometheus/server_addr".to_owned(), "127.0.0.1".to_owned())]);
-        assert_eq!(store.lock().unwrap().settings, listens);
+        assert!(!changed(&fake, args));
+        let expected = BTreeMap::from([("mgr/prometheus/server_addr".to_owned(), "127.0.0.1".to_owned())]);
+        assert_eq!(store.lock().unwrap().settings, expected);
         let socket = fake.machine().read(SOCKET);
         assert!(socket.contains("ListenStream=10.88.0.11:9283\n"), "{socket}");
         assert!(
@@ -221,26 +221,26 @@ mod tests {
         assert!(changed(&fake, json!({"state": "absent"})));
         assert!(!changed(&fake, json!({"state": "absent"})));
         let store = store.lock().unwrap();
-        assert!(store.settings.is_empty() && !store.is_on && !fake.node().exists(SOCKET));
+        assert!(store.settings.is_empty() && !store.is_enabled && !fake.node().exists(SOCKET));
     }
 
     #[test]
-    fn an_exporter_of_ceph_that_was_on_before_stays_as_it_was() {
-        let store = Arc::new(Mutex::new(Store { is_on: true, ..Store::default() }));
+    fn ceph_exporter_that_was_already_enabled_is_left_unchanged() {
+        let store = Arc::new(Mutex::new(FakeCeph { is_enabled: true, ..FakeCeph::default() }));
         let fake = with_manager(&store);
         assert!(changed(&fake, json!({})));
         assert!(!changed(&fake, json!({})));
         assert!(changed(&fake, json!({"state": "absent"})));
         let store = store.lock().unwrap();
-        assert!(store.is_on && store.settings.is_empty() && !fake.node().exists(SOCKET));
+        assert!(store.is_enabled && store.settings.is_empty() && !fake.node().exists(SOCKET));
     }
 
     #[test]
-    fn a_client_that_is_no_address_is_refused() {
+    fn client_that_is_not_an_address_is_refused() {
         let fake = with_exporter();
         for text in ["monitor1", "", "10.88.0.30\nUser=root", "10.88.0.30 any"] {
             let refused = fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"clients": [text]}))));
-            assert!(refused["msg"].as_str().unwrap().contains("give addresses"), "{refused:?}");
+            assert!(refused["msg"].as_str().unwrap().contains("specify addresses"), "{refused:?}");
         }
     }
 }

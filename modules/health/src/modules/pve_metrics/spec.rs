@@ -1,22 +1,22 @@
-//! The table of `pve_metrics`.
+//! The options, return values and documentation of `pve_metrics`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Options, Ret, Spec};
 use module_support::shared_spec::{AUTHOR, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Whether the node writes its metrics. With V(absent) all of it is removed.
+    /// Whether the node exports its metrics. V(absent) removes everything that this module set up.
     #[option(default = "present")]
     pub state: State,
-    /// Seconds between two updates of the metrics.
+    /// The interval between updates of the metrics, in seconds.
     #[option(default = 60, range = 10..=120)]
     pub interval: u64,
-    /// Addresses or networks that may scrape Ceph's exporter, which is at TCP port 9283 of a node with a manager of Ceph.
-    /// Everybody if none is given.
+    /// The addresses or networks that may scrape Ceph's exporter, which listens on TCP port 9283 of each node with a
+    /// Ceph manager. If none are given, access is unrestricted.
     pub clients: Option<Vec<String>>,
 }
 
@@ -27,35 +27,35 @@ pub enum State {
     Absent,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says whether anything would change."],
+    check_mode_details: &["Reports whether anything would change."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("file", Kind::Str, &["The file with the metrics."])
+        Ret::new("file", Kind::Str, &["The path of the metrics file."])
             .sample("\"/var/lib/prometheus/node-exporter/sddc_pve.prom\""),
         Ret::new(
             "ceph_port",
             Kind::Int,
-            &["Port of Ceph's own exporter, where the node has a manager of Ceph."],
+            &["The port of Ceph's own exporter, if the node has a Ceph manager."],
         )
         .sample("9283"),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A systemd timer runs the collection's own program periodically. It needs no API user, no secret and no port: \
-         Debian's C(prometheus-node-exporter) serves the file with its own metrics.",
-        "Metrics begin with C(sddc_pve_): votes, other nodes, links and their latency, checks of M(sddc.pve.pve_cluster_validate) by id, \
-         services, certificates, clock, high availability.",
-        "Where Ceph is in use, the exporter of its managers is switched on. Each answers at the address of its node, to O(clients). One \
-         that was on before stays as it is.",
+        "A systemd timer periodically runs the collection's C(pve) binary. This requires no API user, secret or \
+         additional port, because Debian's C(prometheus-node-exporter) serves the file together with its own metrics.",
+        "Metric names begin with C(sddc_pve_). They cover votes, the other nodes, links and their latency, each \
+         check of M(sddc.pve.pve_cluster_validate), services, certificates, the clock and HA.",
+        "If Ceph is in use, the module enables the exporter of the Ceph managers, which O(clients) can reach at the \
+         address of each manager's node. An exporter that was already enabled is left unchanged.",
     ],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
@@ -63,8 +63,7 @@ const TABLE: Spec = Spec {
         "pve_metrics",
         "Export the state of a Proxmox VE cluster from a node to Prometheus",
         &[
-            "Writes what the node knows of its cluster into a file for Debian's node exporter, every minute by \
-             default.",
+            "Writes the node's view of its cluster to a file for Debian's node exporter, every minute by default.",
         ],
     )
 };

@@ -1,21 +1,21 @@
-//! Every check of a cluster passes on a healthy member and fails by a fault of its own, with what was found and a remedy. A
-//! check that is added without both is found here.
+//! Verifies that every cluster check passes on a healthy member, and fails with a finding and a remedy when its fault
+//! is injected. These tests fail if a check is added without a test case.
 
 use formats::finding::Status;
 
 use super::*;
 
-/// What is done to a member or to what is expected of its cluster.
+/// A change to a member or to the expected state of its cluster.
 type Change = fn(&Fake, &mut Expected);
 
-/// A check and what makes it fail.
+/// A check ID and the change that makes the check fail.
 struct Case(&'static str, Change);
 
 const CASES: &[Case] = &[
     Case("in-cluster", |_, expected| expected.cluster_name = "prod".into()),
     Case("quorate", |fake, _| fake.machine().online = Some(Default::default())),
     Case("qdevice-votes", |fake, _| {
-        let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE)).unwrap();
+        let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
         conf.put_qdevice("10.88.0.30");
         for path in ["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] {
             fake.write(path, conf.render());
@@ -24,14 +24,14 @@ const CASES: &[Case] = &[
     Case("members-complete", |_, expected| expected.nodes.as_mut().unwrap().push("pve4".into())),
     Case("config-current", |fake, _| {
         fake.machine().online = Some(Default::default());
-        let old = golden::file_in(THREE).replace("config_version: 3", "config_version: 2");
+        let old = golden::file_in(THREE_NODE_CONF).replace("config_version: 3", "config_version: 2");
         fake.write("/etc/corosync/corosync.conf", old);
     }),
     Case("links-connected", |fake, _| _ = fake.machine().down_links.insert((0, 2))),
     Case("address-told", |fake, _| {
         let mut machine = fake.machine();
-        let describe = machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.77");
-        machine.members = Some(describe);
+        let members = machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.77");
+        machine.members = Some(members);
     }),
     Case("pmxcfs-writable", |fake, _| {
         std::fs::remove_dir_all(fake.path("/etc/pve/priv/lock")).unwrap();
@@ -70,12 +70,12 @@ const CASES: &[Case] = &[
     Case("views-agree", |_, expected| expected.views.as_mut().unwrap()[0].config_version = 2),
 ];
 
-/// A healthy member with the views of the others, whose clocks answer.
-fn begin() -> (Fake, Expected) {
+/// Returns a healthy member that can query a peer's clock, and an expected state with the other members' views.
+fn set_up() -> (Fake, Expected) {
     let fake = healthy("pve1", "10.88.0.11");
     fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT");
-    let mut expected = expected(&ALL);
-    let mut view = look(&fake.node(), &expected, Duration::from_secs(1)).view.unwrap();
+    let mut expected = expected(&ALL_NODES);
+    let mut view = inspect(&fake.node(), &expected, Duration::from_secs(1)).view.unwrap();
     let mut views = Vec::new();
     for name in ["pve2", "pve3"] {
         view.node = name.into();
@@ -88,26 +88,26 @@ fn begin() -> (Fake, Expected) {
 }
 
 fn check(fake: &Fake, expected: &Expected, id: &str) -> Finding {
-    let look = look(&fake.node(), expected, Duration::from_secs(1));
-    look.checks.into_iter().find(|check| check.id == id).unwrap()
+    let inspection = inspect(&fake.node(), expected, Duration::from_secs(1));
+    inspection.checks.into_iter().find(|check| check.id == id).unwrap()
 }
 
 #[test]
-fn each_check_passes_and_fails_and_names_the_remedy() {
+fn each_check_can_pass_and_can_fail_with_a_remedy() {
     for Case(id, fault) in CASES {
-        let (fake, mut expected) = begin();
+        let (fake, mut expected) = set_up();
         let report = check(&fake, &expected, id);
         assert_eq!((report.status, report.hint.as_str()), (Status::Passed, ""), "{id}: {}", report.line());
         fault(&fake, &mut expected);
         let report = check(&fake, &expected, id);
         assert_eq!(report.status, Status::Failed, "{id}: {}", report.line());
-        assert!(report.finding.len() > 8, "{id} does not say what it found: {:?}", report.finding);
-        assert!(report.hint.len() > 8, "{id} names no remedy: {:?}", report.hint);
+        assert!(report.finding.len() > 8, "{id} does not describe its finding: {:?}", report.finding);
+        assert!(report.hint.len() > 8, "{id} gives no remedy: {:?}", report.hint);
     }
 }
 
 #[test]
-fn no_check_is_without_a_case() {
+fn every_check_has_a_test_case() {
     let cases: Vec<&str> = CASES.iter().map(|case| case.0).collect();
     let checks: Vec<&str> = CHECKS.iter().map(|check| check.id).collect();
     assert_eq!(cases, checks);

@@ -1,22 +1,23 @@
-//! Every state in which a genuine cluster was seen, as its own tools showed it, gives the verdict that it deserves.
+//! Replays the states recorded on a real cluster, and verifies that each one fails exactly the expected checks.
 
 use formats::corosync_conf::CorosyncConf;
 
 use super::*;
 
-mod seen;
+mod recorded;
 
-use seen::{STATES, State};
+use recorded::{STATES, State};
 
-/// The JSON of `.members` among what else the case's commands printed.
+/// Extracts the JSON of `.members` from the recorded output of a case.
 fn members_in(case: &str) -> String {
     let text = golden::stdout(case);
     let start = text.find("{\n\"nodename\"").unwrap_or_else(|| panic!("{case} has no .members"));
-    let end = text[start..].find("\n}\n").unwrap_or_else(|| panic!("{case} has half of .members"));
+    let end = text[start..].find("\n}\n").unwrap_or_else(|| panic!("{case} has a truncated .members"));
     text[start..start + end + 3].to_owned()
 }
 
-/// The node of a state, all of whose listed nodes have certificates; and the names of those.
+/// Builds the fake node for a state, with a certificate for every configured node. Also returns the names of those
+/// nodes.
 fn node_of(state: &State) -> (Fake, Vec<String>) {
     let (name, address) = state.node;
     let conf = (state.conf)();
@@ -49,8 +50,8 @@ fn node_of(state: &State) -> (Fake, Vec<String>) {
         Some(case) => fake.answer("corosync-quorumtool -s", 0, &golden::stdout(case)),
         None => fake.machine().stop("corosync.service"),
     }
-    let word = if state.votes.is_some() { "active" } else { "failed" };
-    fake.machine().units.get_mut("corosync.service").unwrap().active = word.to_owned();
+    let active = if state.votes.is_some() { "active" } else { "failed" };
+    fake.machine().units.get_mut("corosync.service").unwrap().active = active.to_owned();
     match (state.links, state.votes) {
         (Some(case), _) => fake.answer("corosync-cfgtool -s", 0, &golden::stdout(case)),
         (None, Some(_)) => {
@@ -61,9 +62,9 @@ fn node_of(state: &State) -> (Fake, Vec<String>) {
         (None, None) => {}
     }
     if !votes_of(state).is_some_and(|votes| votes.quorate) {
-        seen::refuse_locks(&fake);
+        recorded::refuse_locks(&fake);
     }
-    (state.besides)(&fake);
+    (state.extra_setup)(&fake);
     (fake, listed.into_iter().map(|node| node.name).collect())
 }
 
@@ -72,52 +73,52 @@ fn votes_of(state: &State) -> Option<formats::facts::Quorum> {
 }
 
 #[test]
-fn each_state_fails_the_checks_that_it_deserves_and_no_others() {
-    let mut wrong = Vec::new();
+fn each_recorded_state_fails_exactly_the_expected_checks() {
+    let mut mismatches = Vec::new();
     for state in STATES {
         let (fake, names) = node_of(state);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let found = unmet(&fake, &expected(&names), Finding::is_unmet);
         let ids: Vec<&str> = found.keys().map(String::as_str).collect();
-        if ids != state.fails {
-            wrong.push(format!("{}: expected {:?}, found {found:#?}", state.what, state.fails));
+        if ids != state.failing_checks {
+            mismatches.push(format!("{}: expected {:?}, found {found:#?}", state.description, state.failing_checks));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
-fn a_node_in_no_cluster_hears_so_and_one_whose_configuration_cannot_be_read_is_not() {
-    // What separation leaves of a node.
+fn standalone_node_is_distinguished_from_an_unreadable_configuration() {
+    // This is the state of a node after it was separated from its cluster.
     let separated = Fake::standalone("pve3", "10.88.0.13");
     separated.machine().members = Some(members_in("18-separate-node/6-state"));
-    let found = fatal(&separated, &expected(&ALL));
+    let found = fatal(&separated, &expected(&ALL_NODES));
     assert_eq!(
         found,
         BTreeMap::from([(
             "in-cluster".to_owned(),
-            "the node is not in a cluster, expected \"oracle\"".to_owned()
+            "the node is not in a cluster, but should be in \"oracle\"".to_owned()
         )])
     );
 
-    // pmxcfs takes anything for its corosync.conf.
+    // pmxcfs accepts any content for corosync.conf.
     let garbage = healthy("pve1", "10.88.0.11");
     garbage.write("/etc/pve/corosync.conf", "garbage\n");
-    let found = fatal(&garbage, &expected(&ALL));
+    let found = fatal(&garbage, &expected(&ALL_NODES));
     assert_eq!(found.keys().collect::<Vec<_>>(), ["in-cluster"]);
     assert!(found["in-cluster"].contains("cannot read \"/etc/pve/corosync.conf\""), "{found:?}");
 }
 
 #[test]
-fn a_quorum_device_must_vote_by_this_member_and_come_back_after_a_boot() {
-    let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE)).unwrap();
+fn quorum_device_must_vote_through_this_member_and_start_at_boot() {
+    let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
     conf.put_qdevice("10.88.0.30");
     let fake = member("pve1", "10.88.0.11", &conf.render());
     fake.machine().install_qdevice();
     fake.write("/etc/corosync/qdevice/net/nssdb/Cluster Cert", "");
-    let found = |fake: &Fake| fatal(fake, &expected(&ALL)).remove("qdevice-votes");
-    let silent = found(&fake).unwrap();
-    assert_eq!(silent, "this node is not connected to the quorum device (pvecm status shows NR)");
+    let found = |fake: &Fake| fatal(fake, &expected(&ALL_NODES)).remove("qdevice-votes");
+    let disconnected = found(&fake).unwrap();
+    assert_eq!(disconnected, "this node is not connected to the quorum device (pvecm status shows NR)");
     fake.machine().start("corosync-qdevice.service");
     assert_eq!(found(&fake).as_deref(), Some("corosync-qdevice does not start at boot"));
     fake.machine().units.get_mut("corosync-qdevice.service").unwrap().enabled = "enabled".into();
