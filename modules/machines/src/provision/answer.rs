@@ -1,12 +1,12 @@
-//! The answer file of Proxmox VE's automatic installer (pve-installer 9.2): what may stand in it. How one comes about is for `draft`,
-//! whether it would work for `check`.
+//! The schema of the answer file for the Proxmox VE automatic installer (pve-installer 9.2). `draft` builds such a
+//! file, and `check` validates it.
 
 use std::collections::BTreeMap;
 
 use secrecy::SecretString;
 use serde::Deserialize;
 
-/// What a machine is to become. The names are those of the file.
+/// A parsed answer file. The field names match the keys in the file.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Answer {
@@ -42,19 +42,19 @@ pub struct Network {
     pub cidr: Option<String>,
     pub gateway: Option<String>,
     pub dns: Option<String>,
-    /// A property that udev knows of the network card, and a pattern for its value.
+    /// Selects the NIC: udev properties, each with a pattern for its value.
     #[serde(default)]
     pub filter: BTreeMap<String, String>,
     pub interface_name_pinning: Option<Pinning>,
 }
 
-/// Names that network cards keep, whatever the kernel calls them.
+/// Pins NIC names, so that they do not depend on the names that the kernel assigns.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Pinning {
     #[serde(rename = "enabled")]
     pub _enabled: bool,
-    /// By MAC address.
+    /// Interface names by MAC address.
     #[serde(default)]
     pub mapping: BTreeMap<String, String>,
 }
@@ -66,13 +66,13 @@ pub struct Disks {
     pub zfs: Option<Zfs>,
     pub btrfs: Option<Btrfs>,
     pub lvm: Option<Lvm>,
-    /// By the kernel's names.
+    /// Selects disks by their kernel names.
     #[serde(default)]
     pub disk_list: Vec<String>,
-    /// By properties that udev knows of them.
+    /// Selects disks by their udev properties.
     #[serde(default)]
     pub filter: BTreeMap<String, String>,
-    /// Whether a disk must fit `any` or `all` of the properties.
+    /// Whether a disk must match `any` or `all` of the properties.
     pub filter_match: Option<String>,
 }
 
@@ -81,7 +81,7 @@ pub struct Disks {
 pub struct Zfs {
     pub raid: Option<String>,
     pub ashift: Option<u32>,
-    /// In MiB; sizes without a unit are in GiB.
+    /// Maximum ARC size in MiB. Sizes whose unit is not stated are in GiB.
     pub arc_max: Option<u32>,
     pub checksum: Option<String>,
     pub compress: Option<String>,
@@ -112,12 +112,12 @@ pub struct Lvm {
 pub struct Webhook {
     pub url: SecretString,
     pub cert_fingerprint: Option<String>,
-    /// Installers before 9.2 refuse an answer that has it.
+    /// Installers before 9.2 reject an answer file that contains this key.
     #[serde(rename = "auth-token")]
     pub _auth_token: Option<SecretString>,
 }
 
-/// A program that runs when the node first boots.
+/// An executable that runs when the node first boots.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct FirstBoot {

@@ -1,5 +1,6 @@
-//! An answer file that is being written: begins with what somebody has, in any of the forms that installers have taken, and is
-//! completed by who knows more. Never quotes what stands in it, since that may be a password.
+//! An answer file under construction. It starts from the user's file, in any format that an installer version has
+//! accepted, and the caller completes it. Error messages never quote values from the file, because they may be
+//! passwords.
 
 use secrecy::SecretString;
 use serde::de::DeserializeOwned;
@@ -7,48 +8,48 @@ use toml::{Table, Value};
 
 use super::answer::Answer;
 
-/// Tables whose keys are names of others, and not the format's.
-const FOREIGN: [&str; 2] = ["filter", "mapping"];
+/// Tables whose keys are user data instead of part of the format, and are therefore not normalised.
+const FREE_FORM_TABLES: [&str; 2] = ["filter", "mapping"];
 
-/// The text as far as it is.
+/// An answer file that may still be incomplete.
 #[derive(Default)]
 pub struct Draft(Table);
 
 impl Draft {
-    /// Reads a file as it was found.
+    /// Parses the user's answer file and normalises its keys.
     pub fn read(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let table = text.parse::<Table>().map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start));
             let line = before.map_or(1, |before| before.matches('\n').count() + 1);
-            format!("the answer file can't be read in line {line}: it is not valid TOML there")
+            format!("the answer file is not valid TOML: syntax error in line {line}")
         })?;
-        let mut former = Vec::new();
-        let table = renewed(table, &mut former);
-        match former.first() {
-            Some(key) => Err(format!("the answer file has {key} twice, once with an underscore: remove one")),
+        let mut duplicates = Vec::new();
+        let table = normalise_keys(table, &mut duplicates);
+        match duplicates.first() {
+            Some(key) => Err(format!("the answer file has {key} twice, once spelt with an underscore: remove one of them")),
             None => Ok(Self(table)),
         }
     }
 
-    /// What stands at this place.
+    /// Returns the value of a key.
     pub fn get(&self, section: &str, key: &str) -> Option<&Value> {
         self.0.get(section)?.get(key)
     }
 
-    /// A text that stands at this place.
+    /// Returns the value of a key if it is a string.
     pub fn text(&self, section: &str, key: &str) -> Option<&str> {
         self.get(section, key)?.as_str()
     }
 
-    /// Puts it there, whatever was there before.
+    /// Sets a key, replacing any previous value.
     pub fn set(&mut self, section: &str, key: &str, value: impl Into<Value>) {
         if let Some(section) = self.section(section) {
             section.insert(key.to_owned(), value.into());
         }
     }
 
-    /// Takes these away.
+    /// Removes keys from a section.
     pub fn remove(&mut self, section: &str, keys: &[&str]) {
         if let Some(section) = self.section(section) {
             for key in keys {
@@ -57,77 +58,80 @@ impl Draft {
         }
     }
 
-    /// Takes a whole section away; returns whether it was there.
-    pub fn drop_section(&mut self, name: &str) -> bool {
+    /// Removes a whole section, and returns whether it existed.
+    pub fn remove_section(&mut self, name: &str) -> bool {
         self.0.remove(name).is_some()
     }
 
-    /// A section, which is made if need be; `None` where something else has its name.
+    /// Returns a section, creating it if necessary. Returns `None` if a value that is not a table has that name.
     fn section(&mut self, name: &str) -> Option<&mut Table> {
         self.0.entry(name).or_insert_with(|| Table::new().into()).as_table_mut()
     }
 
-    /// The file as the installer understands it, or all that it would not.
+    /// Parses the draft as the installer would, or returns everything that the installer would reject.
     pub fn answer(&self) -> Result<Answer, Vec<String>> {
         let known = ["global", "network", "disk-setup", "post-installation-webhook", "first-boot"];
-        let foreign = self.0.keys().filter(|name| !known.contains(&name.as_str()));
-        let mut faults: Vec<String> = foreign
-            .map(|name| format!("the installer does not know section {name:?} of an answer file: remove it"))
+        let unknown = self.0.keys().filter(|name| !known.contains(&name.as_str()));
+        let mut problems: Vec<String> = unknown
+            .map(|name| format!("the installer does not support section {name:?} in an answer file: remove it"))
             .collect();
-        let (global, network) = (self.part("global", &mut faults), self.part("network", &mut faults));
-        let disks = self.part("disk-setup", &mut faults);
-        let webhook = self.part("post-installation-webhook", &mut faults);
-        let first_boot = self.part("first-boot", &mut faults);
+        let (global, network) = (self.parse_section("global", &mut problems), self.parse_section("network", &mut problems));
+        let disks = self.parse_section("disk-setup", &mut problems);
+        let webhook = self.parse_section("post-installation-webhook", &mut problems);
+        let first_boot = self.parse_section("first-boot", &mut problems);
         match (global, network, disks) {
-            (Some(global), Some(network), Some(disk_setup)) if faults.is_empty() => {
+            (Some(global), Some(network), Some(disk_setup)) if problems.is_empty() => {
                 Ok(Answer { global, network, disk_setup, post_installation_webhook: webhook, first_boot })
             }
-            _ => Err(faults),
+            _ => Err(problems),
         }
     }
 
-    /// A section with its types. One that is needed and is not there reads as an empty one, and lacks what it needs.
-    fn part<T: DeserializeOwned>(&self, name: &str, faults: &mut Vec<String>) -> Option<T> {
-        let is_needed = ["global", "network", "disk-setup"].contains(&name);
-        let found = self.0.get(name).cloned().or_else(|| is_needed.then(|| Table::new().into()))?;
-        T::deserialize(found).map_err(|error| faults.push(fault(name, &error))).ok()
+    /// Deserialises a section. A missing required section is treated as empty, so that its missing keys are reported.
+    fn parse_section<T: DeserializeOwned>(&self, name: &str, problems: &mut Vec<String>) -> Option<T> {
+        let is_required = ["global", "network", "disk-setup"].contains(&name);
+        let found = self.0.get(name).cloned().or_else(|| is_required.then(|| Table::new().into()))?;
+        T::deserialize(found).map_err(|error| problems.push(describe_error(name, &error))).ok()
     }
 
-    /// The file's text.
+    /// Serialises the draft as TOML.
     pub fn to_toml(&self) -> SecretString {
         self.0.to_string().into()
     }
 }
 
-/// What is wrong with a section. The parser's own words may have the value in them.
-fn fault(section: &str, error: &toml::de::Error) -> String {
+/// Describes a deserialisation error in a section. The parser's own message is not used, because it may contain the
+/// value.
+fn describe_error(section: &str, error: &toml::de::Error) -> String {
     let message = error.message();
-    let named = |start: &str| message.strip_prefix(start)?.split('`').next();
-    if let Some(key) = named("unknown field `") {
+    let key_after = |start: &str| message.strip_prefix(start)?.split('`').next();
+    if let Some(key) = key_after("unknown field `") {
         return format!(
-            "the installer does not know {key:?} in [{section}] of an answer file: remove it, or correct its name"
+            "the installer does not support {key:?} in [{section}] of an answer file: remove the key or correct its \
+             name"
         );
     }
-    if let Some(key) = named("missing field `") {
-        return format!("[{section}] of the answer file has no {key:?}");
+    if let Some(key) = key_after("missing field `") {
+        return format!("[{section}] in the answer file is missing {key:?}");
     }
     let whole = error.to_string();
     let key = whole.rsplit_once("in `").and_then(|(_, key)| key.split('`').next()).unwrap_or("a key");
-    let wanted = message.rsplit_once("expected ").map_or("another value", |(_, wanted)| wanted);
-    format!("{key} in [{section}] of the answer file is not what the installer expects there: {wanted}")
+    let expected = message.rsplit_once("expected ").map_or("a different value", |(_, expected)| expected);
+    format!("{key} in [{section}] of the answer file is not valid: expected {expected}")
 }
 
-/// With the names of today: until 8.4 they had underscores. What is there in both forms is noted.
-fn renewed(table: Table, doubles: &mut Vec<String>) -> Table {
+/// Converts keys to their current spelling, with hyphens in place of the underscores that were used until 8.4. Keys
+/// that appear in both spellings are added to `duplicates`.
+fn normalise_keys(table: Table, duplicates: &mut Vec<String>) -> Table {
     let mut new = Table::new();
     for (key, value) in table {
         let key = key.replace('_', "-");
         let value = match value {
-            Value::Table(inner) if !FOREIGN.contains(&key.as_str()) => renewed(inner, doubles).into(),
+            Value::Table(inner) if !FREE_FORM_TABLES.contains(&key.as_str()) => normalise_keys(inner, duplicates).into(),
             other => other,
         };
         if new.insert(key.clone(), value).is_some() {
-            doubles.push(key);
+            duplicates.push(key);
         }
     }
     new
@@ -138,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_read_as_people_save_it() {
+    fn file_is_parsed_regardless_of_bom_line_endings_and_key_spelling() {
         for text in [
             "\u{feff}[global]\r\nroot_ssh_keys = []\r\nreboot-mode = 'power-off'\r\n[disk-setup]\r\nfilter.ID_SERIAL_SHORT = \"S1\"\r\n",
             "global.root-ssh-keys = []\nglobal.reboot_mode = \"power-off\"\n[disk_setup.filter]\nID_SERIAL_SHORT = \"S1\"",
@@ -152,34 +156,34 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_reported_without_what_stands_there() {
-        let fault = |text: &str| match Draft::read(text) {
+    fn errors_do_not_quote_values_from_the_file() {
+        let problem = |text: &str| match Draft::read(text) {
             Ok(draft) => draft.answer().unwrap_err().join("\n"),
-            Err(fault) => fault,
+            Err(problem) => problem,
         };
-        assert!(fault("[global]\nroot-password = Secret1\n").contains("in line 2"));
+        assert!(problem("[global]\nroot-password = Secret1\n").contains("in line 2"));
         assert!(
-            fault("[global]\nroot-password = \"a\"\nroot_password = \"b\"\n").contains("root-password twice")
+            problem("[global]\nroot-password = \"a\"\nroot_password = \"b\"\n").contains("root-password twice")
         );
-        let wrong = fault(
+        let message = problem(
             "[global]\nroot-password = 12345678\n[cluster]\n[first-boot]\nsource = \"from-iso\"\nexecutable = \"x\"\n",
         );
         assert!(
-            wrong.contains("\"executable\" in [first-boot]") && wrong.contains("section \"cluster\""),
-            "{wrong}"
+            message.contains("\"executable\" in [first-boot]") && message.contains("section \"cluster\""),
+            "{message}"
         );
-        assert!(wrong.contains("root-password in [global]") && !wrong.contains("12345678"), "{wrong}");
+        assert!(message.contains("root-password in [global]") && !message.contains("12345678"), "{message}");
     }
 
     #[test]
-    fn what_is_written_reads_back_whatever_stands_in_it() {
+    fn values_with_special_characters_survive_a_round_trip() {
         let mut draft = Draft::default();
-        let wild = "a\"b\\c\n[global]\tü#'\u{7f}\u{1}";
-        draft.set("global", "mailto", wild);
+        let special = "a\"b\\c\n[global]\tü#'\u{7f}\u{1}";
+        draft.set("global", "mailto", special);
         let text = draft.to_toml();
         assert_eq!(
             Draft::read(secrecy::ExposeSecret::expose_secret(&text)).unwrap().text("global", "mailto"),
-            Some(wild)
+            Some(special)
         );
     }
 }

@@ -1,17 +1,18 @@
-//! What a machine is known by: MAC addresses, serial numbers and UUIDs, however they are written.
+//! Normalises the identifiers of a machine: MAC addresses, serial numbers and UUIDs.
 
-/// A MAC address as Linux writes it, of any other form of it.
+/// Converts a MAC address in any common notation to the one that Linux uses.
 pub fn mac(text: &str) -> Option<String> {
     let text = text.trim().to_lowercase().replace("%3a", ":");
-    let digits: Vec<char> = text.chars().filter(|letter| !":-.".contains(*letter)).collect();
-    let is_good = digits.len() == 12 && digits.iter().all(char::is_ascii_hexdigit);
+    let digits: Vec<char> = text.chars().filter(|character| !":-.".contains(*character)).collect();
+    let is_valid = digits.len() == 12 && digits.iter().all(char::is_ascii_hexdigit);
     let pairs: Vec<String> = digits.chunks(2).map(|pair| pair.iter().collect()).collect();
-    is_good.then(|| pairs.join(":"))
+    is_valid.then(|| pairs.join(":"))
 }
 
-/// A serial number or UUID, to compare; `None` for one that makers leave on many boards.
+/// Normalises a serial number or UUID for comparison. Returns `None` for a placeholder that manufacturers leave on many
+/// boards.
 pub fn serial(text: &str) -> Option<String> {
-    const NONE: [&str; 12] = [
+    const PLACEHOLDERS: [&str; 12] = [
         "none",
         "n/a",
         "default string",
@@ -26,31 +27,31 @@ pub fn serial(text: &str) -> Option<String> {
         "unknown",
     ];
     let text = text.trim().to_lowercase();
-    let letters: Vec<char> = text.chars().filter(|letter| letter.is_alphanumeric()).collect();
-    let is_one_letter = letters.iter().all(|letter| Some(letter) == letters.first());
-    let is_label = NONE.contains(&text.as_str()) || text.ends_with("serial number");
-    (!is_one_letter && !is_label && !is_common_uuid(&text)).then_some(text)
+    let characters: Vec<char> = text.chars().filter(|character| character.is_alphanumeric()).collect();
+    let is_repeated = characters.iter().all(|character| Some(character) == characters.first());
+    let is_placeholder = PLACEHOLDERS.contains(&text.as_str()) || text.ends_with("serial number");
+    (!is_repeated && !is_placeholder && !is_placeholder_uuid(&text)).then_some(text)
 }
 
-/// Whether a text has the form of a UUID.
+/// Returns whether the text has the form of a UUID.
 pub fn is_uuid(text: &str) -> bool {
     let digits = text.chars().filter(char::is_ascii_hexdigit).count();
     digits == 32 && text.len() == 36 && text.matches('-').count() == 4
 }
 
-/// Boards whose maker sets none have one whose digits repeat or count up, as 03000200-0400-0500-0006-000700080009. One that ends in the MAC
-/// address behind zeros is the machine's own.
-fn is_common_uuid(text: &str) -> bool {
-    // A machine of Dell without its service tag.
-    const BLANK: &str = "4c4c4544-0000-2010-8020-80c04f202020";
+/// Returns whether a UUID is a placeholder. Boards without a real UUID have one whose digits repeat or count up, such
+/// as 03000200-0400-0500-0006-000700080009. A UUID that consists of zeros followed by the MAC address is unique.
+fn is_placeholder_uuid(text: &str) -> bool {
+    // The UUID of a Dell machine without a service tag.
+    const DELL_PLACEHOLDER: &str = "4c4c4544-0000-2010-8020-80c04f202020";
     if !is_uuid(text) {
         return false;
     }
-    let digits: Vec<u32> = text.chars().filter_map(|letter| letter.to_digit(16)).collect();
+    let digits: Vec<u32> = text.chars().filter_map(|character| character.to_digit(16)).collect();
     let digits: Vec<u32> = digits.into_iter().skip_while(|digit| *digit == 0).collect();
     let is_next = |pair: &&[u32]| pair[1] == pair[0] || pair[1] == pair[0] + 1;
     let next = digits.windows(2).filter(is_next).count();
-    text == BLANK || next * 2 >= digits.len().saturating_sub(1)
+    text == DELL_PLACEHOLDER || next * 2 >= digits.len().saturating_sub(1)
 }
 
 #[cfg(test)]
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_is_known_however_its_numbers_are_written() {
+    fn identifiers_are_normalised_from_any_notation() {
         for text in
             ["52:54:00:12:00:AB", "52-54-00-12-00-ab", "5254.0012.00ab", "52%3A54%3a00%3a12%3a00%3aab"]
         {
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_makers_leave_on_many_boards_identify_no_machine() {
+    fn placeholder_serial_numbers_and_uuids_are_rejected() {
         for text in [
             "03000200-0400-0500-0006-000700080009",
             "00020003-0004-0005-0006-000700080009",

@@ -1,21 +1,22 @@
-//! How a bare machine becomes a node: a service hands each machine that is to be installed its answer, once, and hears from
-//! it when it is installed.
+//! Turns bare machines into nodes. A service gives each machine that is to be installed its answer file, exactly once,
+//! and receives the machine's report when the installation has finished.
 //!
-//! `wanted` completes an answer file, which is a `draft` until then, by what the inventory says; `disks` names disks by what lasts, `check`
-//! refuses what would not work, `plan` says whose disks may be wiped. An `order` is kept for each node; the `service` answers by the orders,
-//! where `sender` does not doubt who asks, and `unit` has it run.
+//! `desired` completes an answer file (a `draft` until then) with the settings from the inventory. `disks` selects
+//! disks by stable properties, `check` rejects answer files that would not work, and `plan` decides whose disks may be
+//! wiped. Arming a node stores a `job` for it. The `service` responds according to these jobs once `sender` has
+//! verified where a request came from, and `unit` runs the service under systemd.
 
 mod answer;
 mod check;
 mod disks;
 mod draft;
 mod machine;
-pub mod order;
-mod places;
+pub mod job;
+mod locales;
 pub mod plan;
 mod sender;
 mod service;
 pub mod unit;
-pub mod wanted;
+pub mod desired;
 
-pub use places::Places;
+pub use locales::Locales;

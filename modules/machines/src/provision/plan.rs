@@ -1,49 +1,50 @@
-//! Whose disks may be wiped: decides for each node that is named, before anything is armed.
+//! Decides for each requested node whether its disks may be wiped, before any node is armed.
 
 use formats::facts::{ClusterState, FORMER_NAME, NodeFacts};
 
-use super::order::{Order, Phase};
-use super::wanted::Wanted;
+use super::job::{InstallJob, Phase};
+use super::desired::DesiredNode;
 
-/// What is done about the nodes that were named.
+/// The planned action for each requested node.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Nodes that are armed.
+    /// Nodes to arm.
     pub arm: Vec<String>,
-    /// Nodes whose installation goes on.
+    /// Nodes whose installation is in progress.
     pub running: Vec<String>,
-    /// Nodes that were installed by an earlier run, and are as it left them.
+    /// Nodes that an earlier run installed and that still have that installation.
     pub done: Vec<String>,
-    /// What prevents it. Where there is anything, nothing is done.
+    /// Reasons to refuse the request. If there are any, nothing is changed.
     pub refusals: Vec<String>,
 }
 
-/// Decides. `answers` says of a node on which nobody could look whether its machine runs all the same.
+/// Plans the installation of the requested nodes. For a node that could not be inspected, `open_port` returns a port
+/// that shows its machine is running anyway.
 pub fn plan(
-    nodes: &[Wanted],
-    named: &[String],
-    orders: &[Order],
+    nodes: &[DesiredNode],
+    requested: &[String],
+    jobs: &[InstallJob],
     is_again: bool,
     now: u64,
-    answers: impl Fn(&Wanted) -> Option<String>,
+    open_port: impl Fn(&DesiredNode) -> Option<String>,
 ) -> Plan {
     let mut plan = Plan::default();
-    for name in named {
-        let is_named = |node: &&Wanted| node.name == *name || node.host.as_ref() == Some(name);
-        let Some(node) = nodes.iter().find(is_named) else {
-            plan.refusals.push(format!("{name}: there is no such node in the inventory's group"));
+    for name in requested {
+        let is_requested = |node: &&DesiredNode| node.name == *name || node.host.as_ref() == Some(name);
+        let Some(node) = nodes.iter().find(is_requested) else {
+            plan.refusals.push(format!("{name}: there is no such node in the inventory group"));
             continue;
         };
-        let order = orders.iter().find(|order| order.name == node.name);
-        let phase = order.map(|order| order.phase(now));
-        // Whoever boots the medium again, or was switched off, has its system all the same.
-        let is_silent = order.is_some_and(|order| order.reported.is_some() && order.up.is_none());
-        if phase == Some(Phase::Installing) || is_silent && !is_again {
+        let job = jobs.iter().find(|job| job.name == node.name);
+        let phase = job.map(|job| job.phase(now));
+        // A machine that reported its installation is installed, even if it booted the medium again or was powered off.
+        let is_not_up_yet = job.is_some_and(|job| job.reported.is_some() && job.up.is_none());
+        if phase == Some(Phase::Installing) || is_not_up_yet && !is_again {
             plan.running.push(node.name.clone());
-        } else if phase == Some(Phase::Ready) && !is_again && is_as_installed(node, order, &answers) {
+        } else if phase == Some(Phase::Ready) && !is_again && is_as_installed(node, job, &open_port) {
             plan.done.push(node.name.clone());
         } else {
-            let found = refusals(node, nodes, &answers);
+            let found = refusals(node, nodes, &open_port);
             plan.refusals.extend(found.into_iter().map(|reason| format!("{}: {reason}", node.name)));
             plan.arm.push(node.name.clone());
         }
@@ -51,51 +52,52 @@ pub fn plan(
     plan
 }
 
-/// Whether it shows a host key that its machine reported. One that runs, and that nobody could look at yet, is reached under these
-/// keys later.
+/// Returns whether the node presents a host key that its machine reported after the installation. A running node that
+/// could not be inspected yet is accepted too, because the later connection to it verifies these keys.
 fn is_as_installed(
-    node: &Wanted,
-    order: Option<&Order>,
-    answers: impl Fn(&Wanted) -> Option<String>,
+    node: &DesiredNode,
+    job: Option<&InstallJob>,
+    open_port: impl Fn(&DesiredNode) -> Option<String>,
 ) -> bool {
-    let Some(order) = order else { return false };
-    let Some(info) = &node.info else { return answers(node).is_some() };
-    info.host_keys.iter().any(|key| order.host_keys.contains(&format!("{} {}", key.algorithm, key.key)))
+    let Some(job) = job else { return false };
+    let Some(info) = &node.info else { return open_port(node).is_some() };
+    info.host_keys.iter().any(|key| job.host_keys.contains(&format!("{} {}", key.algorithm, key.key)))
 }
 
-fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option<String>) -> Vec<String> {
+fn refusals(node: &DesiredNode, nodes: &[DesiredNode], open_port: impl Fn(&DesiredNode) -> Option<String>) -> Vec<String> {
     let mut found = Vec::new();
-    let lists = |info: &NodeFacts| {
+    let cluster_listing_node = |info: &NodeFacts| {
         let cluster = info.cluster.as_ref()?;
         cluster.nodes.iter().any(|listed| listed.name == node.name).then(|| cluster.name.clone())
     };
-    let listed = nodes.iter().find_map(|other| Some((other, lists(other.info.as_deref()?)?)));
+    let listed = nodes.iter().find_map(|other| Some((other, cluster_listing_node(other.info.as_deref()?)?)));
     if let Some((other, cluster)) = &listed {
         found.push(format!(
-            "it is a member of cluster {cluster:?}, as {} says: remove it first, with sddc.pve.remove",
+            "it is a member of cluster {cluster:?} according to {}: remove it with sddc.pve.remove first",
             other.name
         ));
     }
     let Some(info) = node.info.as_deref() else {
-        found.extend(answers(node).map(|port| {
+        found.extend(open_port(node).map(|port| {
             format!(
-                "its machine runs, since {port} answers, but could not be inspected: make it reachable over ssh, or switch it off"
+                "the machine is running ({port} responds) but could not be inspected: make it reachable over SSH, or \
+                 power it off"
             )
         }));
         return found;
     };
     if listed.is_none() && matches!(info.state, ClusterState::Member | ClusterState::NoQuorum) {
-        found.push("it is a member of a cluster: remove it first, with sddc.pve.remove".to_owned());
+        found.push("it is a member of a cluster: remove it with sddc.pve.remove first".to_owned());
     }
     if !info.guests.is_empty() {
         let guests: Vec<String> = info.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         found.push(format!("it has guests ({}): move or remove them first", guests.join(", ")));
-    } else if info.remnants.iter().any(|trace| trace.id == FORMER_NAME) {
-        found.push("it has guests under a former name: move or remove them first".to_owned());
+    } else if info.remnants.iter().any(|leftover| leftover.id == FORMER_NAME) {
+        found.push("it has guests under a former node name: move or remove them first".to_owned());
     }
     if info.version.is_some() && !info.pmxcfs.mounted {
         found.push(
-            "it is not known whether it has guests: start pve-cluster there, or switch the machine off"
+            "cannot determine whether it has guests: start pve-cluster on the node, or power the machine off"
                 .to_owned(),
         );
     }
@@ -104,13 +106,14 @@ fn refusals(node: &Wanted, nodes: &[Wanted], answers: impl Fn(&Wanted) -> Option
             let has_osds = ceph.disks.iter().any(|disk| !disk.osds.is_empty() || disk.databases > 0);
             if has_osds || !ceph.daemons.is_empty() {
                 found.push(
-                    "it has Ceph: take it out first, with sddc.pve.ceph with pve_ceph_drain or pve_ceph_destroy"
+                    "it runs Ceph: remove it from Ceph first, using sddc.pve.ceph with pve_ceph_drain or \
+                     pve_ceph_destroy"
                         .to_owned(),
                 );
             }
         }
         None if info.version.is_some() => {
-            found.push("it is not known whether it has Ceph: run pve_ceph_info there".to_owned());
+            found.push("cannot determine whether it runs Ceph: run pve_ceph_info on the node".to_owned());
         }
         None => {}
     }
@@ -124,14 +127,14 @@ mod tests {
 
     use super::*;
 
-    fn node(name: &str, info: Option<NodeFacts>) -> Wanted {
+    fn node(name: &str, info: Option<NodeFacts>) -> DesiredNode {
         let ceph = info.is_some().then(CephFacts::default);
-        Wanted {
+        DesiredNode {
             name: name.into(),
             host: Some(format!("{name}.lan")),
             info: info.map(Box::new),
             ceph,
-            ..Wanted::default()
+            ..DesiredNode::default()
         }
     }
 
@@ -146,12 +149,12 @@ mod tests {
         }
     }
 
-    fn refused(nodes: &[Wanted], answers: Option<&str>) -> String {
-        plan(nodes, &["node1".into()], &[], false, 0, |_| answers.map(str::to_owned)).refusals.join("\n")
+    fn refused(nodes: &[DesiredNode], open_port: Option<&str>) -> String {
+        plan(nodes, &["node1".into()], &[], false, 0, |_| open_port.map(str::to_owned)).refusals.join("\n")
     }
 
     #[test]
-    fn a_bare_machine_and_an_empty_node_may_be_installed() {
+    fn bare_machine_and_empty_node_may_be_installed() {
         for info in [None, Some(installed())] {
             let decided = plan(&[node("node1", info)], &["node1.lan".into()], &[], false, 0, |_| None);
             assert_eq!(decided, Plan { arm: vec!["node1".into()], ..Plan::default() });
@@ -159,9 +162,9 @@ mod tests {
     }
 
     #[test]
-    fn what_could_cost_data_or_votes_is_refused() {
+    fn installation_that_could_lose_data_or_votes_is_refused() {
         assert!(refused(&[node("node2", None)], None).contains("no such node"));
-        assert!(refused(&[node("node1", None)], Some("port 22")).contains("switch it off"));
+        assert!(refused(&[node("node1", None)], Some("port 22")).contains("power it off"));
         let mut facts = installed();
         facts.guests.push(Guest { vmid: 100, kind: "qemu".into() });
         assert!(refused(&[node("node1", Some(facts))], None).contains("guests (100)"));
@@ -169,50 +172,50 @@ mod tests {
         assert!(refused(&[node("node1", Some(member))], None).contains("member of a cluster"));
         let mut with_osd = node("node1", Some(installed()));
         with_osd.ceph = Some(CephFacts { daemons: vec!["osd.0".into()], ..CephFacts::default() });
-        assert!(refused(&[with_osd], None).contains("has Ceph"));
-        let mut unseen = node("node1", Some(installed()));
-        unseen.ceph = None;
-        assert!(refused(&[unseen], None).contains("whether it has Ceph"));
+        assert!(refused(&[with_osd], None).contains("it runs Ceph: remove"));
+        let mut uninspected = node("node1", Some(installed()));
+        uninspected.ceph = None;
+        assert!(refused(&[uninspected], None).contains("whether it runs Ceph"));
     }
 
     #[test]
-    fn a_member_that_is_off_is_known_by_the_others() {
+    fn offline_member_is_recognised_from_the_other_members() {
         let listed = ClusterNode { name: "node1".into(), ..ClusterNode::default() };
         let cluster = ClusterConfig { name: "prod".into(), nodes: vec![listed], ..ClusterConfig::default() };
         let other = NodeFacts { cluster: Some(cluster), ..installed() };
         let text = refused(&[node("node1", None), node("node2", Some(other))], None);
-        assert!(text.contains("member of cluster \"prod\", as node2 says"), "{text}");
+        assert!(text.contains("member of cluster \"prod\" according to node2"), "{text}");
     }
 
     #[test]
-    fn what_was_begun_goes_on_and_what_was_installed_stays() {
-        let limits = super::super::order::Limits { start: 10, install: 10, boot: 10 };
-        let order = Order { name: "node1".into(), limits, armed: 1, taken: Some(5), ..Order::default() };
+    fn running_installation_continues_and_finished_one_is_kept() {
+        let limits = super::super::job::Timeouts { start: 10, install: 10, boot: 10 };
+        let job = InstallJob { name: "node1".into(), limits, armed: 1, taken: Some(5), ..InstallJob::default() };
         let nodes = [node("node1", Some(installed()))];
-        let decide = |order: &Order, is_again: bool, now: u64| {
-            plan(&nodes, &["node1".into()], std::slice::from_ref(order), is_again, now, |_| None)
+        let decide = |job: &InstallJob, is_again: bool, now: u64| {
+            plan(&nodes, &["node1".into()], std::slice::from_ref(job), is_again, now, |_| None)
         };
         let only = |of: fn(&mut Plan) -> &mut Vec<String>| {
             let mut plan = Plan::default();
             of(&mut plan).push("node1".into());
             plan
         };
-        assert_eq!(decide(&order, false, 6), only(|plan| &mut plan.running));
-        assert_eq!(decide(&order, false, 60), only(|plan| &mut plan.arm));
+        assert_eq!(decide(&job, false, 6), only(|plan| &mut plan.running));
+        assert_eq!(decide(&job, false, 60), only(|plan| &mut plan.arm));
         let host_keys = vec!["ssh-ed25519 AAAA".to_owned()];
-        let ready = Order { reported: Some(6), up: Some(7), host_keys, ..order };
+        let ready = InstallJob { reported: Some(6), up: Some(7), host_keys, ..job };
         assert_eq!(decide(&ready, false, 60), only(|plan| &mut plan.done));
         assert_eq!(decide(&ready, true, 60), only(|plan| &mut plan.arm));
-        // Its new host key is in nobody's known_hosts yet.
-        let unseen = [node("node1", None)];
-        let decided = plan(&unseen, &["node1".into()], std::slice::from_ref(&ready), false, 60, |_| {
+        // The node cannot be inspected, because its new host key is not in known_hosts yet.
+        let uninspected = [node("node1", None)];
+        let decided = plan(&uninspected, &["node1".into()], std::slice::from_ref(&ready), false, 60, |_| {
             Some("port 22".into())
         });
         assert_eq!(decided, only(|plan| &mut plan.done));
-        // Its disk has died since.
-        let decided = plan(&unseen, &["node1".into()], std::slice::from_ref(&ready), false, 60, |_| None);
+        // The node no longer responds, for example because its disk has failed.
+        let decided = plan(&uninspected, &["node1".into()], std::slice::from_ref(&ready), false, 60, |_| None);
         assert_eq!(decided, only(|plan| &mut plan.arm));
-        let other = Order { host_keys: vec!["ssh-ed25519 BBBB".into()], ..ready };
+        let other = InstallJob { host_keys: vec!["ssh-ed25519 BBBB".into()], ..ready };
         assert_eq!(decide(&other, false, 60), only(|plan| &mut plan.arm));
     }
 }

@@ -1,46 +1,51 @@
-//! From which network card a request came. Whoever can read the installer's medium has its token, and a MAC address in a request is only
-//! what the request says: where others can read the medium, the kernel reports whose the address is that asks.
+//! Verifies which NIC a request came from. Anyone who can read the installation medium has its token, and the MAC
+//! address in a request body can be forged. If others can read the medium, the sender's MAC address is therefore taken
+//! from the kernel's neighbour table.
 
 use std::net::IpAddr;
 
 use host::Node;
 
 use super::machine;
-use super::order::Order;
+use super::job::InstallJob;
 
-/// Addresses of IPv4 with the cards that answered for them. Needs no netlink, which the service's unit keeps from it.
-const NEIGHBOURS: &str = "/proc/net/arp";
+/// The ARP table, which maps IPv4 addresses to MAC addresses. Reading it does not need netlink, which the service's
+/// unit blocks.
+const ARP_TABLE: &str = "/proc/net/arp";
 
-/// Why a request is not taken for one of the order's machine; `None` where it is. A serial number proves it, since no machine reports that to
-/// its network. A UUID proves nothing: firmware that boots from the network sends it to everybody.
-pub fn doubt(node: &Node, order: &Order, peer: IpAddr) -> anyhow::Result<Option<String>> {
-    if !order.is_open || order.serial.as_ref().is_some_and(|serial| !machine::is_uuid(serial)) {
+/// Returns why a request is not accepted as coming from the job's machine, or `None` if it is accepted. A serial number
+/// is sufficient evidence, because a machine does not reveal it to the network. A UUID is not, because firmware
+/// broadcasts it during a network boot.
+pub fn rejection_reason(node: &Node, job: &InstallJob, peer: IpAddr) -> anyhow::Result<Option<String>> {
+    if !job.is_open || job.serial.as_ref().is_some_and(|serial| !machine::is_uuid(serial)) {
         return Ok(None);
     }
-    let card = card(node, peer)?;
-    if card.is_some() && card == order.mac {
+    let sender_mac = peer_mac(node, peer)?;
+    if sender_mac.is_some() && sender_mac == job.mac {
         return Ok(None);
     }
-    let from = match card {
-        Some(card) => format!("from the card {card}"),
-        None if peer.is_ipv6() => "over IPv6, which does not show the card".to_owned(),
+    let from = match sender_mac {
+        Some(sender_mac) => format!("from the NIC {sender_mac}"),
+        None if peer.is_ipv6() => "over IPv6, which does not reveal the NIC".to_owned(),
         None => "through a router".to_owned(),
     };
-    let own = order.mac.as_deref().map_or_else(String::new, |mac| format!(", not from {mac}"));
+    let expected = job.mac.as_deref().map_or_else(String::new, |mac| format!(", not from {mac}"));
     Ok(Some(format!(
-        "{peer} was refused, since others can read the medium, and it asked {from}{own}: if it is the machine, set \
-         pve_install_serial to its serial number, run sddc.pve.provision again, and start the machine again"
+        "{peer} was refused because others can read the installation medium and the request came {from}{expected}: if \
+         this is the right machine, set pve_install_serial to its serial number, run sddc.pve.provision again, and \
+         restart the machine"
     )))
 }
 
-/// The card that asked from this address, if it is in the service's own network.
-pub fn card(node: &Node, peer: IpAddr) -> anyhow::Result<Option<String>> {
-    Ok(card_of(&node.read(NEIGHBOURS)?.unwrap_or_default(), peer))
+/// Returns the MAC address of a peer, if the peer is on the same network as the service.
+pub fn peer_mac(node: &Node, peer: IpAddr) -> anyhow::Result<Option<String>> {
+    Ok(mac_in_table(&node.read(ARP_TABLE)?.unwrap_or_default(), peer))
 }
 
-/// The fields are address, type, flags, card, mask and device (proc_net(5)).
-fn card_of(table: &str, peer: IpAddr) -> Option<String> {
+/// Looks up a peer in the ARP table, whose columns are IP address, type, flags, MAC address, mask and device
+/// (proc_net(5)).
+fn mac_in_table(table: &str, peer: IpAddr) -> Option<String> {
     let lines = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let mut cards = lines.filter(|words| words.first().is_some_and(|word| word.parse() == Ok(peer)));
-    machine::mac(cards.next()?.get(3)?)
+    let mut entries = lines.filter(|columns| columns.first().is_some_and(|address| address.parse() == Ok(peer)));
+    machine::mac(entries.next()?.get(3)?)
 }

@@ -1,6 +1,6 @@
-//! What the service answers: the installer's question for its answer, the report of a machine that is installed, what a
-//! machine that boots from the network is to start, and how far all are. Orders are all that it knows, so it may be started
-//! again at any time.
+//! The request handlers of the provisioning service: answer files for the installer, installation reports, iPXE scripts
+//! for machines that boot from the network, and the status of all nodes. The jobs are its only state, so the service
+//! can be restarted at any time.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -14,22 +14,24 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
 
-use super::order::{self, Order, Phase};
+use super::job::{self, InstallJob, Phase};
 use super::{machine, sender};
 
-/// The API of a node.
-const API: u16 = 8006;
-/// What Proxmox VE's own script for iPXE gives the kernel for an automatic installation (`prepare-iso --pxe-loader ipxe`).
-const KERNEL: &str = "ramdisk_size=16777216 rw quiet splash=silent proxmox-start-auto-installer";
+/// Port of a node's API.
+const API_PORT: u16 = 8006;
+/// Kernel arguments that Proxmox VE's own iPXE script uses for an automatic installation (`prepare-iso --pxe-loader
+/// ipxe`).
+const KERNEL_ARGS: &str = "ramdisk_size=16777216 rw quiet splash=silent proxmox-start-auto-installer";
 
-/// So often may somebody ask with a wrong serial number before the order is closed: else it could be found by trying.
-const MOST_MISSES: u32 = 20;
+/// Number of requests with a wrong serial number after which the job is cancelled. This prevents guessing the serial
+/// number.
+const MAX_WRONG_SERIALS: u32 = 20;
 
-/// The service's settings when it starts.
-pub struct Terms {
-    /// URL of the installer's ISO, with `vmlinuz` and `initrd.img` beside it.
+/// Settings that the service reads at startup.
+pub struct ServiceConfig {
+    /// URL of the installer ISO. `vmlinuz` and `initrd.img` are in the same directory.
     pub medium: Option<String>,
-    /// What the installer must show; nothing for one that knows no tokens.
+    /// Token that the installer must present. `None` for an installer that does not support tokens.
     pub token: Option<SecretString>,
 }
 
@@ -39,7 +41,7 @@ struct Machine {
     #[serde(default)]
     dmi: Dmi,
     #[serde(default)]
-    network_interfaces: Vec<Card>,
+    network_interfaces: Vec<Nic>,
 }
 
 #[derive(Default, Deserialize)]
@@ -56,308 +58,314 @@ struct System {
 }
 
 #[derive(Deserialize)]
-struct Card {
+struct Nic {
     #[serde(default)]
     mac: String,
 }
 
-/// Answers a request; says in the journal who got or was refused what.
-pub fn answer(node: &Node, terms: &Terms, call: &HttpRequest) -> Response {
-    let response = route(node, terms, call).unwrap_or_else(|error| {
+/// Handles a request, and logs the peer and the outcome to the systemd journal.
+pub fn handle_request(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> Response {
+    let response = route(node, config, call).unwrap_or_else(|error| {
         eprintln!("{error:#}");
-        Response::text(500, "the service can't read or write its orders: see its journal")
+        Response::text(500, "the service cannot read or write its installation jobs: see its systemd journal")
     });
-    // Of the path no more than its first word: a token may follow.
-    let what = call.path.split('/').nth(1).unwrap_or_default();
-    if what != "api" {
+    // Only the first path segment is logged, because a token may follow it.
+    let endpoint = call.path.split('/').nth(1).unwrap_or_default();
+    if endpoint != "api" {
         let reason = if response.status < 400 { "" } else { response.body.expose_secret().trim_end() };
-        let what: String = what.chars().filter(|letter| letter.is_ascii_alphanumeric()).take(16).collect();
-        eprintln!("{}: {what}: {} {reason}", call.peer, response.status);
+        let endpoint: String = endpoint.chars().filter(|character| character.is_ascii_alphanumeric()).take(16).collect();
+        eprintln!("{}: {endpoint}: {} {reason}", call.peer, response.status);
     }
     response
 }
 
-fn route(node: &Node, terms: &Terms, call: &HttpRequest) -> anyhow::Result<Response> {
-    let words: Vec<&str> = call.path.trim_matches('/').split('/').collect();
-    let (method, is_secret) = match words.as_slice() {
+fn route(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyhow::Result<Response> {
+    let segments: Vec<&str> = call.path.trim_matches('/').split('/').collect();
+    let (method, is_secret) = match segments.as_slice() {
         ["answer"] | ["installed", _] | ["installed", _, _] => ("POST", true),
         ["boot", _] | ["api", "status"] => ("GET", false),
         _ => {
             return Ok(Response::text(
                 404,
-                "there is no such page: there are /answer, /installed, /boot/MAC and /api/status",
+                "not found: the valid paths are /answer, /installed, /boot/MAC and /api/status",
             ));
         }
     };
     if call.method != method {
-        return Ok(Response::text(405, format!("this page takes {method} only")));
+        return Ok(Response::text(405, format!("this path only accepts {method}")));
     }
     if is_secret && !call.is_tls {
-        return Ok(Response::text(403, "this page is served over HTTPS only"));
+        return Ok(Response::text(403, "this path is only served over HTTPS"));
     }
-    match words.as_slice() {
-        ["answer"] => give_answer(node, terms, call),
-        ["installed", name, rest @ ..] => take_report(node, name, rest.first().copied(), call),
-        ["boot", mac] => boot(node, terms, mac, call.peer),
-        _ => status(node),
+    match segments.as_slice() {
+        ["answer"] => serve_answer(node, config, call),
+        ["installed", name, rest @ ..] => receive_report(node, name, rest.first().copied(), call),
+        ["boot", mac] => serve_boot_script(node, config, mac, call.peer),
+        _ => serve_status(node),
     }
 }
 
-fn give_answer(node: &Node, terms: &Terms, call: &HttpRequest) -> anyhow::Result<Response> {
+fn serve_answer(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyhow::Result<Response> {
     let Ok(machine) = serde_json::from_slice::<Machine>(&call.body) else {
         return Ok(Response::text(
             400,
-            "the request is not what Proxmox VE's installer sends: JSON with dmi and network_interfaces",
+            "the request is not in the format of the Proxmox VE installer: expected JSON with dmi and \
+             network_interfaces",
         ));
     };
     let macs: Vec<String> =
-        machine.network_interfaces.iter().filter_map(|card| machine::mac(&card.mac)).collect();
+        machine.network_interfaces.iter().filter_map(|nic| machine::mac(&nic.mac)).collect();
     let System { serial, uuid } = &machine.dmi.system;
     let serials: Vec<String> = [serial, uuid].into_iter().filter_map(|text| machine::serial(text)).collect();
     if macs.is_empty() && serials.is_empty() {
         return Ok(Response::text(400, "the request has neither a MAC address nor a serial number"));
     }
-    let is_right = terms
+    let has_valid_token = config
         .token
         .as_ref()
-        .is_none_or(|token| call.bearer.as_ref().is_some_and(|shown| is_same(token, shown.expose_secret())));
-    let _held = order::hold(node)?;
-    let now = order::now(node);
-    let (found, others): (Vec<Order>, Vec<Order>) =
-        order::all(node)?.into_iter().partition(|order| order.is_for(&macs, &serials));
-    let Some(known) = found.first().map(|order| order.name.clone()) else {
-        let is_near = |order: &Order| {
-            order.phase(now) == Phase::Waiting && order.mac.as_ref().is_some_and(|mac| macs.contains(mac))
+        .is_none_or(|token| call.bearer.as_ref().is_some_and(|presented| token_matches(token, presented.expose_secret())));
+    let _lock = job::lock(node)?;
+    let now = job::now(node);
+    let (found, others): (Vec<InstallJob>, Vec<InstallJob>) =
+        job::all(node)?.into_iter().partition(|job| job.matches_machine(&macs, &serials));
+    let Some(known) = found.first().map(|job| job.name.clone()) else {
+        let has_same_mac = |job: &InstallJob| {
+            job.phase(now) == Phase::Waiting && job.mac.as_ref().is_some_and(|mac| macs.contains(mac))
         };
-        if let Some(order) = others.into_iter().find(is_near).filter(|_| is_right) {
-            return miss(node, order, now, call.peer);
+        if let Some(job) = others.into_iter().find(has_same_mac).filter(|_| has_valid_token) {
+            return handle_wrong_serial(node, job, now, call.peer);
         }
         return Ok(Response::text(
             404,
             format!("no node is to be installed on a machine with {}", macs.join(", ")),
         ));
     };
-    let installed = found.iter().find(|order| order.reported.is_some()).cloned();
-    let is_begun = |order: &&Order| order.phase(now) == Phase::Installing && order.reported.is_none();
-    let begun = found.iter().find(is_begun).cloned();
-    let mut armed: Vec<Order> =
-        found.into_iter().filter(|order| order.phase(now) == Phase::Waiting).collect();
-    let Some(mut order) = armed.pop() else {
-        let is_known =
-            |order: &Order| sender::doubt(node, order, call.peer).is_ok_and(|doubt| doubt.is_none());
-        if let Some(mut cut_off) = begun.filter(|order| is_right && is_known(order)) {
-            // The next run can arm it. Should it report after all, it is taken for installed.
-            cut_off.limits.install = 0;
-            cut_off.note(now, &format!("{} asked again, so its installation was interrupted", call.peer));
-            cut_off.save(node)?;
+    let installed = found.iter().find(|job| job.reported.is_some()).cloned();
+    let is_in_progress = |job: &&InstallJob| job.phase(now) == Phase::Installing && job.reported.is_none();
+    let in_progress = found.iter().find(is_in_progress).cloned();
+    let mut armed: Vec<InstallJob> =
+        found.into_iter().filter(|job| job.phase(now) == Phase::Waiting).collect();
+    let Some(mut job) = armed.pop() else {
+        let is_trusted =
+            |job: &InstallJob| sender::rejection_reason(node, job, call.peer).is_ok_and(|reason| reason.is_none());
+        if let Some(mut interrupted) = in_progress.filter(|job| has_valid_token && is_trusted(job)) {
+            // Failing the job lets the next run arm the node again. If the machine still sends its report, it counts as
+            // installed.
+            interrupted.limits.install = 0;
+            interrupted.record_event(now, &format!("{} requested the answer file again, so its installation was interrupted", call.peer));
+            interrupted.save(node)?;
         }
         if let Some(installed) = installed {
-            return boots_again(node, installed, now, is_right, call.peer);
+            return handle_repeated_boot(node, installed, now, has_valid_token, call.peer);
         }
         return Ok(Response::text(
             403,
-            format!("{known} is not to be installed: name it in pve_reinstall and run sddc.pve.provision"),
+            format!("{known} is not armed for installation: list it in pve_reinstall and run sddc.pve.provision"),
         ));
     };
     if let Some(other) = armed.pop() {
         return Ok(Response::text(
             409,
-            format!("{} and {} are to be installed on this machine", other.name, order.name),
+            format!("both {} and {} are to be installed on this machine", other.name, job.name),
         ));
     }
-    if !is_right {
-        order.refuse(now, format!("{} asked without the right token: prepare its medium again", call.peer));
-        order.save(node)?;
+    if !has_valid_token {
+        job.record_refusal(now, format!("{} sent a request without the correct token: prepare its installation medium again", call.peer));
+        job.save(node)?;
         return Ok(Response::text(
             401,
-            "the installer shows no token, or another one: prepare its medium as sddc.pve.provision says, or set pve_install_token to \
-             false for an installer before 9.2",
+            "the installer sent no token or a wrong one: prepare the installation medium with the command that \
+             sddc.pve.provision prints, or set pve_install_token to false for an installer older than 9.2",
         ));
     }
-    if let Some(doubt) = sender::doubt(node, &order, call.peer)? {
-        let response = Response::text(403, format!("{} is not given its answer: {doubt}", order.name));
-        order.refuse(now, doubt);
-        order.save(node)?;
+    if let Some(reason) = sender::rejection_reason(node, &job, call.peer)? {
+        let response = Response::text(403, format!("the answer file for {} is withheld: {reason}", job.name));
+        job.record_refusal(now, reason);
+        job.save(node)?;
         return Ok(response);
     }
-    if order.is_by_dhcp && order.address.parse() != Ok(call.peer) {
-        // The installer would write this address down for good.
-        let doubt = format!(
-            "DHCP gave its machine {}, and the inventory has {}: reserve that address for it in your DHCP server, or set \
-             pve_install_network, pve_install_gateway and pve_install_dns; then run sddc.pve.provision again, and start the \
-             machine again",
-            call.peer, order.address
+    if job.is_by_dhcp && job.address.parse() != Ok(call.peer) {
+        // The installer would configure this address permanently.
+        let reason = format!(
+            "DHCP assigned {} to the machine, but the inventory has {}: reserve the inventory address in your DHCP \
+             server, or set pve_install_network, pve_install_gateway and pve_install_dns. Then run sddc.pve.provision \
+             again and restart the machine",
+            call.peer, job.address
         );
-        let response = Response::text(403, format!("{} is not given its answer: {doubt}", order.name));
-        order.refuse(now, doubt);
-        order.save(node)?;
+        let response = Response::text(403, format!("the answer file for {} is withheld: {reason}", job.name));
+        job.record_refusal(now, reason);
+        job.save(node)?;
         return Ok(response);
     }
-    let Some(text) = order.answer.take() else {
-        return Ok(Response::text(403, format!("{} has no answer any more: arm it again", order.name)));
+    let Some(text) = job.answer.take() else {
+        return Ok(Response::text(403, format!("the answer file for {} is no longer available: arm the node again", job.name)));
     };
-    order.taken = Some(now);
-    order.note(now, &format!("{} took the answer", call.peer));
-    // First of all: whatever becomes of the connection, nobody gets it twice.
-    order.save(node)?;
+    job.taken = Some(now);
+    job.record_event(now, &format!("{} fetched the answer file", call.peer));
+    // The job is saved before the response is sent, so that the answer file is never served twice, whatever happens to
+    // the connection.
+    job.save(node)?;
     Ok(Response { status: 200, content_type: "application/toml", body: text })
 }
 
-/// A machine that is installed starts the installer once more, and stays there: nothing of it is lost.
-fn boots_again(
+/// Handles an installed machine that has booted the installer again. It gets no answer file, so the installer stops and
+/// no data is lost.
+fn handle_repeated_boot(
     node: &Node,
-    mut order: Order,
+    mut job: InstallJob,
     now: u64,
-    is_right: bool,
+    has_valid_token: bool,
     peer: IpAddr,
 ) -> anyhow::Result<Response> {
-    let remedy = "take the medium out, or set the machine to boot from its disk first, and start it again";
-    if is_right && order.up.is_none() {
-        order.obstacle = Some(format!("its machine boots the installer's medium again: {remedy}"));
-        order.note(now, &format!("{peer} asked for an answer once more"));
-        order.save(node)?;
+    let remedy = "remove the installation medium or set the machine to boot from its disk first, then restart it";
+    if has_valid_token && job.up.is_none() {
+        job.obstacle = Some(format!("the machine booted the installation medium again: {remedy}"));
+        job.record_event(now, &format!("{peer} requested an answer file again"));
+        job.save(node)?;
     }
-    Ok(Response::text(403, format!("{} is installed: {remedy}", order.name)))
+    Ok(Response::text(403, format!("{} is already installed: {remedy}", job.name)))
 }
 
-/// Somebody has the MAC address of a machine, and not its serial number.
-fn miss(node: &Node, mut order: Order, now: u64, peer: IpAddr) -> anyhow::Result<Response> {
-    order.misses += 1;
-    order.refuse(
+/// Handles a request that has the MAC address of a job's machine but a different serial number.
+fn handle_wrong_serial(node: &Node, mut job: InstallJob, now: u64, peer: IpAddr) -> anyhow::Result<Response> {
+    job.misses += 1;
+    job.record_refusal(
         now,
-        format!("{peer} asked with its MAC address and another serial number: correct pve_install_serial"),
+        format!("{peer} sent the node's MAC address with a different serial number: correct pve_install_serial"),
     );
-    if order.misses >= MOST_MISSES {
-        (order.answer, order.token, order.armed, order.limits.start) = (None, None, 0, 0);
-        order.refuse(now, format!("{peer} tried {MOST_MISSES} serial numbers, so nobody gets its answer"));
+    if job.misses >= MAX_WRONG_SERIALS {
+        (job.answer, job.token, job.armed, job.limits.start) = (None, None, 0, 0);
+        job.record_refusal(now, format!("{peer} tried {MAX_WRONG_SERIALS} wrong serial numbers, so the answer file was discarded"));
     }
-    order.save(node)?;
+    job.save(node)?;
     Ok(Response::text(
         404,
-        format!("{} has this MAC address and another serial number: correct pve_install_serial", order.name),
+        format!("{} has this MAC address but a different serial number: correct pve_install_serial", job.name),
     ))
 }
 
-fn take_report(node: &Node, name: &str, shown: Option<&str>, call: &HttpRequest) -> anyhow::Result<Response> {
+fn receive_report(node: &Node, name: &str, shown: Option<&str>, call: &HttpRequest) -> anyhow::Result<Response> {
     let Ok(report) = serde_json::from_slice::<Value>(&call.body) else {
         return Ok(Response::text(400, "the report is not valid JSON"));
     };
     let shown = shown.or(report["token"].as_str()).unwrap_or_default();
-    let _held = order::hold(node)?;
-    let now = order::now(node);
-    let order = order::all(node)?.into_iter().find(|order| order.name == name);
-    let Some((mut order, true)) = order.map(|order| {
-        let is_right = order.token.as_ref().is_some_and(|token| is_same(token, shown));
-        (order, is_right)
+    let _lock = job::lock(node)?;
+    let now = job::now(node);
+    let job = job::all(node)?.into_iter().find(|job| job.name == name);
+    let Some((mut job, true)) = job.map(|job| {
+        let has_valid_token = job.token.as_ref().is_some_and(|token| token_matches(token, shown));
+        (job, has_valid_token)
     }) else {
         return Ok(Response::text(
             403,
-            "the report does not show the token of a node that is being installed",
+            "the report does not contain the token of a node that is being installed",
         ));
     };
-    if order.taken.is_none() || order.reported.is_some() {
-        return Ok(Response::text(409, format!("no report of {name} is awaited")));
+    if job.taken.is_none() || job.reported.is_some() {
+        return Ok(Response::text(409, format!("no report is expected from {name}")));
     }
     let keys = report["ssh-public-host-keys"].as_object().into_iter().flatten();
     let keys: Vec<HostKey> = keys.filter_map(|(_, key)| HostKey::parse(key.as_str()?)).collect();
-    order.host_keys = keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect();
-    if order.host_keys.is_empty() {
-        return Ok(Response::text(400, "the report has no ssh host key"));
+    job.host_keys = keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect();
+    if job.host_keys.is_empty() {
+        return Ok(Response::text(400, "the report contains no SSH host key"));
     }
-    order.reported = Some(now);
-    order.token = None;
+    job.reported = Some(now);
+    job.token = None;
     if report["reboot-mode"] == "power-off" {
-        order.obstacle =
-            Some("its machine has switched itself off: take the medium out, and start it".to_owned());
+        job.obstacle =
+            Some("the machine powered itself off: remove the installation medium and power the machine on".to_owned());
     }
     let shown: Vec<&str> = keys.iter().map(|key| key.fingerprint.as_str()).collect();
-    order.note(
+    job.record_event(
         now,
-        &format!("{} reported that it is installed, with host key {}", call.peer, shown.join(", ")),
+        &format!("{} reported a finished installation, with host key {}", call.peer, shown.join(", ")),
     );
-    order.save(node)?;
+    job.save(node)?;
     Ok(Response::text(200, "thank you"))
 }
 
-fn is_same(token: &SecretString, shown: &str) -> bool {
-    token.expose_secret().as_bytes().ct_eq(shown.as_bytes()).into()
+fn token_matches(token: &SecretString, presented: &str) -> bool {
+    token.expose_secret().as_bytes().ct_eq(presented.as_bytes()).into()
 }
 
-fn boot(node: &Node, terms: &Terms, mac: &str, peer: IpAddr) -> anyhow::Result<Response> {
+fn serve_boot_script(node: &Node, config: &ServiceConfig, mac: &str, peer: IpAddr) -> anyhow::Result<Response> {
     let Some(mac) = machine::mac(mac) else {
-        return Ok(Response::text(400, "this is not a MAC address: ask for /boot/${net0/mac}"));
+        return Ok(Response::text(400, "this is not a MAC address: request /boot/${net0/mac}"));
     };
-    let _held = order::hold(node)?;
-    let now = order::now(node);
-    let is_meant = |order: &Order| order.mac.as_ref() == Some(&mac) && order.phase(now) == Phase::Waiting;
-    let script = match (order::all(node)?.into_iter().find(is_meant), &terms.medium) {
-        (Some(mut order), Some(medium)) => {
-            order.note(now, &format!("{peer} got the boot script of the installer"));
-            order.save(node)?;
-            let (folder, _) = medium.rsplit_once('/').unwrap_or_default();
+    let _lock = job::lock(node)?;
+    let now = job::now(node);
+    let is_armed_for_mac = |job: &InstallJob| job.mac.as_ref() == Some(&mac) && job.phase(now) == Phase::Waiting;
+    let script = match (job::all(node)?.into_iter().find(is_armed_for_mac), &config.medium) {
+        (Some(mut job), Some(medium)) => {
+            job.record_event(now, &format!("{peer} fetched the installer's boot script"));
+            job.save(node)?;
+            let (directory, _) = medium.rsplit_once('/').unwrap_or_default();
             format!(
-                "echo Installing {}\nkernel {folder}/vmlinuz {KERNEL} initrd=initrd.img\ninitrd {folder}/initrd.img\n\
+                "echo Installing {}\nkernel {directory}/vmlinuz {KERNEL_ARGS} initrd=initrd.img\ninitrd {directory}/initrd.img\n\
                  initrd {medium} proxmox.iso\nboot",
-                order.name
+                job.name
             )
         }
-        // Firmware with UEFI goes on to its next entry; a BIOS may not.
+        // UEFI firmware continues with its next boot entry, but a BIOS may not.
         _ => "iseq ${platform} efi && exit || sanboot --no-describe --drive 0x80 || exit".to_owned(),
     };
     Ok(Response::text(200, format!("#!ipxe\n{script}")))
 }
 
-fn status(node: &Node) -> anyhow::Result<Response> {
-    let now = order::now(node);
+fn serve_status(node: &Node) -> anyhow::Result<Response> {
+    let now = job::now(node);
     let nodes =
-        order::all(node)?.into_iter().map(|order| json!({"name": order.name, "status": order.phase(now)}));
+        job::all(node)?.into_iter().map(|job| json!({"name": job.name, "status": job.phase(now)}));
     let body = json!({"nodes": nodes.collect::<Vec<_>>()}).to_string() + "\n";
     Ok(Response { status: 200, content_type: "application/json", body: body.into() })
 }
 
-/// Notes that somebody did not trust the service's certificate: the installer does so whose medium was prepared for an earlier one.
-pub fn note_distrust(node: &Node, peer: IpAddr) -> anyhow::Result<()> {
+/// Records that a client rejected the service's certificate. An installer does this if its medium was prepared for an
+/// earlier certificate.
+pub fn record_certificate_rejection(node: &Node, peer: IpAddr) -> anyhow::Result<()> {
     eprintln!(
-        "{peer}: does not trust this service's certificate: where it is an installer, prepare its medium again"
+        "{peer}: rejected this service's certificate: if it is an installer, prepare its installation medium again"
     );
-    let Some(card) = sender::card(node, peer)? else { return Ok(()) };
-    let _held = order::hold(node)?;
-    let now = order::now(node);
-    let is_its = |order: &Order| order.phase(now) == Phase::Waiting && order.mac.as_ref() == Some(&card);
-    if let Some(mut order) = order::all(node)?.into_iter().find(is_its) {
-        order.refuse(
+    let Some(mac) = sender::peer_mac(node, peer)? else { return Ok(()) };
+    let _lock = job::lock(node)?;
+    let now = job::now(node);
+    let is_armed_for_mac = |job: &InstallJob| job.phase(now) == Phase::Waiting && job.mac.as_ref() == Some(&mac);
+    if let Some(mut job) = job::all(node)?.into_iter().find(is_armed_for_mac) {
+        job.record_refusal(
             now,
-            "its medium was prepared for another certificate: prepare it again, by the command that sddc.pve.provision prints".to_owned(),
+            "the installation medium was prepared for a different certificate: prepare it again with the command \
+             that sddc.pve.provision prints".to_owned(),
         );
-        order.save(node)?;
+        job.save(node)?;
     }
     Ok(())
 }
 
-/// Looks which of the installed nodes have come up.
-pub fn look_for_nodes(node: &Node) -> anyhow::Result<()> {
-    // Also one that needed longer to boot than it was given.
-    for awaited in order::all(node)?.iter().filter(|order| order.reported.is_some() && order.up.is_none()) {
+/// Probes the API of each installed node, and marks the nodes that respond as ready.
+pub fn probe_installed_nodes(node: &Node) -> anyhow::Result<()> {
+    // This includes nodes that have exceeded their boot timeout.
+    for awaited in job::all(node)?.iter().filter(|job| job.reported.is_some() && job.up.is_none()) {
         let Ok(address) = awaited.address.parse::<IpAddr>() else { continue };
         let exchange = Exchange {
-            address: SocketAddr::new(address, API),
+            address: SocketAddr::new(address, API_PORT),
             purpose: Purpose::Date,
             timeout: Duration::from_secs(2),
         };
         if node.https(&exchange).is_err() {
             continue;
         }
-        let _held = order::hold(node)?;
-        // It may have been armed again meanwhile.
-        let found = order::all(node)?
+        let _lock = job::lock(node)?;
+        // The node may have been armed again in the meantime.
+        let found = job::all(node)?
             .into_iter()
-            .find(|order| order.name == awaited.name && order.reported == awaited.reported);
-        if let Some(mut order) = found {
-            order.up = Some(order::now(node));
-            order.obstacle = None;
-            order.note(order::now(node), "its API answers");
-            order.save(node)?;
-            eprintln!("{}: ready", order.name);
+            .find(|job| job.name == awaited.name && job.reported == awaited.reported);
+        if let Some(mut job) = found {
+            job.up = Some(job::now(node));
+            job.obstacle = None;
+            job.record_event(job::now(node), "the node's API responded");
+            job.save(node)?;
+            eprintln!("{}: ready", job.name);
         }
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! Where machines reach the service. The installer's client takes no IPv6 address in a URL (pve-installer, `http.rs`): over IPv6, the service
-//! has a name.
+//! Determines the address at which machines reach the service. The installer's HTTP client does not accept an IPv6
+//! address in a URL (pve-installer, `http.rs`), so the service needs a DNS name on IPv6 networks.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,80 +11,84 @@ use tools::network;
 
 use super::Args;
 
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Host and port, as a URL has them.
+/// Returns the host and port of the service in URL notation.
 pub(super) fn server(node: &Node, args: &Args) -> anyhow::Result<String> {
     let address = match &args.address {
         Some(text) => match text.parse::<IpAddr>() {
             Ok(address) => address,
-            Err(_) => return named(node, text, args.https_port),
+            Err(_) => return server_by_name(node, text, args.https_port),
         },
-        None => own(node, args)?,
+        None => address_in_node_network(node, args)?,
     };
     ensure!(
         !address.is_loopback() && !address.is_unspecified(),
-        "machines can't reach this host at {address}: set pve_address for it"
+        "machines cannot reach this host at {address}: set pve_address for this host"
     );
     ensure!(
         address.is_ipv4(),
-        "the installer can't reach a service at {address}, since it takes no IPv6 address in a URL: set pve_address of this \
-         host to the name that your DNS has for it"
+        "the installer cannot reach the service at {address}, because it does not accept an IPv6 address in a URL: \
+         set pve_address for this host to its DNS name"
     );
     Ok(SocketAddr::new(address, args.https_port).to_string())
 }
 
-fn named(node: &Node, name: &str, port: u16) -> anyhow::Result<String> {
-    let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-.".contains(&letter);
+fn server_by_name(node: &Node, name: &str, port: u16) -> anyhow::Result<String> {
+    let is_allowed = |character: u8| character.is_ascii_alphanumeric() || b"-.".contains(&character);
     ensure!(
-        name.bytes().all(is_letter) && name.starts_with(|letter: char| letter.is_ascii_alphanumeric()),
-        "{name:?} is neither an IP address nor a host name: correct pve_address of this host"
+        name.bytes().all(is_allowed) && name.starts_with(|character: char| character.is_ascii_alphanumeric()),
+        "{name:?} is neither an IP address nor a host name: correct pve_address for this host"
     );
     ensure!(
-        !resolved(node, name)?.is_empty(),
-        "DNS has no address for {name:?}, at which machines must reach this host: add it there, or correct pve_address"
+        !resolve(node, name)?.is_empty(),
+        "DNS has no address for {name:?}, the name by which machines must reach this host: add a DNS record, or \
+         correct pve_address"
     );
     Ok(format!("{name}:{port}"))
 }
 
-fn resolved(node: &Node, name: &str) -> anyhow::Result<Vec<IpAddr>> {
-    // It fails for a name that nobody knows.
-    let output = node.run(&Cmd::new("getent", ["ahosts", name], TOOL_LIMIT))?;
+fn resolve(node: &Node, name: &str) -> anyhow::Result<Vec<IpAddr>> {
+    // The exit code is ignored, because getent fails for an unknown name.
+    let output = node.run(&Cmd::new("getent", ["ahosts", name], TOOL_TIMEOUT))?;
     let mut found: Vec<IpAddr> =
         output.stdout.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
     found.dedup();
     Ok(found)
 }
 
-/// Where the service listens: there where the machines reach it, unless that is the address of something before this host.
-pub(super) fn listening(node: &Node, server: &str) -> anyhow::Result<Option<IpAddr>> {
+/// Returns the address to listen on, which is the one at which machines reach the service. Returns `None`, meaning all
+/// addresses, if that address belongs to a device in front of this host.
+pub(super) fn listen_address(node: &Node, server: &str) -> anyhow::Result<Option<IpAddr>> {
     let found = match server.parse::<SocketAddr>() {
         Ok(server) => vec![server.ip()],
-        Err(_) => resolved(node, server.rsplit_once(':').map_or(server, |(name, _)| name))?,
+        Err(_) => resolve(node, server.rsplit_once(':').map_or(server, |(name, _)| name))?,
     };
-    let own = network::addresses(node, TOOL_LIMIT)?;
-    let mut here = found.iter().filter(|address| own.iter().any(|own| own.address.parse() == Ok(**address)));
-    // A name may have several.
-    Ok(here.next().copied().filter(|_| here.next().is_none()))
+    let own = network::addresses(node, TOOL_TIMEOUT)?;
+    let mut local = found.iter().filter(|address| own.iter().any(|own| own.address.parse() == Ok(**address)));
+    // If a name resolves to several local addresses, listen on all addresses.
+    Ok(local.next().copied().filter(|_| local.next().is_none()))
 }
 
-/// The one that it has in the network of the nodes, or that leads there by DHCP. One of IPv4 needs no name.
-fn own(node: &Node, args: &Args) -> anyhow::Result<IpAddr> {
+/// Returns this host's address in the nodes' network, as configured or as inferred from the node addresses. IPv4 is
+/// preferred, because it needs no DNS name.
+fn address_in_node_network(node: &Node, args: &Args) -> anyhow::Result<IpAddr> {
     let networks: Vec<Network> =
-        args.nodes.iter().filter_map(|wanted| wanted.network.as_ref()?.parse().ok()).collect();
-    let own = network::addresses(node, TOOL_LIMIT)?;
-    let is_near = |own: &&formats::facts::Address| {
-        let beside = Network::containing(&own.address, own.prefix);
-        let has_node = |network: &Network| args.nodes.iter().any(|wanted| network.contains(&wanted.address));
-        networks.iter().any(|network| network.contains(&own.address)) || beside.as_ref().is_some_and(has_node)
+        args.nodes.iter().filter_map(|desired| desired.network.as_ref()?.parse().ok()).collect();
+    let own = network::addresses(node, TOOL_TIMEOUT)?;
+    let is_in_node_network = |own: &&formats::facts::Address| {
+        let subnet = Network::containing(&own.address, own.prefix);
+        let has_node = |network: &Network| args.nodes.iter().any(|desired| network.contains(&desired.address));
+        networks.iter().any(|network| network.contains(&own.address)) || subnet.as_ref().is_some_and(has_node)
     };
     let mut found: Vec<IpAddr> =
-        own.iter().filter(is_near).filter_map(|own| own.address.parse().ok()).collect();
+        own.iter().filter(is_in_node_network).filter_map(|own| own.address.parse().ok()).collect();
     found.sort_by_key(IpAddr::is_ipv6);
     match found.first() {
         Some(address) => Ok(*address),
         None => bail!(
-            "this host has no address in the nodes' network: set pve_address for it to the one at which the machines reach it"
+            "this host has no address in the nodes' network: set pve_address for this host to the address at which \
+             the machines reach it"
         ),
     }
 }

@@ -1,4 +1,5 @@
-//! `pve_provision`: has machines installed as nodes. Runs on a host beside them, whose service gives each its answer.
+//! `pve_provision`: installs Proxmox VE on bare machines. It runs on a separate host, where it sets up the service that
+//! gives each machine its answer file.
 
 mod address;
 pub mod spec;
@@ -17,86 +18,86 @@ use module_support::audit::Entry;
 use module_support::steps::Steps;
 use tools::names;
 
-use crate::provision::Places;
-use crate::provision::order::{self, Limits, Order, Phase, known_by};
+use crate::provision::Locales;
+use crate::provision::job::{self, Timeouts, InstallJob, Phase, normalise_identifiers};
 use crate::provision::plan::{Plan, plan};
-use crate::provision::unit::{self, Settings, random};
-use crate::provision::wanted::{Report, Wanted};
+use crate::provision::unit::{self, Settings, random_string};
+use crate::provision::desired::{ReportTarget, DesiredNode};
 use spec::{Args, State};
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// Of a machine that runs: ssh and the API.
-const PORTS: [u16; 2] = [22, 8006];
+/// Ports that show that a machine is running: SSH and the API.
+const PROBED_PORTS: [u16; 2] = [22, 8006];
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = names::ensure_root(node).map_err(Failure::from).and_then(|()| match args.state {
+    let result = names::ensure_root(node).map_err(Failure::from).and_then(|()| match args.state {
         State::Present => arm(node, is_check, &args, &mut steps),
         State::Absent => remove(node, is_check, &args, &mut steps),
     });
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }
 
 fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
-    let is_there = unit::is_there(node);
-    let orders = unit::orders(node)?;
-    let now = order::now(node);
-    let is_given_up = |order: &&Order| args.reinstall.contains(&order.name);
-    let mut running = orders.iter().filter(|order| order.phase(now) == Phase::Installing);
-    if let Some(order) = running.find(|order| !is_given_up(order)) {
+    let exists = unit::exists(node);
+    let jobs = unit::jobs(node)?;
+    let now = job::now(node);
+    let is_cancelled = |job: &&InstallJob| args.reinstall.contains(&job.name);
+    let mut running = jobs.iter().filter(|job| job.phase(now) == Phase::Installing);
+    if let Some(job) = running.find(|job| !is_cancelled(job)) {
         return Err(Failure::new(format!(
-            "{name} is being installed, and nothing has changed: wait until it finishes, at most {} min. If its machine is \
-             dead, cancel it with -e pve_reinstall={name}",
-            order.rest(now).div_ceil(60),
-            name = order.name
+            "{name} is being installed, so nothing was changed: wait for the installation to finish, which takes at \
+             most {} min. If the machine has failed, cancel the installation with -e pve_reinstall={name}",
+            job.remaining_seconds(now).div_ceil(60),
+            name = job.name
         )));
     }
-    if is_there && !is_check {
+    if exists && !is_check {
         args.audit.ensure_writable(node)?;
         let done = steps.attempt(node, "remove the service", || unit::remove(node));
-        let entry = entry(node, args, "provision_end", Vec::new(), steps);
+        let entry = audit_entry(node, args, "provision_end", Vec::new(), steps);
         args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     }
-    Ok(Outcome::new(is_there, if is_there { "the service is removed" } else { "there is no such service" }))
+    Ok(Outcome::new(exists, if exists { "the provisioning service is removed" } else { "the provisioning service is not installed" }))
 }
 
-fn entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>, steps: &Steps) -> Entry {
+fn audit_entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>, steps: &Steps) -> Entry {
     let (cluster, operation) = (args.cluster_name.clone(), operation.to_owned());
     Entry { cluster, operation, subjects, duration: steps.elapsed(node), ..Entry::default() }
 }
 
 fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
     let before = steps.attempt(node, "read the current state", || unit::settings(node))?;
-    let running = steps.run(node, "check which machines are running", || machines_that_run(node, args));
-    let decide = |orders: &[Order]| {
-        let answers = |wanted: &Wanted| running.get(&wanted.name).cloned();
-        plan(&args.nodes, &args.reinstall, orders, args.again, order::now(node), answers)
+    let running = steps.run(node, "check which machines are running", || running_machines(node, args));
+    let decide = |jobs: &[InstallJob]| {
+        let open_port = |desired: &DesiredNode| running.get(&desired.name).cloned();
+        plan(&args.nodes, &args.reinstall, jobs, args.again, job::now(node), open_port)
     };
-    let decided = decide(&unit::orders(node)?);
+    let decided = decide(&unit::jobs(node)?);
     let server = steps.attempt(node, "find the address of this host", || address::server(node, args))?;
     let identity = before.map(|settings| settings.identity);
     let is_new = identity.is_none();
     let identity = identity.map_or_else(|| Identity::generate(&server), Ok)?;
     let fingerprint = identity.fingerprint()?;
-    let reports = |_: &Wanted| Report {
+    let reports = |_: &DesiredNode| ReportTarget {
         server: server.clone(),
         fingerprint,
-        token: random(32),
-        is_token_known: args.installer_token,
+        token: random_string(32),
+        supports_token: args.installer_token,
         is_open: is_open(args),
     };
-    let made = steps.attempt(node, "check the answers", || orders(node, args, &decided, reports))?;
-    let orders = made.orders;
-    let remarks = made.remarks.into_iter().map(|(remark, names)| format!("{}: {remark}", names.join(", ")));
-    steps.warnings.extend(remarks);
+    let prepared = steps.attempt(node, "check the answers", || build_jobs(node, args, &decided, reports))?;
+    let jobs = prepared.jobs;
+    let warnings = prepared.warnings.into_iter().map(|(warning, names)| format!("{}: {warning}", names.join(", ")));
+    steps.warnings.extend(warnings);
     let settings = Settings {
         version: 1,
         address: steps
-            .attempt(node, "find the address to listen on", || address::listening(node, &server))?,
+            .attempt(node, "find the address to listen on", || address::listen_address(node, &server))?,
         http_port: args.http_port,
         https_port: args.https_port,
         medium: args.medium.clone(),
@@ -105,40 +106,41 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         program: String::new(),
     };
     let mut decided = decided;
-    let mut disarmed = unnamed(args, &unit::orders(node)?, order::now(node));
+    let mut disarmed = no_longer_requested(args, &unit::jobs(node)?, job::now(node));
     let mut is_changed = is_new || !decided.arm.is_empty() || !disarmed.is_empty();
     if !is_check {
         args.audit.ensure_writable(node)?;
         is_changed = steps.attempt(node, "start the service", || unit::ensure_running(node, settings))?;
-        let held = order::hold(node)?;
-        // A machine may have asked for its answer meanwhile: that installation goes on.
-        let there = unit::orders(node)?;
-        (decided, disarmed) = (decide(&there), unnamed(args, &there, order::now(node)));
-        let mut armed = orders.iter().filter(|order| decided.arm.contains(&order.name));
+        let lock = job::lock(node)?;
+        // Plan again under the lock. A machine may have fetched its answer file in the meantime, and its installation
+        // must continue.
+        let current = unit::jobs(node)?;
+        (decided, disarmed) = (decide(&current), no_longer_requested(args, &current, job::now(node)));
+        let mut armed = jobs.iter().filter(|job| decided.arm.contains(&job.name));
         let done = steps.attempt(node, "arm the nodes", || {
             for name in &disarmed {
-                order::disarm(node, name)?;
+                job::disarm(node, name)?;
             }
             for name in &decided.running {
-                order::await_again(node, name)?;
+                job::restart_boot_timeout(node, name)?;
             }
-            armed.try_for_each(|order| order.save(node))
+            armed.try_for_each(|job| job.save(node))
         });
-        drop(held);
+        drop(lock);
         is_changed |= !decided.arm.is_empty() || !disarmed.is_empty();
         if is_changed {
-            let entry = entry(node, args, "provision", decided.arm.clone(), steps);
+            let entry = audit_entry(node, args, "provision", decided.arm.clone(), steps);
             args.audit.record_result(node, entry, done, &mut steps.warnings)?;
         } else {
             done?;
         }
     }
     let msg = match (decided.arm.as_slice(), is_check) {
-        ([], _) => "no further node is to be installed".to_owned(),
+        ([], _) => "no further nodes need to be installed".to_owned(),
         (armed, true) => {
-            format!("it would reinstall {}, and wipe the named disks", armed.join(", "))
+            format!("would reinstall {} and wipe the specified disks", armed.join(", "))
         }
-        (armed, false) => format!("{} is given its answer as soon as its machine asks", armed.join(", ")),
+        (armed, false) => format!("armed {}: each machine receives its answer file as soon as it requests it", armed.join(", ")),
     };
     let outcome = Outcome::new(is_changed, msg);
     let outcome = outcome
@@ -146,153 +148,156 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         .with("running", &decided.running)
         .with("installed", &decided.done)
         .with("disarmed", &disarmed);
-    // A certificate that only check mode has made is nobody's.
+    // A certificate generated in check mode is discarded, so no medium must be prepared for it.
     let outcome = match is_new && is_check {
         true => outcome,
-        false => outcome.with("prepare", prepare(args, &server, fingerprint)),
+        false => outcome.with("prepare", prepare_command(args, &server, fingerprint)),
     };
     let host = server.rsplit_once(':').map_or(server.as_str(), |(host, _)| host);
     Ok(outcome.with("url", format!("http://{host}:{}", args.http_port)))
 }
 
-/// Nodes that wait for the installer since an earlier run, and that nobody names any more: no disk is wiped without its node's name.
-fn unnamed(args: &Args, orders: &[Order], now: u64) -> Vec<String> {
-    let is_left = |order: &&Order| {
-        // Those of other inventories are not ours to judge.
-        let Some(wanted) = args.nodes.iter().find(|wanted| wanted.name == order.name) else { return false };
-        let is_named =
-            args.reinstall.iter().any(|name| *name == order.name || Some(name) == wanted.host.as_ref());
-        order.phase(now) == Phase::Waiting && !is_named
+/// Returns the nodes that an earlier run armed and that are no longer listed in `reinstall`. They are disarmed, because
+/// a disk is only wiped while its node is explicitly listed.
+fn no_longer_requested(args: &Args, jobs: &[InstallJob], now: u64) -> Vec<String> {
+    let is_abandoned = |job: &&InstallJob| {
+        // Jobs from other inventories are left alone.
+        let Some(desired) = args.nodes.iter().find(|desired| desired.name == job.name) else { return false };
+        let is_requested =
+            args.reinstall.iter().any(|name| *name == job.name || Some(name) == desired.host.as_ref());
+        job.phase(now) == Phase::Waiting && !is_requested
     };
-    let left = orders.iter().filter(is_left);
-    left.map(|order| order.name.clone()).collect()
+    let abandoned = jobs.iter().filter(is_abandoned);
+    abandoned.map(|job| job.name.clone()).collect()
 }
 
-/// Machines that nobody could look at, and a port that answers there.
-fn machines_that_run(node: &Node, args: &Args) -> BTreeMap<String, String> {
-    let is_named = |wanted: &Wanted| {
-        args.reinstall.iter().any(|name| *name == wanted.name || Some(name) == wanted.host.as_ref())
+/// Returns the requested nodes that could not be inspected but are running, each with a port that responds.
+fn running_machines(node: &Node, args: &Args) -> BTreeMap<String, String> {
+    let is_requested = |desired: &DesiredNode| {
+        args.reinstall.iter().any(|name| *name == desired.name || Some(name) == desired.host.as_ref())
     };
-    let unseen = args.nodes.iter().filter(|wanted| wanted.info.is_none() && is_named(wanted));
-    let unseen = unseen.filter_map(|wanted| Some((wanted, wanted.address.parse::<IpAddr>().ok()?)));
+    let uninspected = args.nodes.iter().filter(|desired| desired.info.is_none() && is_requested(desired));
+    let uninspected = uninspected.filter_map(|desired| Some((desired, desired.address.parse::<IpAddr>().ok()?)));
     let ports = Vec::from_iter(
-        unseen.flat_map(|(wanted, address)| PORTS.map(|port| (wanted, SocketAddr::new(address, port)))),
+        uninspected.flat_map(|(desired, address)| PROBED_PORTS.map(|port| (desired, SocketAddr::new(address, port)))),
     );
-    let looks = node.parallel_map(&ports, NETWORK_CONCURRENCY, |(wanted, address)| {
-        let answers = node.connect(*address, Duration::from_secs(2)).is_ok();
-        answers.then(|| (wanted.name.clone(), format!("port {}", address.port())))
+    let probes = node.parallel_map(&ports, NETWORK_CONCURRENCY, |(desired, address)| {
+        let is_reachable = node.connect(*address, Duration::from_secs(2)).is_ok();
+        is_reachable.then(|| (desired.name.clone(), format!("port {}", address.port())))
     });
-    looks.into_iter().flatten().collect()
+    probes.into_iter().flatten().collect()
 }
 
-/// Whether others than the machines can read the medium, or none is needed to ask.
+/// Returns whether someone other than the machines could request an answer file, because the medium is on a web server
+/// or no token is required.
 fn is_open(args: &Args) -> bool {
     args.medium.is_some() || !args.installer_token
 }
 
-/// What the nodes that are armed get.
+/// The jobs for the nodes to arm.
 #[derive(Default)]
-struct Made {
-    orders: Vec<Order>,
-    /// What is to be known, with the nodes that it is true of.
-    remarks: BTreeMap<String, Vec<String>>,
+struct PreparedJobs {
+    jobs: Vec<InstallJob>,
+    /// Warnings, each with the nodes that it applies to.
+    warnings: BTreeMap<String, Vec<String>>,
 }
 
-/// The orders of all nodes that are armed; an error with everything that prevents any of them.
-fn orders(
+/// Builds the jobs for all nodes to arm. Fails with every problem that affects any of them.
+fn build_jobs(
     node: &Node,
     args: &Args,
     decided: &Plan,
-    report: impl Fn(&Wanted) -> Report,
-) -> anyhow::Result<Made> {
+    report: impl Fn(&DesiredNode) -> ReportTarget,
+) -> anyhow::Result<PreparedJobs> {
     let mut refusals = decided.refusals.clone();
     if args.medium.as_ref().is_some_and(|url| !is_url(url)) {
         refusals.push(
-            "pve_install_medium is not the URL of an ISO, as in http://10.10.1.10/pve/proxmox-ve.iso"
+            "pve_install_medium must be the URL of an ISO, such as http://10.10.1.10/pve/proxmox-ve.iso"
                 .to_owned(),
         );
     }
-    let wanted: Vec<&Wanted> =
-        args.nodes.iter().filter(|wanted| decided.arm.contains(&wanted.name)).collect();
-    let places = if wanted.is_empty() { Places::parse("") } else { Places::read(node)? };
-    let now = order::now(node);
-    let mut all = Made::default();
-    for wanted in wanted {
-        let report = report(wanted);
-        let (mac, serial) = known_by(wanted.mac.as_deref(), wanted.serial.as_deref());
+    let desired: Vec<&DesiredNode> =
+        args.nodes.iter().filter(|desired| decided.arm.contains(&desired.name)).collect();
+    let locales = if desired.is_empty() { Locales::parse("") } else { Locales::read(node)? };
+    let now = job::now(node);
+    let mut all = PreparedJobs::default();
+    for desired in desired {
+        let report = report(desired);
+        let (mac, serial) = normalise_identifiers(desired.mac.as_deref(), desired.serial.as_deref());
         let is_same = |a: &Option<String>, b: &Option<String>| a.is_some() && a == b;
-        // Also one that is not installed: its machine would be.
-        let is_twin = |other: &&Wanted| {
-            let (of_mac, of_serial) = known_by(other.mac.as_deref(), other.serial.as_deref());
-            other.name != wanted.name && (is_same(&of_mac, &mac) || is_same(&of_serial, &serial))
+        // Nodes that are not being installed are compared too, because their machine would be wiped.
+        let is_same_machine = |other: &&DesiredNode| {
+            let (other_mac, other_serial) = normalise_identifiers(other.mac.as_deref(), other.serial.as_deref());
+            other.name != desired.name && (is_same(&other_mac, &mac) || is_same(&other_serial, &serial))
         };
         if args.medium.is_some() && mac.is_none() {
             refusals.push(format!(
                 "{}: a machine that boots from the network is identified by its MAC address: set pve_install_mac",
-                wanted.name
+                desired.name
             ));
         }
-        if let Some(other) = args.nodes.iter().find(is_twin) {
+        if let Some(other) = args.nodes.iter().find(is_same_machine) {
             refusals.push(format!(
-                "{}: {} has the same machine, by its MAC address or serial number",
-                wanted.name, other.name
+                "{}: {} has the same MAC address or serial number, so both refer to the same machine",
+                desired.name, other.name
             ));
         }
-        let answer = match wanted.answer(&report, &places) {
-            Ok(made) => {
-                for remark in &made.remarks {
-                    all.remarks.entry(remark.clone()).or_default().push(wanted.name.clone());
+        let answer = match desired.answer(&report, &locales) {
+            Ok(file) => {
+                for warning in &file.warnings {
+                    all.warnings.entry(warning.clone()).or_default().push(desired.name.clone());
                 }
-                Some(made)
+                Some(file)
             }
-            Err(faults) => {
-                refusals.extend(faults.into_iter().map(|fault| format!("{}: {fault}", wanted.name)));
+            Err(problems) => {
+                refusals.extend(problems.into_iter().map(|problem| format!("{}: {problem}", desired.name)));
                 None
             }
         };
-        let others = args.nodes.iter().filter(|other| other.name != wanted.name);
-        let others = others.filter_map(|other| known_by(other.mac.as_deref(), None).0).collect();
-        let mut order = Order {
+        let others = args.nodes.iter().filter(|other| other.name != desired.name);
+        let others = others.filter_map(|other| normalise_identifiers(other.mac.as_deref(), None).0).collect();
+        let mut job = InstallJob {
             version: 1,
-            name: wanted.name.clone(),
-            address: wanted.address.clone(),
+            name: desired.name.clone(),
+            address: desired.address.clone(),
             mac,
             serial,
             others,
-            is_by_dhcp: answer.as_ref().is_some_and(|made| made.is_by_dhcp),
-            answer: answer.map(|made| made.text),
+            is_by_dhcp: answer.as_ref().is_some_and(|file| file.is_by_dhcp),
+            answer: answer.map(|file| file.text),
             token: Some(report.token),
             is_open: is_open(args),
-            limits: Limits {
+            limits: Timeouts {
                 start: args.start_timeout,
                 install: args.install_timeout,
                 boot: args.boot_timeout,
             },
             armed: now,
-            ..Order::default()
+            ..InstallJob::default()
         };
-        order.note(now, "it was armed");
-        all.orders.push(order);
+        job.record_event(now, "the node was armed");
+        all.jobs.push(job);
     }
     ensure!(refusals.is_empty(), "nothing was changed:\n{}", refusals.join("\n"));
     Ok(all)
 }
 
-/// What stands in a script of iPXE as it is.
+/// Returns whether the text is a URL that can be inserted into an iPXE script without escaping.
 fn is_url(text: &str) -> bool {
     let rest = text.strip_prefix("http://").or(text.strip_prefix("https://"));
-    let is_plain = |letter: u8| letter.is_ascii_graphic() && !b"$|&#\"'\\".contains(&letter);
+    let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"$|&#\"'\\".contains(&byte);
     rest.is_some_and(|rest| rest.contains('/') && !rest.ends_with('/') && rest.bytes().all(is_plain))
 }
 
-/// The command that makes the installer ask this host. The token stays in its file.
-fn prepare(args: &Args, server: &str, fingerprint: Fingerprint) -> String {
+/// Returns the command that prepares an installation medium for this host. The command reads the token from its file,
+/// so the token is not displayed.
+fn prepare_command(args: &Args, server: &str, fingerprint: Fingerprint) -> String {
     let token = if args.installer_token {
         format!(" --answer-auth-token \"$(cat {})\"", unit::TOKEN)
     } else {
         String::new()
     };
-    let script = if args.nodes.iter().any(Wanted::needs_script) { " --on-first-boot SCRIPT" } else { "" };
+    let script = if args.nodes.iter().any(DesiredNode::needs_script) { " --on-first-boot SCRIPT" } else { "" };
     let pxe = if args.medium.is_some() { " --pxe --output DIRECTORY" } else { "" };
     format!(
         "proxmox-auto-install-assistant prepare-iso proxmox-ve.iso --fetch-from http --url https://{server}/answer \

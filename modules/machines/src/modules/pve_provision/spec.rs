@@ -1,6 +1,6 @@
-//! The table of `pve_provision`.
+//! Options and documentation of `pve_provision`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Choices, Kind, Opt, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -8,50 +8,52 @@ use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, PORTS, TIMEOUT_RANGE, STEPS};
 use serde::Deserialize;
 
-use crate::provision::wanted::Wanted;
+use crate::provision::desired::DesiredNode;
 
-/// Checked arguments.
+/// Validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// V(present) runs the service. V(absent) removes it with its data, unless a node is being installed that
-    /// O(reinstall) does not name.
+    /// V(present) runs the service. V(absent) removes the service and its data. Removal is refused while a node is
+    /// being installed, unless that node is listed in O(reinstall).
     #[option(default = "present")]
     pub state: State,
-    /// All nodes of the inventory. Installation settings are needed for those in O(reinstall) only.
+    /// All nodes in the inventory. Installation settings are only required for the nodes in O(reinstall).
     #[option(kind = Dict, options = NODE, default = [], most = limits::NODES)]
-    pub nodes: Vec<Wanted>,
-    /// Nodes that are reinstalled, by node name or name in the inventory. Their disks are wiped.
+    pub nodes: Vec<DesiredNode>,
+    /// Nodes to reinstall, by node name or inventory host name. Their disks are wiped.
     #[option(default = [])]
     pub reinstall: Vec<String>,
-    /// Also those that an earlier run has installed, and that are as it left them.
+    /// Whether to also reinstall nodes that an earlier run installed and that still have that installation.
     #[option(default = false)]
     pub again: bool,
-    /// IPv4 address or DNS name at which the machines reach this host. Default is the address that it has in the network
-    /// of O(nodes). The service listens there only, if this host has the address itself.
+    /// IPv4 address or DNS name at which the machines reach this host. Defaults to the host's address in the network of
+    /// O(nodes). If the address is configured on this host, the service listens only on that address.
     pub address: Option<String>,
-    /// Port of C(/api/status) and C(/boot/MAC).
+    /// Port that serves C(/api/status) and C(/boot/MAC).
     #[option(default = 8080, range = PORTS)]
     pub http_port: u16,
-    /// Port at which the installer asks for its answer, and reports.
+    /// Port on which the installer requests its answer file and sends its report.
     #[option(default = 8443, range = PORTS)]
     pub https_port: u16,
-    /// For machines that boot from the network: URL of the ISO that C(prepare-iso --pxe) made, with C(vmlinuz) and
-    /// C(initrd.img) beside it. Whoever can read that has the token: a machine must then also show its serial number, or
-    /// ask from the network card that O(nodes[].mac) names, and the answer has no password.
+    /// For machines that boot from the network: the URL of the ISO created by C(prepare-iso --pxe), with C(vmlinuz) and
+    /// C(initrd.img) in the same directory. Anyone who can read these files has the token. A machine must therefore
+    /// also present its serial number or send its request from the NIC given in O(nodes[].mac), and the answer file
+    /// contains no password.
     pub medium: Option<String>,
-    /// Whether the installer must show the token that its medium was prepared with. Installers before 9.2 have none; then
-    /// the same holds as with O(medium).
+    /// Whether the installer must present the token that its medium was prepared with. Installers before 9.2 do not
+    /// support tokens. Without a token, the same restrictions apply as with O(medium).
     #[option(default = true, not_secret)]
     pub installer_token: bool,
-    /// Seconds until a machine must have asked for its answer.
+    /// Seconds within which a machine must request its answer file.
     #[option(default = 1800, range = TIMEOUT_RANGE)]
     pub start_timeout: u64,
-    /// Seconds from there until it must have reported that it is installed.
+    /// Seconds within which a machine must report a finished installation, counted from when it fetched its answer
+    /// file.
     #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub install_timeout: u64,
-    /// Seconds from there until the node's API must answer.
+    /// Seconds within which the node's API must respond, counted from the installation report.
     #[option(default = 900, range = TIMEOUT_RANGE)]
     pub boot_timeout: u64,
     #[option(like = AUDIT)]
@@ -65,146 +67,159 @@ pub enum State {
     Absent,
 }
 
-/// The table.
+/// Specification of the module.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const NODE: &[Opt] = &[
-    Opt::new("name", Kind::Str, &["Node name."]).required(),
+    Opt::new("name", Kind::Str, &["Name of the node."]).required(),
     Opt::new(
         "host",
         Kind::Str,
-        &["Its name in the inventory. Where that has a domain, the node gets it, too."],
+        &["Inventory host name. If it includes a domain, the node is installed with that domain."],
     ),
-    Opt::new("address", Kind::Str, &["IP address that it has or gets."]).required(),
+    Opt::new("address", Kind::Str, &["IP address that the node has or will receive."]).required(),
     Opt::new(
         "info",
         Kind::Dict,
         &[
-            "What M(sddc.pve.pve_cluster_info) returned as RV(sddc.pve.pve_cluster_info#module:info) for it. Not given for one that could not \
-         be reached: it must be off then.",
+            "The RV(sddc.pve.pve_cluster_info#module:info) that M(sddc.pve.pve_cluster_info) returned for the node. \
+             Omit it for a node that could not be reached, which must then be powered off.",
         ],
     ),
     Opt::new(
         "ceph",
         Kind::Dict,
-        &["What M(sddc.pve.pve_ceph_info) returned as RV(sddc.pve.pve_ceph_info#module:ceph) for it."],
+        &["The RV(sddc.pve.pve_ceph_info#module:ceph) that M(sddc.pve.pve_ceph_info) returned for the node."],
     ),
     Opt::new(
         "mac",
         Kind::Str,
-        &["MAC address of the network card that gets the address. It identifies the machine."],
+        &["MAC address of the NIC that receives the address. It identifies the machine."],
     ),
     Opt::new(
         "serial",
         Kind::Str,
         &[
-            "Serial number or UUID of the machine, as C(dmidecode -t system) shows it. With O(nodes[].mac), both must be right. \
-         Where others can read the medium, a serial number is what they don't know.",
+            "Serial number or UUID of the machine, as shown by C(dmidecode -t system). If O(nodes[].mac) is also \
+             set, both must match. If others can read the installation medium, the serial number authenticates the \
+             machine, because they do not know it.",
         ],
     ),
     Opt::new(
         "interface",
         Kind::Str,
-        &["Name of the network card, as in V(eno1), where O(nodes[].mac) is not given."],
+        &["Name of the NIC, such as V(eno1). Used if O(nodes[].mac) is not set."],
     ),
     Opt::new(
         "network",
         Kind::Str,
         &[
-            "Network of the address, as in V(10.10.1.0/24). Without it, O(nodes[].gateway) and O(nodes[].dns), the node keeps what DHCP gives \
-             its machine, which must be O(nodes[].address).",
+            "Network that contains the address, such as V(10.10.1.0/24). If this option, O(nodes[].gateway) and \
+             O(nodes[].dns) are all omitted, the node keeps the address that it gets from DHCP, which must equal \
+             O(nodes[].address).",
         ],
     ),
-    Opt::new("gateway", Kind::Str, &["Its gateway."]),
-    Opt::new("dns", Kind::Str, &["Its name server."]),
-    Opt::new("domain", Kind::Str, &["Its domain."]),
+    Opt::new("gateway", Kind::Str, &["Default gateway of the node."]),
+    Opt::new("dns", Kind::Str, &["DNS server of the node."]),
+    Opt::new("domain", Kind::Str, &["Domain of the node."]),
     Opt::new(
         "disks",
         Kind::Raw,
         &[
-            "Disks that are wiped and get the system: by serial number, as in V(ID_SERIAL_SHORT=S4XX01), by a path below C(/dev/disk), or by \
-             another property that udev knows of them, with a pattern. Two disks are a list of two.",
-            "The kernel's names, as in V([sda, sdb]), can refer to other disks at the next boot. Where O(nodes[].ceph) shows \
-             which disks they are, these are wiped; elsewhere a warning says so.",
+            "Disks to wipe and install the system on. Specify them by serial number, such as \
+             V(ID_SERIAL_SHORT=S4XX01), by a path under C(/dev/disk), or by another udev property with a pattern. For \
+             two disks, use a list with two entries.",
+            "Kernel names, such as V([sda, sdb]), can refer to different disks at the next boot. If O(nodes[].ceph) \
+             shows which disks they currently refer to, exactly those disks are wiped. Otherwise the module issues a \
+             warning.",
         ],
     ),
     Opt::new(
         "answer",
         Kind::Str,
-        &["Text of an answer file of Proxmox VE's installer, or of a part of one. The other options take precedence."],
+        &["Contents of a complete or partial answer file for the Proxmox VE installer. The other options take \
+             precedence."],
     )
     .no_log(),
     Opt::new(
         "filesystem",
         Kind::Str,
-        &["File system, V(ext4), V(xfs), V(zfs) or V(btrfs). Default is V(ext4)."],
+        &["File system: V(ext4), V(xfs), V(zfs) or V(btrfs). Defaults to V(ext4)."],
     ),
     Opt::new(
         "raid",
         Kind::Str,
-        &["RAID level of V(zfs) or V(btrfs), as in V(raid1), V(raid10) or V(raidz-1). Two disks are mirrored by default."],
+        &["RAID level for V(zfs) or V(btrfs), such as V(raid1), V(raid10) or V(raidz-1). Two disks are mirrored by \
+             default."],
     ),
-    Opt::new("keyboard", Kind::Str, &["Keyboard layout of the installer, as in V(de). Default is V(en-us)."])
+    Opt::new("keyboard", Kind::Str, &["Keyboard layout for the installer, such as V(de). Defaults to V(en-us)."])
         .not_secret(),
-    Opt::new("country", Kind::Str, &["Country, as in V(at). Default is V(us)."]),
-    Opt::new("timezone", Kind::Str, &["Time zone, as in V(Europe/Vienna). Default is V(UTC)."]),
-    Opt::new("mail", Kind::Str, &["Who gets the mail of root."]),
-    Opt::new("ssh_keys", Kind::List, &["Public keys that may log in as root."])
+    Opt::new("country", Kind::Str, &["Country code, such as V(at). Defaults to V(us)."]),
+    Opt::new("timezone", Kind::Str, &["Time zone, such as V(Europe/Vienna). Defaults to V(UTC)."]),
+    Opt::new("mail", Kind::Str, &["Email address that receives root's mail."]),
+    Opt::new("ssh_keys", Kind::List, &["Public SSH keys that may log in as root."])
         .elements(Kind::Str)
         .default("[]")
         .not_secret(),
-    Opt::new("password_hash", Kind::Str, &["Hash of root's password, as C(mkpasswd) prints it."]).no_log(),
-    Opt::new("password", Kind::Str, &["Root's password, where O(nodes[].password_hash) is not given."]).no_log(),
+    Opt::new("password_hash", Kind::Str, &["Hash of the root password, as printed by C(mkpasswd)."]).no_log(),
+    Opt::new("password", Kind::Str, &["Root password. Used if O(nodes[].password_hash) is not set."]).no_log(),
 ];
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Runs all checks, and says what would be installed."],
+    check_mode_details: &["Runs all checks and reports which nodes would be installed."],
     supports_diff: false,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("armed", Kind::List, &["Nodes whose machines get an answer now: start them."]).elements(Kind::Str).sample(r#"["node1"]"#),
-        Ret::new("running", Kind::List, &["Nodes whose installation is in progress: leave them alone."]).elements(Kind::Str).sample("[]"),
-        Ret::new("installed", Kind::List, &["Nodes that an earlier run has installed."]).elements(Kind::Str).sample("[]"),
+        Ret::new("armed", Kind::List, &["Nodes that were armed, so that their machines receive an answer file. Start these machines."]).elements(Kind::Str).sample(r#"["node1"]"#),
+        Ret::new("running", Kind::List, &["Nodes whose installation is in progress. Do not interrupt them."]).elements(Kind::Str).sample("[]"),
+        Ret::new("installed", Kind::List, &["Nodes that an earlier run installed."]).elements(Kind::Str).sample("[]"),
         Ret::new(
             "disarmed",
             Kind::List,
-            &["Nodes that waited for the installer since an earlier run. Nobody names them any more, so they are not installed."],
+            &["Nodes that an earlier run armed and that were still waiting for the installer. They are no longer \
+                 listed for reinstallation, so they will not be installed."],
         )
         .elements(Kind::Str)
         .sample("[]"),
-        Ret::new("prepare", Kind::Str, &["The command that prepares the installer's medium. Run it on this host, with your ISO."])
-            .returned("unless check mode finds no service, whose certificate it contains"),
-        Ret::new("url", Kind::Str, &["Where C(/api/status) and C(/boot/MAC) are."]).sample(r#""http://10.10.1.10:8080""#),
+        Ret::new("prepare", Kind::Str, &["The command that prepares the installation medium. Run it on this host with your ISO."])
+            .returned("except in check mode before the service exists, because the command contains its certificate \
+                 fingerprint"),
+        Ret::new("url", Kind::Str, &["Base URL of C(/api/status) and C(/boot/MAC)."]).sample(r#""http://10.10.1.10:8080""#),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A node that is a member of a cluster, or has guests or Ceph, is refused. So is one that answers but can't be inspected.",
-        "Each answer is checked more strictly than by C(proxmox-auto-install-assistant validate-answer), and given once, to the machine that \
-         it is for.",
-        "C(GET /api/status) answers C({\"nodes\": [{\"name\": \"node1\", \"status\": \"waiting\"}]}), then V(installing), V(ready) or V(failed).",
-        "A machine that boots from the network by iPXE asks for C(/boot/${net0/mac}): that starts the installer once, and its own disk ever \
-         after.",
+        "The module refuses a node that is a cluster member, has guests or runs Ceph. It also refuses a node that \
+         responds but cannot be inspected.",
+        "Each answer file is checked more strictly than by C(proxmox-auto-install-assistant validate-answer). It is \
+         served only once, and only to the machine that it is intended for.",
+        "C(GET /api/status) returns C({\"nodes\": [{\"name\": \"node1\", \"status\": \"waiting\"}]}). The status \
+         later changes to V(installing), V(ready) or V(failed).",
+        "A machine that boots from the network with iPXE requests C(/boot/${net0/mac}). The returned script starts \
+         the installer once, and boots from the local disk after that.",
     ],
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_provision_info", "Waits for the nodes."),
+        SeeAlso::Module("sddc.pve.pve_provision_info", "Waits for the installations to finish."),
         SeeAlso::Link(
             "Automated Installation",
             "https://pve.proxmox.com/wiki/Automated_Installation",
-            "How the installer gets its answer.",
+            "How the installer obtains its answer file.",
         ),
     ],
-    requirements: &["Runs as root (C(become: true)) on any Debian with systemd and tzdata; needs neither Proxmox VE nor Python there."],
+    requirements: &["Runs as root (C(become: true)) on any Debian host with systemd and tzdata. The host needs neither Proxmox \
+         VE nor Python."],
     author: AUTHOR,
     ..Spec::new(
         "pve_provision",
         "Install Proxmox VE on bare machines",
         &[
-            "Runs a service on this host that gives each machine the answer that Proxmox VE's automatic installer asks for.",
-            "Refuses before anything changes what could cost data, and answers that would not work.",
+            "Runs a service on this host that serves each machine the answer file that the Proxmox VE automatic \
+             installer requests.",
+            "Before it changes anything, the module refuses installations that could destroy data and answer files \
+             that would not work.",
         ],
     )
 };

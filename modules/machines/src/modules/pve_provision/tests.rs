@@ -1,4 +1,4 @@
-//! Nodes are armed over a fake host, which runs the service as far as systemd reports.
+//! Tests arming nodes on a fake host, on which systemd only pretends to run the service.
 
 use fake::harness::{run_module, fields, invocation};
 use fake::fixtures::{assert_unchanged, with_check_mode, state};
@@ -10,7 +10,7 @@ use super::*;
 
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA admin";
 
-/// A host in the nodes' network. What systemd starts listens.
+/// Returns a host in the nodes' network. Starting the unit opens the service's ports.
 fn host() -> Fake {
     let fake = Fake::standalone("deploy1", "10.10.1.10");
     fake.write("/usr/share/zoneinfo/zone.tab", "AT\t+4813+01620\tEurope/Vienna\nUS\t+1\tAmerica/New_York\n");
@@ -47,7 +47,7 @@ fn node(number: u8) -> Value {
     })
 }
 
-fn wanted() -> Value {
+fn default_args() -> Value {
     json!({"cluster_name": "oracle", "reinstall": ["node1", "node2"], "nodes": [node(1), node(2), node(3)]})
 }
 
@@ -56,17 +56,17 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 }
 
 #[test]
-fn named_nodes_are_armed_and_their_answers_kept_from_everybody() {
+fn requested_nodes_are_armed_and_their_secrets_stay_out_of_the_result() {
     let fake = host();
     let before = state(&fake);
-    let foretold = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, wanted()), true)).unwrap();
-    assert!(foretold.changed && foretold.msg.contains("node1, node2"), "{}", foretold.msg);
+    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, default_args()), true)).unwrap();
+    assert!(predicted.changed && predicted.msg.contains("node1, node2"), "{}", predicted.msg);
     assert_unchanged(&fake, &before);
-    assert!(!unit::is_there(&fake.node()));
-    // A medium that was prepared for a certificate of check mode would be refused.
-    assert!(!foretold.data.contains_key("prepare"));
+    assert!(!unit::exists(&fake.node()));
+    // A medium prepared for a certificate from check mode would not work with the real service.
+    assert!(!predicted.data.contains_key("prepare"));
 
-    let result = call(&fake, wanted());
+    let result = call(&fake, default_args());
     assert_eq!(
         (&result["changed"], &result["armed"]),
         (&json!(true), &json!(["node1", "node2"])),
@@ -74,8 +74,8 @@ fn named_nodes_are_armed_and_their_answers_kept_from_everybody() {
     );
     let prepare = result["prepare"].as_str().unwrap();
     assert!(prepare.contains("--url https://10.10.1.10:8443/answer --cert-fingerprint "), "{prepare}");
-    let orders = unit::orders(&fake.node()).unwrap();
-    assert_eq!(orders.len(), 2);
+    let jobs = unit::jobs(&fake.node()).unwrap();
+    assert_eq!(jobs.len(), 2);
     let (hash, shown) = ("h".repeat(86), serde_json::to_string(&result).unwrap());
     let file = fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json");
     assert!(
@@ -85,18 +85,18 @@ fn named_nodes_are_armed_and_their_answers_kept_from_everybody() {
     let token = fake.machine().read(unit::TOKEN);
     assert!(!shown.contains(&hash) && !shown.contains(&token), "{shown}");
 
-    // Whoever names nobody has nobody installed.
-    let unnamed = json!({"cluster_name": "oracle", "nodes": [node(1), node(2)]});
-    let again = call(&fake, unnamed.clone());
+    // A run that lists no nodes disarms those that are waiting.
+    let without_reinstall = json!({"cluster_name": "oracle", "nodes": [node(1), node(2)]});
+    let again = call(&fake, without_reinstall.clone());
     assert_eq!((&again["disarmed"], &again["prepare"]), (&json!(["node1", "node2"]), &result["prepare"]));
-    let now = order::now(&fake.node());
-    let left = unit::orders(&fake.node()).unwrap();
-    assert!(left.iter().all(|order| order.phase(now) == Phase::Failed && order.answer.is_none()));
-    assert_eq!(call(&fake, unnamed)["changed"], false);
+    let now = job::now(&fake.node());
+    let remaining = unit::jobs(&fake.node()).unwrap();
+    assert!(remaining.iter().all(|job| job.phase(now) == Phase::Failed && job.answer.is_none()));
+    assert_eq!(call(&fake, without_reinstall)["changed"], false);
 }
 
 #[test]
-fn a_medium_that_is_prepared_before_any_node_is_named_has_the_script_for_the_first_boot() {
+fn prepare_command_includes_the_first_boot_script_before_any_node_is_armed() {
     let fake = host();
     let mut with_script = node(1);
     with_script["answer"] = json!("[first-boot]\nsource = \"from-iso\"\n");
@@ -105,65 +105,65 @@ fn a_medium_that_is_prepared_before_any_node_is_named_has_the_script_for_the_fir
 }
 
 #[test]
-fn the_machine_of_another_node_is_not_installed_by_a_copied_line() {
+fn mac_address_copied_from_another_node_is_refused() {
     let fake = host();
-    let mut args = wanted();
+    let mut args = default_args();
     args["reinstall"] = json!(["node1"]);
     args["nodes"][2]["mac"] = args["nodes"][0]["mac"].clone();
     let msg = call(&fake, args)["msg"].to_string();
-    assert!(msg.contains("node1: node3 has the same machine"), "{msg}");
-    assert!(!unit::is_there(&fake.node()));
+    assert!(msg.contains("node1: node3 has the same MAC address or serial number"), "{msg}");
+    assert!(!unit::exists(&fake.node()));
 }
 
 #[test]
-fn everything_that_prevents_it_is_reported_at_once_and_changes_nothing() {
+fn all_problems_are_reported_together_and_nothing_is_changed() {
     let fake = host();
     fake.machine().ports.insert("10.10.1.22:22".parse().unwrap(), Port::Open);
     let before = state(&fake);
-    let mut args = wanted();
+    let mut args = default_args();
     args["reinstall"] = json!(["node1", "node2", "node3", "node9"]);
     args["nodes"][0]["gateway"] = json!("198.51.100.1");
     args["nodes"][2]["mac"] = json!("52-54-00-12-00-01");
     args["nodes"][2].as_object_mut().unwrap().remove("mail");
     let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
     for text in [
-        "node1: gateway \"198.51.100.1\" is outside of the node's network 10.10.1.0/24",
-        "node2: its machine runs, since port 22 answers",
-        "node3: node1 has the same machine",
-        "node3: no mail address for root's mail is given: set pve_install_mail",
+        "node1: gateway \"198.51.100.1\" is outside the node's network 10.10.1.0/24",
+        "node2: the machine is running (port 22 responds)",
+        "node3: node1 has the same MAC address or serial number",
+        "node3: no email address is set for root: set pve_install_mail",
         "node9: there is no such node",
     ] {
         assert!(msg.contains(text), "{text}: {msg}");
     }
     assert_unchanged(&fake, &before);
-    assert!(!unit::is_there(&fake.node()));
+    assert!(!unit::exists(&fake.node()));
 }
 
 #[test]
-fn an_installation_that_runs_is_left_alone_and_one_that_failed_is_armed_again() {
+fn running_installation_is_left_alone_and_failed_one_is_armed_again() {
     let fake = host();
-    call(&fake, wanted());
-    let mut order = unit::orders(&fake.node()).unwrap().remove(0);
-    order.taken = Some(order::now(&fake.node()));
-    order.save(&fake.node()).unwrap();
-    let result = call(&fake, wanted());
+    call(&fake, default_args());
+    let mut job = unit::jobs(&fake.node()).unwrap().remove(0);
+    job.taken = Some(job::now(&fake.node()));
+    job.save(&fake.node()).unwrap();
+    let result = call(&fake, default_args());
     assert_eq!((&result["running"], &result["armed"]), (&json!(["node1"]), &json!(["node2"])), "{result:?}");
     let msg = call(&fake, json!({"cluster_name": "oracle", "state": "absent"}))["msg"].to_string();
     assert!(msg.contains("node1 is being installed"), "{msg}");
     fake.machine().clock += Duration::from_secs(3601);
-    assert_eq!(call(&fake, wanted())["armed"], json!(["node1", "node2"]));
-    let gone = call(&fake, json!({"cluster_name": "oracle", "state": "absent"}));
-    assert!(gone["changed"] == true && !unit::is_there(&fake.node()), "{gone:?}");
+    assert_eq!(call(&fake, default_args())["armed"], json!(["node1", "node2"]));
+    let removed = call(&fake, json!({"cluster_name": "oracle", "state": "absent"}));
+    assert!(removed["changed"] == true && !unit::exists(&fake.node()), "{removed:?}");
     assert_eq!(call(&fake, json!({"cluster_name": "oracle", "state": "absent"}))["changed"], false);
 }
 
 #[test]
-fn where_others_can_read_the_medium_no_password_is_in_the_answer() {
+fn answer_file_has_no_password_if_others_can_read_the_medium() {
     for open in
         [json!({"medium": "http://10.10.1.10/pve/auto.iso"}), json!({"installer_token": false}), json!({})]
     {
         let fake = host();
-        let mut args = wanted();
+        let mut args = default_args();
         args.as_object_mut().unwrap().extend(open.as_object().unwrap().clone());
         assert_eq!(call(&fake, args)["changed"], true);
         let file = fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json");
@@ -174,12 +174,12 @@ fn where_others_can_read_the_medium_no_password_is_in_the_answer() {
 }
 
 #[test]
-fn the_service_listens_where_the_machines_reach_it_and_nowhere_else() {
+fn service_listens_only_on_the_address_that_machines_use() {
     let fake = host();
-    call(&fake, wanted());
+    call(&fake, default_args());
     assert_eq!(unit::settings(&fake.node()).unwrap().unwrap().address, "10.10.1.10".parse().ok());
-    // Something before this host has the address.
-    let mut args = wanted();
+    // The address belongs to a device in front of this host.
+    let mut args = default_args();
     args["address"] = json!("192.0.2.1");
     fake.machine().ports.insert(([127, 0, 0, 1], 8080).into(), Port::Open);
     fake.machine().ports.insert(([127, 0, 0, 1], 8443).into(), Port::Open);
@@ -188,60 +188,60 @@ fn the_service_listens_where_the_machines_reach_it_and_nowhere_else() {
 }
 
 #[test]
-fn a_service_on_an_ipv6_address_has_a_name_that_the_installer_can_use() {
+fn ipv6_address_is_refused_in_favour_of_a_dns_name() {
     let fake = host();
-    let mut args = wanted();
+    let mut args = default_args();
     args["address"] = json!("fd88::11");
     let result = call(&fake, args);
     let msg = result["msg"].as_str().unwrap();
     assert!(result["failed"] == true && msg.contains("pve_address") && msg.contains("name"), "{result:?}");
-    assert!(!unit::is_there(&fake.node()));
+    assert!(!unit::exists(&fake.node()));
 }
 
 #[test]
-fn a_service_whose_machine_is_dead_can_be_removed() {
+fn service_can_be_removed_by_cancelling_a_stuck_installation() {
     let fake = host();
-    call(&fake, wanted());
-    let mut order = unit::orders(&fake.node()).unwrap().remove(0);
-    order.taken = Some(order::now(&fake.node()));
-    order.save(&fake.node()).unwrap();
+    call(&fake, default_args());
+    let mut job = unit::jobs(&fake.node()).unwrap().remove(0);
+    job.taken = Some(job::now(&fake.node()));
+    job.save(&fake.node()).unwrap();
     let msg = call(&fake, json!({"cluster_name": "oracle", "state": "absent"}))["msg"].to_string();
     assert!(msg.contains("at most 60 min") && msg.contains("pve_reinstall=node1"), "{msg}");
-    let gone = call(&fake, json!({"cluster_name": "oracle", "state": "absent", "reinstall": ["node1"]}));
-    assert!(gone["changed"] == true && !unit::is_there(&fake.node()), "{gone:?}");
+    let removed = call(&fake, json!({"cluster_name": "oracle", "state": "absent", "reinstall": ["node1"]}));
+    assert!(removed["changed"] == true && !unit::exists(&fake.node()), "{removed:?}");
 }
 
 #[test]
-fn who_is_installed_and_has_not_come_up_is_not_wiped_again_unasked() {
+fn installed_node_that_is_not_up_is_only_wiped_again_on_request() {
     let fake = host();
-    call(&fake, wanted());
-    let mut order = unit::orders(&fake.node()).unwrap().remove(0);
-    let now = order::now(&fake.node());
-    (order.taken, order.reported, order.token) = (Some(now), Some(now), None);
-    order.save(&fake.node()).unwrap();
+    call(&fake, default_args());
+    let mut job = unit::jobs(&fake.node()).unwrap().remove(0);
+    let now = job::now(&fake.node());
+    (job.taken, job.reported, job.token) = (Some(now), Some(now), None);
+    job.save(&fake.node()).unwrap();
     fake.machine().clock += Duration::from_secs(901);
-    let mut args = wanted();
+    let mut args = default_args();
     args["reinstall"] = json!(["node1"]);
     let result = call(&fake, args.clone());
     assert_eq!((&result["running"], &result["armed"]), (&json!(["node1"]), &json!([])), "{result:?}");
-    let order = unit::orders(&fake.node()).unwrap().remove(0);
-    assert_eq!(order.phase(order::now(&fake.node())), Phase::Installing);
+    let job = unit::jobs(&fake.node()).unwrap().remove(0);
+    assert_eq!(job.phase(job::now(&fake.node())), Phase::Installing);
     fake.machine().clock += Duration::from_secs(901);
     args["again"] = json!(true);
     assert_eq!(call(&fake, args)["armed"], json!(["node1"]));
 }
 
 #[test]
-fn whoever_names_a_disk_by_a_letter_of_the_kernel_is_warned() {
+fn selecting_a_disk_by_kernel_name_causes_a_warning() {
     let fake = host();
-    let result = call(&fake, wanted());
+    let result = call(&fake, default_args());
     let warnings = result["warnings"].to_string();
-    assert!(warnings.contains("node1, node2: sda may be another disk"), "{result:?}");
+    assert!(warnings.contains("node1, node2: sda may select a different disk"), "{result:?}");
     assert!(warnings.contains("ID_SERIAL_SHORT="), "{result:?}");
 }
 
 #[test]
-fn over_ipv6_the_service_is_asked_by_its_name() {
+fn service_can_be_addressed_by_a_dns_name() {
     let fake = host();
     fake.on(|_, cmd| {
         let stdout = match cmd.line().as_str() {
@@ -253,7 +253,7 @@ fn over_ipv6_the_service_is_asked_by_its_name() {
         };
         Some(Ok(Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() }))
     });
-    let mut args = wanted();
+    let mut args = default_args();
     args["address"] = json!("nobody.example.com");
     assert!(call(&fake, args.clone())["msg"].as_str().unwrap().contains("DNS has no address"));
     args["address"] = json!("deploy1.example.com");

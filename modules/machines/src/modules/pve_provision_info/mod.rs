@@ -1,4 +1,4 @@
-//! `pve_provision_info`: reports how far the nodes are that are being installed, and waits for a change of it.
+//! `pve_provision_info`: reports the progress of node installations, and waits for it to change.
 
 pub mod spec;
 
@@ -9,77 +9,77 @@ use host::{Deadline, Node, Progress};
 use module_support::steps::Steps;
 use serde_json::{Value, json};
 
-use crate::provision::order::{self, Phase};
+use crate::provision::job::{self, Phase};
 use crate::provision::unit;
 use spec::Args;
 
-/// The module.
+/// Entry point and specification of the module.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// How often the orders are read.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval at which the installation jobs are read.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How the nodes are at one moment.
+/// A snapshot of the progress of the nodes.
 #[derive(Default)]
-struct Facts {
+struct Snapshot {
     nodes: Vec<Value>,
     lines: Vec<String>,
     is_over: bool,
 }
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let seen = steps.attempt(node, "wait for the nodes", || await_change(node, &args))?;
+    let snapshot = steps.attempt(node, "wait for the nodes", || wait_for_change(node, &args))?;
     let msg =
-        if seen.lines.is_empty() { "no node is to be installed".to_owned() } else { seen.lines.join("; ") };
-    let outcome = Outcome::unchanged(msg).with("nodes", seen.nodes).with("lines", seen.lines);
-    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", seen.is_over)))
+        if snapshot.lines.is_empty() { "no nodes are being installed".to_owned() } else { snapshot.lines.join("; ") };
+    let outcome = Outcome::unchanged(msg).with("nodes", snapshot.nodes).with("lines", snapshot.lines);
+    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", snapshot.is_over)))
 }
 
-fn await_change(node: &Node, args: &Args) -> anyhow::Result<Facts> {
+fn wait_for_change(node: &Node, args: &Args) -> anyhow::Result<Snapshot> {
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let wait = |deadline: Deadline, seen: &[String]| {
-        deadline.wait(node, "a change", LOOK, || {
-            let facts = look(node, &args.nodes)?;
-            Ok(match facts.is_over || facts.lines != seen || deadline.is_expired(node) {
-                true => Progress::Done(facts),
-                false => Progress::Pending(facts.lines.join("; ")),
+        deadline.wait(node, "the installation progress to change", POLL_INTERVAL, || {
+            let snapshot = take_snapshot(node, &args.nodes)?;
+            Ok(match snapshot.is_over || snapshot.lines != seen || deadline.is_expired(node) {
+                true => Progress::Done(snapshot),
+                false => Progress::Pending(snapshot.lines.join("; ")),
             })
         })
     };
-    let facts = wait(deadline, &args.seen)?;
-    if facts.is_over || args.interval == 0 {
-        return Ok(facts);
+    let snapshot = wait(deadline, &args.seen)?;
+    if snapshot.is_over || args.interval == 0 {
+        return Ok(snapshot);
     }
-    // Changes seldom come alone.
-    let soon = deadline.within(node, Duration::from_secs(args.interval));
-    soon.wait(node, "further changes", LOOK, || {
-        let facts = look(node, &args.nodes)?;
-        Ok(match facts.is_over || soon.is_expired(node) {
-            true => Progress::Done(facts),
-            false => Progress::Pending(facts.lines.join("; ")),
+    // Changes tend to come in bursts, so collect further ones before returning.
+    let batch_deadline = deadline.within(node, Duration::from_secs(args.interval));
+    batch_deadline.wait(node, "further changes", POLL_INTERVAL, || {
+        let snapshot = take_snapshot(node, &args.nodes)?;
+        Ok(match snapshot.is_over || batch_deadline.is_expired(node) {
+            true => Progress::Done(snapshot),
+            false => Progress::Pending(snapshot.lines.join("; ")),
         })
     })
 }
 
-fn look(node: &Node, names: &[String]) -> anyhow::Result<Facts> {
-    let now = order::now(node);
-    let mut facts = Facts { is_over: true, ..Facts::default() };
-    for order in unit::orders(node)?.iter().filter(|order| names.is_empty() || names.contains(&order.name)) {
-        let (phase, detail) = (order.phase(now), order.detail(now));
+fn take_snapshot(node: &Node, names: &[String]) -> anyhow::Result<Snapshot> {
+    let now = job::now(node);
+    let mut snapshot = Snapshot { is_over: true, ..Snapshot::default() };
+    for job in unit::jobs(node)?.iter().filter(|job| names.is_empty() || names.contains(&job.name)) {
+        let (phase, detail) = (job.phase(now), job.detail(now));
         let status = json!(phase);
-        facts.is_over &= matches!(phase, Phase::Ready | Phase::Failed);
-        facts.lines.push(format!("{}: {}, {detail}", order.name, status.as_str().unwrap_or_default()));
-        facts.nodes.push(json!({
-            "name": order.name,
+        snapshot.is_over &= matches!(phase, Phase::Ready | Phase::Failed);
+        snapshot.lines.push(format!("{}: {}, {detail}", job.name, status.as_str().unwrap_or_default()));
+        snapshot.nodes.push(json!({
+            "name": job.name,
             "status": status,
             "detail": detail,
-            "address": order.address,
-            "host_keys": order.host_keys,
-            "is_installed": order.reported.is_some(),
+            "address": job.address,
+            "host_keys": job.host_keys,
+            "is_installed": job.reported.is_some(),
         }));
     }
-    Ok(facts)
+    Ok(snapshot)
 }

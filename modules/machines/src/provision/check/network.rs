@@ -1,4 +1,4 @@
-//! Whether the node's network would work.
+//! Checks that the network settings in an answer file would work.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -7,95 +7,98 @@ use ipnet::IpNet;
 
 use super::super::answer::{Network, Pinning};
 
-/// Everything that prevents it.
-pub fn faults(network: &Network, faults: &mut Vec<String>) {
+/// Collects every problem with the network settings.
+pub fn validate(network: &Network, problems: &mut Vec<String>) {
     match network.source.as_str() {
         "from-dhcp" => {}
-        "from-answer" => fixed(network, faults),
-        other => faults.push(format!(
-            "network.source is {other:?}: the installer knows \"from-answer\" and \"from-dhcp\""
+        "from-answer" => check_static_config(network, problems),
+        other => problems.push(format!(
+            "network.source is {other:?}: use \"from-answer\" or \"from-dhcp\""
         )),
     }
     if let Some(pinning) = &network.interface_name_pinning {
-        names(pinning, faults);
+        check_pinned_names(pinning, problems);
     }
 }
 
-fn fixed(network: &Network, faults: &mut Vec<String>) {
+fn check_static_config(network: &Network, problems: &mut Vec<String>) {
     let Network { cidr, gateway, dns, filter, .. } = network;
     let own = cidr.as_ref().and_then(|cidr| cidr.parse::<IpNet>().ok()).filter(|own| own.prefix_len() > 0);
     match (cidr, own) {
-        (None, _) => faults.push("no network of its address is given: set pve_install_network".to_owned()),
+        (None, _) => problems.push("no network is set for the node's address: set pve_install_network".to_owned()),
         (Some(cidr), None) => {
-            faults.push(format!("address {cidr:?} has no network: write it as in \"10.10.1.21/24\""));
+            problems.push(format!("address {cidr:?} has no valid prefix length: use the form \"10.10.1.21/24\""));
         }
-        (_, Some(own)) if !is_of_a_host(&own) => {
-            faults.push(format!("address \"{own}\" can't be used as a host address"));
+        (_, Some(own)) if !is_host_address(&own) => {
+            problems.push(format!("address \"{own}\" cannot be used as a host address"));
         }
         _ => {}
     }
     match (gateway, gateway.as_ref().and_then(|text| text.parse::<IpAddr>().ok()), own) {
-        (None, ..) => faults.push("no gateway is given: set pve_install_gateway".to_owned()),
-        (Some(text), None, _) => faults.push(format!("gateway {text:?} is not an IP address")),
+        (None, ..) => problems.push("no gateway is set: set pve_install_gateway".to_owned()),
+        (Some(text), None, _) => problems.push(format!("gateway {text:?} is not an IP address")),
         (Some(text), Some(address), Some(own)) if address == own.addr() => {
-            faults.push(format!("gateway {text:?} is the node's own address"));
+            problems.push(format!("gateway {text:?} is the node's own address"));
         }
         (_, Some(IpAddr::V6(address)), Some(IpNet::V6(_))) if address.is_unicast_link_local() => {}
         (Some(text), Some(address), Some(own)) if !own.contains(&address) => {
-            faults.push(format!("gateway {text:?} is outside of the node's network {}", own.trunc()));
+            problems.push(format!("gateway {text:?} is outside the node's network {}", own.trunc()));
         }
         _ => {}
     }
     let is_other_host = |dns: IpAddr| !dns.is_unspecified() && !dns.is_loopback() && !dns.is_multicast();
     match dns {
-        None => faults.push("no name server is given: set pve_install_dns".to_owned()),
+        None => problems.push("no DNS server is set: set pve_install_dns".to_owned()),
         Some(dns) if !dns.parse().is_ok_and(is_other_host) => {
-            faults.push(format!("name server {dns:?} is not an IP address of another host"));
+            problems.push(format!("DNS server {dns:?} is not the IP address of another host"));
         }
         Some(_) => {}
     }
-    card(filter, faults);
+    check_nic_filter(filter, problems);
 }
 
-/// The installer takes the first card that fits. That wipes nothing, so a pattern may fit any.
-fn card(filter: &BTreeMap<String, String>, faults: &mut Vec<String>) {
+/// Checks the NIC filter. The installer uses the first NIC that matches. A wrong match destroys no data, so broad
+/// patterns are allowed.
+fn check_nic_filter(filter: &BTreeMap<String, String>, problems: &mut Vec<String>) {
     if filter.is_empty() {
-        faults.push(
-            "no network card is given: set pve_install_mac, or pve_install_interface to the card's name"
+        problems.push(
+            "no NIC is specified: set pve_install_mac, or set pve_install_interface to the name of the NIC"
                 .to_owned(),
         );
     }
     for (property, pattern) in filter {
-        super::property(property, pattern, faults);
+        super::check_property(property, pattern, problems);
     }
 }
 
-fn is_of_a_host(own: &IpNet) -> bool {
+fn is_host_address(own: &IpNet) -> bool {
     let address = own.addr();
     let is_special = address.is_unspecified() || address.is_loopback() || address.is_multicast();
-    // The first and the last one of an IPv4 network mean all of it; of two addresses both can be taken (RFC 3021).
-    let is_whole =
+    // The first and last addresses of an IPv4 network are reserved, except in a network of two addresses (RFC 3021).
+    let is_reserved =
         address.is_ipv4() && own.prefix_len() < 31 && [own.network(), own.broadcast()].contains(&address);
-    !is_special && !is_whole
+    !is_special && !is_reserved
 }
 
-/// As `NetworkInterfacePinningOptions` wants them (proxmox-installer-common, `options.rs`).
-fn names(pinning: &Pinning, faults: &mut Vec<String>) {
+/// Checks pinned interface names against the rules of `NetworkInterfacePinningOptions` (proxmox-installer-common,
+/// `options.rs`).
+fn check_pinned_names(pinning: &Pinning, problems: &mut Vec<String>) {
     for (index, (mac, name)) in pinning.mapping.iter().enumerate() {
-        let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || letter == b'_';
-        let is_good = (2..=15).contains(&name.len())
-            && name.starts_with(|letter: char| letter.is_ascii_alphabetic())
-            && name.bytes().all(is_letter);
-        if !is_good {
-            faults.push(format!(
-                "{name:?} can't be the name of a network card: 2 to 15 letters, digits and underscores, a letter first"
+        let is_allowed = |character: u8| character.is_ascii_alphanumeric() || character == b'_';
+        let is_valid = (2..=15).contains(&name.len())
+            && name.starts_with(|character: char| character.is_ascii_alphabetic())
+            && name.bytes().all(is_allowed);
+        if !is_valid {
+            problems.push(format!(
+                "{name:?} is not a valid NIC name: use 2 to 15 letters, digits and underscores, starting with a \
+                 letter"
             ));
         }
-        if super::super::machine::mac(mac).is_none_or(|read| read != mac.to_lowercase()) {
-            faults.push(format!("{mac:?} is not a MAC address: write it as in \"52:54:00:12:00:01\""));
+        if super::super::machine::mac(mac).is_none_or(|parsed| parsed != mac.to_lowercase()) {
+            problems.push(format!("{mac:?} is not a MAC address: use the form \"52:54:00:12:00:01\""));
         }
         if pinning.mapping.values().take(index).any(|other| other == name) {
-            faults.push(format!("two network cards have the name {name:?}"));
+            problems.push(format!("two NICs have the name {name:?}"));
         }
     }
 }

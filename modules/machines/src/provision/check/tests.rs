@@ -1,69 +1,70 @@
-//! Answers that work and answers that don't; `tests/answers` has the files that Proxmox VE's own validator was asked about.
+//! Tests the validation of answer files. `tests/answers` contains files that were also checked with Proxmox VE's own
+//! validator.
 
 use super::super::draft::Draft;
 use super::disks::is_disk;
 use super::*;
 
-const PLACES: &str =
+const ZONE_TAB_SAMPLE: &str =
     "# zone.tab\nAT\t+4813+01620\tEurope/Vienna\nUS\t+404251-0740023\tAmerica/New_York\tEastern\n";
 
-/// One of the files that Proxmox VE's validator was asked about.
+/// Parses one of the files that were checked with Proxmox VE's validator.
 fn answer(name: &str) -> Result<Answer, Vec<String>> {
     let path = format!("{}/tests/answers/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-    Draft::read(&std::fs::read_to_string(&path).unwrap()).map_err(|fault| vec![fault])?.answer()
+    Draft::read(&std::fs::read_to_string(&path).unwrap()).map_err(|problem| vec![problem])?.answer()
 }
 
-fn verdict(name: &str) -> Vec<String> {
-    answer(name).map_or_else(|faults| faults, |answer| faults(&answer, None, &Places::parse(PLACES)))
+fn problems_in(name: &str) -> Vec<String> {
+    answer(name).map_or_else(|problems| problems, |answer| validate(&answer, None, &Locales::parse(ZONE_TAB_SAMPLE)))
 }
 
 #[test]
-fn what_the_validator_accepts_and_works_is_accepted() {
+fn working_files_that_the_validator_accepts_are_accepted() {
     for name in ["good", "btrfs-raid1", "ipv6", "upper-name", "lvm-options", "snake"] {
-        assert_eq!(verdict(name), [""; 0], "{name}");
+        assert_eq!(problems_in(name), [""; 0], "{name}");
     }
 }
 
 #[test]
-fn what_the_validator_refuses_is_refused() {
-    for (name, word) in [
+fn files_that_the_validator_rejects_are_rejected() {
+    for (name, fragment) in [
         ("bad-mail", "\"admin\" is not valid"),
         ("country", "\"xx\" is not valid"),
         ("dns-missing", "set pve_install_dns"),
-        ("ext4-two-disks", "ext4 takes one disk"),
+        ("ext4-two-disks", "ext4 supports only one disk"),
         ("keyboard-unknown", "use one of de, de-ch"),
         ("long-name", "1 to 63 letters"),
         ("no-mail", "set pve_install_mail"),
-        ("raid1-one-disk", "needs 2 disks, and 1"),
-        ("raid10", "needs 4 disks"),
+        ("raid1-one-disk", "needs at least 2 disks, but the selection has 1"),
+        ("raid10", "needs at least 4 disks"),
         ("short", "has no domain"),
         ("shortpw", "8 characters"),
         ("timezone-unknown", "\"Europe/Wien\""),
         ("underscore-name", "letters, digits and hyphens"),
-        ("unknown-section", "does not know section \"cluster\""),
+        ("unknown-section", "does not support section \"cluster\""),
     ] {
-        let found = verdict(name);
-        assert!(found.len() == 1 && found[0].contains(word), "{name}: {found:?}");
+        let found = problems_in(name);
+        assert!(found.len() == 1 && found[0].contains(fragment), "{name}: {found:?}");
     }
 }
 
 #[test]
-fn what_the_validator_accepts_and_can_not_work_is_refused() {
-    for (name, word) in [
-        ("bad-fingerprint", "not SHA-256 of a certificate"),
-        ("bad-hash", "make one with `openssl passwd -6`"),
-        ("gateway-outside", "outside of the node's network 192.0.2.0/24"),
-        ("http-webhook", "over https"),
-        ("nofilter", "no network card"),
-        ("nomask", "write it as in \"10.10.1.21/24\""),
+fn broken_files_that_the_validator_accepts_are_rejected() {
+    for (name, fragment) in [
+        ("bad-fingerprint", "not a SHA-256 certificate fingerprint"),
+        ("bad-hash", "create one with `openssl passwd -6`"),
+        ("gateway-outside", "outside the node's network 192.0.2.0/24"),
+        ("http-webhook", "over HTTPS"),
+        ("nofilter", "no NIC"),
+        ("nomask", "use the form \"10.10.1.21/24\""),
     ] {
-        let found = verdict(name);
-        assert!(found.len() == 1 && found[0].contains(word), "{name}: {found:?}");
+        let found = problems_in(name);
+        assert!(found.len() == 1 && found[0].contains(fragment), "{name}: {found:?}");
     }
 }
 
 #[test]
-fn a_link_local_gateway_is_one_of_any_ipv6_network() {
+fn link_local_gateway_is_valid_in_any_ipv6_network() {
     for (cidr, gateway, count) in [
         ("2001:db8::11/64", "fe80::1", 0),
         ("2001:db8::11/64", "2001:db9::1", 1),
@@ -71,14 +72,14 @@ fn a_link_local_gateway_is_one_of_any_ipv6_network() {
     ] {
         let mut network = answer("gateway-outside").unwrap().network;
         (network.cidr, network.gateway) = (Some(cidr.to_owned()), Some(gateway.to_owned()));
-        let mut faults = Vec::new();
-        network::faults(&network, &mut faults);
-        assert_eq!(faults.len(), count, "{cidr} {gateway}: {faults:?}");
+        let mut problems = Vec::new();
+        network::validate(&network, &mut problems);
+        assert_eq!(problems.len(), count, "{cidr} {gateway}: {problems:?}");
     }
 }
 
 #[test]
-fn a_disk_is_meant_by_its_whole_name_or_one_property_that_identifies_it() {
+fn only_complete_kernel_names_of_whole_disks_are_accepted() {
     for name in ["sda", "sdaa", "vdb", "nvme0n1", "mmcblk0"] {
         assert!(is_disk(name), "{name}");
     }
@@ -88,7 +89,7 @@ fn a_disk_is_meant_by_its_whole_name_or_one_property_that_identifies_it() {
 }
 
 #[test]
-fn whoever_names_a_disk_that_may_be_another_is_warned() {
+fn unreliable_disk_selection_causes_a_warning() {
     let found = |setup: &str| {
         let mut draft =
             Draft::read(&format!("[disk-setup]\nfilesystem = \"zfs\"\nzfs.raid = \"raid0\"\n{setup}"))
@@ -97,10 +98,10 @@ fn whoever_names_a_disk_that_may_be_another_is_warned() {
             draft.set("global", key, "x");
         }
         draft.set("network", "source", "from-dhcp");
-        let mut faults = Vec::new();
+        let mut problems = Vec::new();
         let answer = draft.answer().unwrap();
-        disks::faults(&answer.disk_setup, None, &mut faults);
-        (faults, remark(&answer.disk_setup, None))
+        disks::validate(&answer.disk_setup, None, &mut problems);
+        (problems, selection_warning(&answer.disk_setup, None))
     };
     for setup in [
         "filter.ID_SERIAL_SHORT = \"S4XX01\"",
@@ -116,9 +117,9 @@ fn whoever_names_a_disk_that_may_be_another_is_warned() {
         "filter = {ID_MODEL = \"SSD\", ID_SERIAL = \"S1\"}",
         "filter = {ID_MODEL = \"SSD\", ID_SERIAL = \"S1\"}\nfilter-match = \"all\"",
     ] {
-        let (faults, remark) = found(setup);
+        let (problems, warning) = found(setup);
         assert!(
-            faults.is_empty() && remark.is_some_and(|remark_text| remark_text.contains("ID_SERIAL_SHORT=")),
+            problems.is_empty() && warning.is_some_and(|text| text.contains("ID_SERIAL_SHORT=")),
             "{setup}"
         );
     }
@@ -135,7 +136,7 @@ fn whoever_names_a_disk_that_may_be_another_is_warned() {
 }
 
 #[test]
-fn a_hash_is_distinguished_from_a_password() {
+fn password_hash_is_distinguished_from_a_password() {
     let long = "a".repeat(86);
     for good in [
         format!("$6$salt${long}"),

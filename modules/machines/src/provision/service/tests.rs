@@ -1,14 +1,15 @@
-//! The service is asked as the installer of Proxmox VE 9.2 asks, and as others may.
+//! Tests the service with the requests of the Proxmox VE 9.2 installer, and with requests that other clients might
+//! send.
 
 use fake::Fake;
 
 use super::*;
-use crate::provision::order::Limits;
+use crate::provision::job::Timeouts;
 
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 const TOKEN: &str = "provision:secret";
 
-/// A host with two armed nodes.
+/// Returns a host with two armed nodes.
 fn host() -> Fake {
     let fake = Fake::standalone("deploy1", "10.10.1.10");
     for number in [1, 2] {
@@ -18,18 +19,18 @@ fn host() -> Fake {
 }
 
 fn arm(fake: &Fake, number: u8) {
-    let order = Order {
+    let job = InstallJob {
         version: 1,
         name: format!("node{number}"),
         address: format!("10.10.1.2{number}"),
         mac: Some(format!("52:54:00:12:00:0{number}")),
         answer: Some(format!("answer {number}").into()),
         token: Some(format!("token{number}").into()),
-        limits: Limits { start: 60, install: 60, boot: 60 },
-        armed: order::now(&fake.node()),
-        ..Order::default()
+        limits: Timeouts { start: 60, install: 60, boot: 60 },
+        armed: job::now(&fake.node()),
+        ..InstallJob::default()
     };
-    order.save(&fake.node()).unwrap();
+    job.save(&fake.node()).unwrap();
 }
 
 fn call(method: &str, path: &str, body: &str) -> HttpRequest {
@@ -43,14 +44,14 @@ fn call(method: &str, path: &str, body: &str) -> HttpRequest {
     }
 }
 
-fn ask(fake: &Fake, call: &HttpRequest) -> (u16, String) {
+fn send(fake: &Fake, call: &HttpRequest) -> (u16, String) {
     let medium = Some("http://10.10.1.10/pve/auto.iso".to_owned());
-    let response = answer(&fake.node(), &Terms { medium, token: Some(TOKEN.into()) }, call);
+    let response = handle_request(&fake.node(), &ServiceConfig { medium, token: Some(TOKEN.into()) }, call);
     (response.status, response.body.expose_secret().to_owned())
 }
 
-/// What `proxmox-fetch-answer` sends.
-fn question(mac: &str) -> HttpRequest {
+/// Returns the request that `proxmox-fetch-answer` sends.
+fn answer_request(mac: &str) -> HttpRequest {
     let body = json!({
         "$schema": {"version": "1.0"},
         "product": {"fullname": "Proxmox VE", "product": "pve", "enable_btrfs": true},
@@ -71,263 +72,263 @@ fn report(token: &str) -> HttpRequest {
 }
 
 fn phases(fake: &Fake) -> String {
-    ask(fake, &HttpRequest { is_tls: false, ..call("GET", "/api/status", "") }).1
+    send(fake, &HttpRequest { is_tls: false, ..call("GET", "/api/status", "") }).1
 }
 
 #[test]
-fn each_machine_gets_its_own_answer_once() {
+fn each_machine_receives_its_own_answer_file_once() {
     let fake = host();
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:02")), (200, "answer 2".to_owned()));
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:02")).0, 403);
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:07")).0, 404);
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:02")), (200, "answer 2".to_owned()));
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:02")).0, 403);
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:07")).0, 404);
     assert_eq!(
         phases(&fake),
         "{\"nodes\":[{\"name\":\"node1\",\"status\":\"waiting\"},{\"name\":\"node2\",\"status\":\"installing\"}]}\n"
     );
     assert!(!fake.machine().read("/var/lib/sddc-pve/provision/nodes/node2.json").contains("answer 2"));
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:01")), (200, "answer 1".to_owned()));
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:01")), (200, "answer 1".to_owned()));
 }
 
 #[test]
-fn who_has_not_the_mediums_token_or_asks_otherwise_gets_nothing() {
+fn requests_with_a_wrong_token_or_format_are_rejected() {
     let fake = host();
-    let asked = question("52:54:00:12:00:01");
+    let valid_request = answer_request("52:54:00:12:00:01");
     for bearer in [None, Some("provision:secre".into()), Some("".into())] {
-        let (status, text) = ask(&fake, &HttpRequest { bearer, ..question("52:54:00:12:00:01") });
+        let (status, text) = send(&fake, &HttpRequest { bearer, ..answer_request("52:54:00:12:00:01") });
         assert!(status == 401 && text.contains("pve_install_token"), "{text}");
     }
-    assert_eq!(ask(&fake, &HttpRequest { is_tls: false, ..question("52:54:00:12:00:01") }).0, 403);
-    assert_eq!(ask(&fake, &HttpRequest { method: "GET".into(), ..question("52:54:00:12:00:01") }).0, 405);
+    assert_eq!(send(&fake, &HttpRequest { is_tls: false, ..answer_request("52:54:00:12:00:01") }).0, 403);
+    assert_eq!(send(&fake, &HttpRequest { method: "GET".into(), ..answer_request("52:54:00:12:00:01") }).0, 405);
     for body in
         ["", "{", "[]", "7", "{\"network_interfaces\": [{\"mac\": \"x\"}]}", "{\"network_interfaces\": 1}"]
     {
-        assert_eq!(ask(&fake, &call("POST", "/answer", body)).0, 400, "{body}");
+        assert_eq!(send(&fake, &call("POST", "/answer", body)).0, 400, "{body}");
     }
-    assert_eq!(ask(&fake, &call("GET", "/../../etc/shadow", "")).0, 404);
-    assert_eq!(ask(&fake, &asked).0, 200);
+    assert_eq!(send(&fake, &call("GET", "/../../etc/shadow", "")).0, 404);
+    assert_eq!(send(&fake, &valid_request).0, 200);
 }
 
 #[test]
-fn the_report_brings_host_keys_and_the_node_is_ready_when_its_api_answers() {
+fn report_stores_host_keys_and_node_is_ready_once_its_api_responds() {
     let fake = host();
-    assert_eq!(ask(&fake, &report("token1")).0, 409);
-    ask(&fake, &question("52:54:00:12:00:01"));
-    assert_eq!(ask(&fake, &report("token2")).0, 403);
-    assert_eq!(ask(&fake, &call("POST", "/installed/node1", "{\"token\": \"token1\"}")).0, 400);
-    assert_eq!(ask(&fake, &report("token1")).0, 200);
-    assert_eq!(ask(&fake, &report("token1")).0, 403);
-    look_for_nodes(&fake.node()).unwrap();
+    assert_eq!(send(&fake, &report("token1")).0, 409);
+    send(&fake, &answer_request("52:54:00:12:00:01"));
+    assert_eq!(send(&fake, &report("token2")).0, 403);
+    assert_eq!(send(&fake, &call("POST", "/installed/node1", "{\"token\": \"token1\"}")).0, 400);
+    assert_eq!(send(&fake, &report("token1")).0, 200);
+    assert_eq!(send(&fake, &report("token1")).0, 403);
+    probe_installed_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("\"installing\""));
     fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
-    look_for_nodes(&fake.node()).unwrap();
+    probe_installed_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
-    let orders = order::all(&fake.node()).unwrap();
-    assert_eq!(orders[0].host_keys, [KEY]);
+    let jobs = job::all(&fake.node()).unwrap();
+    assert_eq!(jobs[0].host_keys, [KEY]);
 }
 
 #[test]
-fn an_installer_without_tokens_reports_by_the_address_that_it_was_given() {
+fn installer_without_token_support_reports_with_the_token_in_the_url() {
     let fake = host();
-    ask(&fake, &question("52:54:00:12:00:01"));
+    send(&fake, &answer_request("52:54:00:12:00:01"));
     let anonymous = report("");
-    assert_eq!(ask(&fake, &HttpRequest { path: "/installed/node1/token1".into(), ..anonymous }).0, 200);
+    assert_eq!(send(&fake, &HttpRequest { path: "/installed/node1/token1".into(), ..anonymous }).0, 200);
 }
 
 #[test]
-fn a_machine_boots_the_installer_while_it_is_armed_and_its_disk_ever_after() {
+fn machine_boots_the_installer_while_armed_and_its_disk_afterwards() {
     let fake = host();
-    let boot = |mac: &str| ask(&fake, &call("GET", &format!("/boot/{mac}"), "")).1;
+    let boot = |mac: &str| send(&fake, &call("GET", &format!("/boot/{mac}"), "")).1;
     let script = boot("52-54-00-12-00-01");
     assert!(
         script.starts_with("#!ipxe\n") && script.contains("kernel http://10.10.1.10/pve/vmlinuz "),
         "{script}"
     );
     assert!(script.contains("initrd http://10.10.1.10/pve/auto.iso proxmox.iso\nboot\n"), "{script}");
-    ask(&fake, &question("52:54:00:12:00:01"));
+    send(&fake, &answer_request("52:54:00:12:00:01"));
     for mac in ["52:54:00:12:00:01", "52%3a54%3a00%3a12%3a00%3a07"] {
         assert!(boot(mac).contains("sanboot"), "{mac}");
     }
-    assert_eq!(ask(&fake, &call("GET", "/boot/x", "")).0, 400);
+    assert_eq!(send(&fake, &call("GET", "/boot/x", "")).0, 400);
 }
 
 #[test]
-fn who_does_not_come_in_time_has_failed_and_says_what_was_seen_last() {
+fn job_fails_after_its_timeout_and_reports_the_last_event() {
     let fake = host();
-    ask(&fake, &question("52:54:00:12:00:02"));
+    send(&fake, &answer_request("52:54:00:12:00:02"));
     fake.machine().clock += Duration::from_secs(61);
     assert_eq!(phases(&fake).matches("\"failed\"").count(), 2);
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:01")).0, 403);
-    let now = order::now(&fake.node());
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:01")).0, 403);
+    let now = job::now(&fake.node());
     let lines: Vec<String> =
-        order::all(&fake.node()).unwrap().iter().map(|order| order.detail(now)).collect();
-    assert!(lines[0].starts_with("its machine has not asked for its answer within 1 min"), "{lines:?}");
+        job::all(&fake.node()).unwrap().iter().map(|job| job.detail(now)).collect();
+    assert!(lines[0].starts_with("the machine has not requested its answer file within 1 min"), "{lines:?}");
     assert!(
-        lines[1].contains("not reported that it is installed within 1 min; last seen: 10.10.1.99 took"),
+        lines[1].contains("not reported a finished installation within 1 min; last event: 10.10.1.99 fetched"),
         "{lines:?}"
     );
     arm(&fake, 1);
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:01")).0, 200);
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:01")).0, 200);
 }
 
 #[test]
-fn a_machine_that_asks_again_has_broken_off_unless_it_reports_after_all() {
+fn repeated_request_fails_the_job_unless_a_report_still_arrives() {
     let fake = host();
-    ask(&fake, &question("52:54:00:12:00:01"));
+    send(&fake, &answer_request("52:54:00:12:00:01"));
     fake.machine().clock += Duration::from_secs(5);
-    assert_eq!(ask(&fake, &HttpRequest { bearer: None, ..question("52:54:00:12:00:01") }).0, 403);
-    assert!(phases(&fake).contains("\"installing\""), "who shows no token says nothing");
-    assert_eq!(ask(&fake, &question("52:54:00:12:00:01")).0, 403);
+    assert_eq!(send(&fake, &HttpRequest { bearer: None, ..answer_request("52:54:00:12:00:01") }).0, 403);
+    assert!(phases(&fake).contains("\"installing\""), "a request without a token must not affect the job");
+    assert_eq!(send(&fake, &answer_request("52:54:00:12:00:01")).0, 403);
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"failed\"}"), "{}", phases(&fake));
-    assert_eq!(ask(&fake, &report("token1")).0, 200);
+    assert_eq!(send(&fake, &report("token1")).0, 200);
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"installing\"}"), "{}", phases(&fake));
-    // It boots longer than it was given.
+    // The node exceeds its boot timeout.
     fake.machine().clock += Duration::from_secs(61);
     fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
-    look_for_nodes(&fake.node()).unwrap();
+    probe_installed_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
 }
 
-/// One armed node whose medium lies on a web server; `10.10.1.99` has the card with this MAC address.
-fn with_open_medium(serial: Option<&str>, card: &str) -> Fake {
+/// Returns a host with one armed node whose medium is on a web server. The ARP table maps `10.10.1.99` to `sender_mac`.
+fn with_open_medium(serial: Option<&str>, sender_mac: &str) -> Fake {
     let fake = Fake::standalone("deploy1", "10.10.1.10");
     arm(&fake, 1);
-    let mut order = order::all(&fake.node()).unwrap().remove(0);
-    (order.is_open, order.serial) = (true, serial.map(str::to_owned));
-    order.save(&fake.node()).unwrap();
+    let mut job = job::all(&fake.node()).unwrap().remove(0);
+    (job.is_open, job.serial) = (true, serial.map(str::to_owned));
+    job.save(&fake.node()).unwrap();
     let table = "IP address       HW type     Flags       HW address            Mask     Device\n";
     fake.write(
         "/proc/net/arp",
-        format!("{table}10.10.1.99       0x1         0x2         {card}     *        eth0\n"),
+        format!("{table}10.10.1.99       0x1         0x2         {sender_mac}     *        eth0\n"),
     );
     fake
 }
 
-fn order_of(fake: &Fake, change: impl FnOnce(&mut Order, u64)) {
-    let mut order = order::all(&fake.node()).unwrap().remove(0);
-    change(&mut order, order::now(&fake.node()));
-    order.save(&fake.node()).unwrap();
+fn update_job(fake: &Fake, change: impl FnOnce(&mut InstallJob, u64)) {
+    let mut job = job::all(&fake.node()).unwrap().remove(0);
+    change(&mut job, job::now(&fake.node()));
+    job.save(&fake.node()).unwrap();
 }
 
-fn with_serial(number: &str) -> HttpRequest {
+fn request_with_serial(number: &str) -> HttpRequest {
     let body =
         json!({"dmi": {"system": {"serial": number}}, "network_interfaces": [{"mac": "52:54:00:12:00:01"}]});
     call("POST", "/answer", &body.to_string())
 }
 
 #[test]
-fn who_has_the_medium_and_a_mac_address_is_not_the_machine() {
+fn token_and_claimed_mac_are_not_enough_if_others_can_read_the_medium() {
     let stranger = with_open_medium(None, "52:54:00:99:00:01");
-    let (status, body) = ask(&stranger, &question("52:54:00:12:00:01"));
+    let (status, body) = send(&stranger, &answer_request("52:54:00:12:00:01"));
     assert!(status == 403 && body.contains("pve_install_serial") && !body.contains("answer 1\n"), "{body}");
     assert!(phases(&stranger).contains("waiting"));
-    // Whoever waits is informed, and still is when the machine was seen again.
-    order_of(&stranger, |order, now| order.note(now, "it starts"));
+    // The refusal is shown in the job's details, even after a later event.
+    update_job(&stranger, |job, now| job.record_event(now, "it starts"));
     let mut text = String::new();
-    order_of(&stranger, |order, now| text = order.detail(now));
-    let refused = "10.10.1.99 was refused, since others can read the medium, and it asked from the card 52:54:00:99:00:01, not from \
-                   52:54:00:12:00:01: if it is the machine, set pve_install_serial";
-    assert!(text.contains(refused) && text.contains("last seen: it starts"), "{text}");
+    update_job(&stranger, |job, now| text = job.detail(now));
+    let refused = "10.10.1.99 was refused because others can read the installation medium and the request came from the NIC \
+         52:54:00:99:00:01, not from 52:54:00:12:00:01: if this is the right machine, set pve_install_serial";
+    assert!(text.contains(refused) && text.contains("last event: it starts"), "{text}");
     let routed = with_open_medium(None, "52:54:00:12:00:01");
     routed.write("/proc/net/arp", "");
-    assert_eq!(ask(&routed, &question("52:54:00:12:00:01")).0, 403);
+    assert_eq!(send(&routed, &answer_request("52:54:00:12:00:01")).0, 403);
     assert_eq!(
-        ask(&with_open_medium(None, "52:54:00:12:00:01"), &question("52:54:00:12:00:01")),
+        send(&with_open_medium(None, "52:54:00:12:00:01"), &answer_request("52:54:00:12:00:01")),
         (200, "answer 1".to_owned())
     );
-    // Firmware reports a UUID to the whole network.
+    // A UUID is not sufficient, because firmware broadcasts it to the whole network.
     let uuid = "4c4c4544-0042-3010-8054-b7c04f4e4d32";
-    assert_eq!(ask(&with_open_medium(Some(uuid), "52:54:00:99:00:01"), &with_serial(uuid)).0, 403);
-    assert_eq!(ask(&with_open_medium(Some("abc123"), "52:54:00:99:00:01"), &with_serial("ABC123")).0, 200);
+    assert_eq!(send(&with_open_medium(Some(uuid), "52:54:00:99:00:01"), &request_with_serial(uuid)).0, 403);
+    assert_eq!(send(&with_open_medium(Some("abc123"), "52:54:00:99:00:01"), &request_with_serial("ABC123")).0, 200);
 }
 
 #[test]
-fn a_serial_number_is_not_found_by_trying() {
+fn serial_number_cannot_be_guessed() {
     let fake = with_open_medium(Some("abc123"), "52:54:00:99:00:01");
-    let anonymous = HttpRequest { bearer: None, ..with_serial("x1") };
-    (0..30).for_each(|_| assert_eq!(ask(&fake, &anonymous).0, 404));
-    for number in 0..MOST_MISSES {
+    let anonymous = HttpRequest { bearer: None, ..request_with_serial("x1") };
+    (0..30).for_each(|_| assert_eq!(send(&fake, &anonymous).0, 404));
+    for number in 0..MAX_WRONG_SERIALS {
         assert!(phases(&fake).contains("waiting"));
-        assert_eq!(ask(&fake, &with_serial(&format!("x{number}"))).0, 404);
+        assert_eq!(send(&fake, &request_with_serial(&format!("x{number}"))).0, 404);
     }
     assert!(phases(&fake).contains("failed"));
-    assert_eq!(ask(&fake, &with_serial("ABC123")).0, 403);
+    assert_eq!(send(&fake, &request_with_serial("ABC123")).0, 403);
 }
 
 #[test]
-fn an_answer_that_nobody_fetched_in_time_is_dropped() {
+fn answer_file_that_is_not_fetched_in_time_is_deleted() {
     let fake = host();
     let kept = || fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json").contains("answer 1");
-    order::drop_expired(&fake.node()).unwrap();
+    job::drop_expired(&fake.node()).unwrap();
     assert!(kept());
     fake.machine().clock += Duration::from_secs(61);
-    order::drop_expired(&fake.node()).unwrap();
+    job::drop_expired(&fake.node()).unwrap();
     assert!(!kept());
 }
 
 #[test]
-fn a_machine_that_boots_the_medium_again_is_distinguished() {
+fn installed_machine_that_boots_the_medium_again_is_recognised() {
     let fake = host();
-    ask(&fake, &question("52:54:00:12:00:01"));
-    assert_eq!(ask(&fake, &report("token1")).0, 200);
-    let (status, body) = ask(&fake, &question("52:54:00:12:00:01"));
+    send(&fake, &answer_request("52:54:00:12:00:01"));
+    assert_eq!(send(&fake, &report("token1")).0, 200);
+    let (status, body) = send(&fake, &answer_request("52:54:00:12:00:01"));
     assert!(
-        status == 403 && body.contains("node1 is installed") && body.contains("take the medium out"),
+        status == 403 && body.contains("node1 is already installed") && body.contains("remove the installation medium"),
         "{body}"
     );
     assert!(!body.contains("pve_reinstall"), "{body}");
-    let now = order::now(&fake.node());
-    let detail = order::all(&fake.node()).unwrap().remove(0).detail(now);
-    assert!(detail.contains("boots the installer's medium again: take the medium out"), "{detail}");
-    // Once the medium is out, the node comes up.
+    let now = job::now(&fake.node());
+    let detail = job::all(&fake.node()).unwrap().remove(0).detail(now);
+    assert!(detail.contains("booted the installation medium again: remove the installation medium"), "{detail}");
+    // Once the medium is removed, the node comes up.
     fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
-    look_for_nodes(&fake.node()).unwrap();
+    probe_installed_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
 }
 
 #[test]
-fn what_broke_off_is_not_reported_to_have_had_no_time() {
+fn cancelled_job_is_not_reported_as_timing_out_after_zero_minutes() {
     let fake = host();
-    ask(&fake, &question("52:54:00:12:00:01"));
-    ask(&fake, &question("52:54:00:12:00:01"));
-    order::disarm(&fake.node(), "node2").unwrap();
-    for order in order::all(&fake.node()).unwrap() {
-        let detail = order.detail(order::now(&fake.node()));
+    send(&fake, &answer_request("52:54:00:12:00:01"));
+    send(&fake, &answer_request("52:54:00:12:00:01"));
+    job::disarm(&fake.node(), "node2").unwrap();
+    for job in job::all(&fake.node()).unwrap() {
+        let detail = job.detail(job::now(&fake.node()));
         assert!(!detail.contains("0 min"), "{detail}");
     }
 }
 
 #[test]
-fn a_machine_keeps_no_other_address_than_the_inventory_has() {
+fn dhcp_address_must_match_the_inventory() {
     let fake = host();
-    order_of(&fake, |order, _| order.is_by_dhcp = true);
-    let (status, body) = ask(&fake, &question("52:54:00:12:00:01"));
+    update_job(&fake, |job, _| job.is_by_dhcp = true);
+    let (status, body) = send(&fake, &answer_request("52:54:00:12:00:01"));
     assert!(
-        status == 403 && body.contains("DHCP gave its machine 10.10.1.99, and the inventory has 10.10.1.21"),
+        status == 403 && body.contains("DHCP assigned 10.10.1.99 to the machine, but the inventory has 10.10.1.21"),
         "{body}"
     );
-    let own = HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..question("52:54:00:12:00:01") };
-    assert_eq!(ask(&fake, &own), (200, "answer 1".to_owned()));
+    let own = HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..answer_request("52:54:00:12:00:01") };
+    assert_eq!(send(&fake, &own), (200, "answer 1".to_owned()));
 }
 
 #[test]
-fn the_machine_of_another_node_is_not_wiped_whatever_number_its_board_shows() {
+fn machine_of_another_node_is_not_wiped_even_if_its_serial_number_matches() {
     let fake = host();
-    order_of(&fake, |order, _| {
-        (order.mac, order.serial) = (None, Some("abc123".to_owned()));
-        order.others = vec!["52:54:00:12:00:02".to_owned()];
+    update_job(&fake, |job, _| {
+        (job.mac, job.serial) = (None, Some("abc123".to_owned()));
+        job.others = vec!["52:54:00:12:00:02".to_owned()];
     });
     let body = |mac: &str| {
         json!({"dmi": {"system": {"serial": "ABC123"}}, "network_interfaces": [{"mac": mac}]}).to_string()
     };
-    order::disarm(&fake.node(), "node2").unwrap();
-    assert_ne!(ask(&fake, &call("POST", "/answer", &body("52:54:00:12:00:02"))).0, 200);
-    assert_eq!(ask(&fake, &call("POST", "/answer", &body("52:54:00:12:00:09"))).0, 200);
+    job::disarm(&fake.node(), "node2").unwrap();
+    assert_ne!(send(&fake, &call("POST", "/answer", &body("52:54:00:12:00:02"))).0, 200);
+    assert_eq!(send(&fake, &call("POST", "/answer", &body("52:54:00:12:00:09"))).0, 200);
 }
 
 #[test]
-fn an_outdated_medium_is_noted_where_somebody_waits() {
+fn outdated_medium_is_reported_in_the_job_details() {
     let fake = with_open_medium(None, "52:54:00:12:00:01");
-    note_distrust(&fake.node(), "10.10.1.99".parse().unwrap()).unwrap();
-    let detail = order::all(&fake.node()).unwrap().remove(0).detail(order::now(&fake.node()));
+    record_certificate_rejection(&fake.node(), "10.10.1.99".parse().unwrap()).unwrap();
+    let detail = job::all(&fake.node()).unwrap().remove(0).detail(job::now(&fake.node()));
     assert!(detail.contains("prepare it again"), "{detail}");
 }

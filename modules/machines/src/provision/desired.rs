@@ -1,4 +1,4 @@
-//! A node as the inventory wants it installed, and the answer that follows from it.
+//! The desired installation of a node according to the inventory, and the answer file that is generated from it.
 
 use std::net::IpAddr;
 
@@ -11,163 +11,170 @@ use serde::Deserialize;
 use serde_json::Value;
 use toml::Table;
 
-use super::disks::{Choice, choose};
+use super::disks::{Selection, choose};
 use super::draft::Draft;
-use super::places::Places;
-use super::unit::random;
+use super::locales::Locales;
+use super::unit::random_string;
 use super::{check, machine};
 
-/// A node of the inventory. What is about its installation is needed of those only that are to be installed.
+/// A node from the inventory. The installation settings are only required for nodes that are to be installed.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Wanted {
-    /// Node name.
+pub struct DesiredNode {
+    /// Name of the node.
     pub name: String,
-    /// Its name in the inventory.
+    /// Inventory host name.
     pub host: Option<String>,
-    /// The address that it has, or gets.
+    /// IP address that the node has or will receive.
     pub address: String,
-    /// What was found on it, if somebody could look.
+    /// Facts of the node, if it could be inspected.
     pub info: Option<Box<NodeFacts>>,
-    /// The same of Ceph.
+    /// Ceph facts of the node, if it could be inspected.
     pub ceph: Option<CephFacts>,
-    /// MAC address of the card that its address goes on.
+    /// MAC address of the NIC that receives the node's address.
     pub mac: Option<String>,
-    /// Serial number or UUID of its machine.
+    /// Serial number or UUID of the machine.
     pub serial: Option<String>,
-    /// Name of the card, where its MAC address is not known.
+    /// Name of the NIC, used if its MAC address is not known.
     pub interface: Option<String>,
-    /// Network of its address.
+    /// Network that contains the node's address.
     pub network: Option<String>,
-    /// Its gateway.
+    /// Default gateway.
     pub gateway: Option<String>,
-    /// Its name server.
+    /// DNS server.
     pub dns: Option<String>,
-    /// Its domain, where its name in the inventory has none.
+    /// Domain, for an inventory host name that has none.
     pub domain: Option<String>,
-    /// Names of disks, or a property that identifies them.
+    /// The installation disks, by name or by an identifying udev property.
     pub disks: Value,
-    /// Text of an answer file, which the other fields go before.
+    /// Contents of an answer file. The other fields take precedence over it.
     pub answer: Option<SecretString>,
-    /// File system of the disks.
+    /// File system for the installation disks.
     pub filesystem: Option<String>,
     /// RAID level.
     pub raid: Option<String>,
     /// Keyboard layout.
     pub keyboard: Option<String>,
-    /// Country.
+    /// Country code.
     pub country: Option<String>,
     /// Time zone.
     pub timezone: Option<String>,
-    /// Who gets root's mail.
+    /// Email address that receives root's mail.
     pub mail: Option<String>,
-    /// Who may log in as root.
+    /// Public SSH keys that may log in as root.
     pub ssh_keys: Vec<String>,
-    /// Hash of root's password.
+    /// Hash of the root password.
     pub password_hash: Option<SecretString>,
-    /// Root's password, by which one logs in who has no key.
+    /// Root password, for logging in without an SSH key.
     pub password: Option<SecretString>,
 }
 
-/// An answer that would work.
-pub struct Made {
-    /// Its text.
+/// A complete, validated answer file.
+pub struct AnswerFile {
+    /// Contents of the file.
     pub text: SecretString,
-    /// Whether its machine keeps the address that DHCP gives it.
+    /// Whether the machine keeps the address that it gets from DHCP.
     pub is_by_dhcp: bool,
-    /// What of the answer file is done otherwise.
-    pub remarks: Vec<String>,
+    /// Warnings about the file, such as settings that are overridden.
+    pub warnings: Vec<String>,
 }
 
-/// Where a machine reports that it is installed.
+/// Where and how a machine reports that its installation has finished.
 #[derive(Clone, Debug)]
-pub struct Report {
-    /// Address and port of the service, as a URL has them.
+pub struct ReportTarget {
+    /// Host and port of the service, in URL notation.
     pub server: String,
-    /// Its certificate.
+    /// Fingerprint of the service's certificate.
     pub fingerprint: Fingerprint,
-    /// What the report must show.
+    /// Token that the report must contain.
     pub token: SecretString,
-    /// Whether the installer knows tokens: from 9.2 on. Else the token is part of the address.
-    pub is_token_known: bool,
-    /// Whether others than the machine could get the answer. It has no password then that anybody has.
+    /// Whether the installer supports tokens, which it does from 9.2. Otherwise the token is part of the URL.
+    pub supports_token: bool,
+    /// Whether someone other than the machine could obtain the answer file. If so, the file contains no usable
+    /// password.
     pub is_open: bool,
 }
 
-/// Begins the hash that stands for no password. The role `provision` looks for it, and sets the real one over the first connection.
-const NO_PASSWORD: &str = "$6$sddc.pve$";
+/// Prefix of the placeholder hash that matches no password. The `provision` role looks for it and sets the real
+/// password over the first connection.
+const NO_PASSWORD_PREFIX: &str = "$6$sddc.pve$";
 
-impl Wanted {
-    /// Its answer, or everything that prevents it.
-    pub fn answer(&self, report: &Report, places: &Places) -> Result<Made, Vec<String>> {
+impl DesiredNode {
+    /// Builds the node's answer file, or returns every problem that prevents this.
+    pub fn answer(&self, report: &ReportTarget, locales: &Locales) -> Result<AnswerFile, Vec<String>> {
         let read = self.answer.as_ref().map(|text| Draft::read(text.expose_secret())).transpose();
-        let mut draft = read.map_err(|fault| vec![fault])?.unwrap_or_default();
-        let mut faults: Vec<String> = self.machine_fault().into_iter().collect();
+        let mut draft = read.map_err(|problem| vec![problem])?.unwrap_or_default();
+        let mut problems: Vec<String> = self.identity_problem().into_iter().collect();
         self.fill_global(&mut draft);
-        if let Err(fault) = self.fill_network(&mut draft) {
-            faults.push(fault);
-            // What else is wrong with it would only follow from that.
+        if let Err(problem) = self.fill_network(&mut draft) {
+            problems.push(problem);
+            // Fall back to DHCP, because any further network errors would only be consequences of this one.
             draft.set("network", "source", "from-dhcp");
         }
-        let disks = self.fill_disks(&mut draft).map_err(|fault| faults.push(fault)).ok();
-        let mut remarks = Vec::new();
-        if draft.drop_section("post-installation-webhook") {
-            remarks.push(
-                "its post-installation-webhook is not called: the service itself takes the installer's report".to_owned(),
+        let disks = self.fill_disks(&mut draft).map_err(|problem| problems.push(problem)).ok();
+        let mut warnings = Vec::new();
+        if draft.remove_section("post-installation-webhook") {
+            warnings.push(
+                "the post-installation-webhook in the answer file is ignored, because the provisioning service \
+                 receives the installer's report".to_owned(),
             );
         }
-        self.fill_report(&mut draft, report);
-        let answer = draft.answer().map_err(|found| faults.extend(found)).ok();
+        self.fill_webhook(&mut draft, report);
+        let answer = draft.answer().map_err(|found| problems.extend(found)).ok();
         if let (Some(answer), Some(disks)) = (&answer, disks) {
-            faults.extend(check::faults(answer, disks, places));
-            remarks.extend(check::remark(&answer.disk_setup, disks));
-            faults.extend(self.login_fault(&answer.global.root_ssh_keys, report.is_open));
+            problems.extend(check::validate(answer, disks, locales));
+            warnings.extend(check::selection_warning(&answer.disk_setup, disks));
+            problems.extend(self.login_problem(&answer.global.root_ssh_keys, report.is_open));
         }
-        let Some(answer) = answer.filter(|_| faults.is_empty()) else { return Err(faults) };
+        let Some(answer) = answer.filter(|_| problems.is_empty()) else { return Err(problems) };
         if report.is_open {
-            // Nobody knows what it would be the hash of.
-            let hash = format!("{NO_PASSWORD}{}", random(86).expose_secret());
+            // The hash is random, so no password is known to match it.
+            let hash = format!("{NO_PASSWORD_PREFIX}{}", random_string(86).expose_secret());
             draft.remove("global", &["root-password"]);
             draft.set("global", "root-password-hashed", hash);
         }
-        Ok(Made { text: draft.to_toml(), is_by_dhcp: answer.network.source == "from-dhcp", remarks })
+        Ok(AnswerFile { text: draft.to_toml(), is_by_dhcp: answer.network.source == "from-dhcp", warnings })
     }
 
-    /// Whether its medium must have a script for the first boot. Asked of all nodes: a medium is prepared before any of them is armed.
+    /// Returns whether the installation medium must contain a first-boot script. This is evaluated for all nodes,
+    /// because the medium is prepared before any node is armed.
     pub fn needs_script(&self) -> bool {
         let draft = self.answer.as_ref().and_then(|text| Draft::read(text.expose_secret()).ok());
         draft.is_some_and(|draft| draft.text("first-boot", "source") == Some("from-iso"))
     }
 
-    /// Which machine it is must be known.
-    fn machine_fault(&self) -> Option<String> {
+    /// Returns a problem if the node's machine cannot be identified unambiguously.
+    fn identity_problem(&self) -> Option<String> {
         if let Some(serial) = self.serial.as_ref().filter(|serial| machine::serial(serial).is_none()) {
             return Some(format!(
-                "serial number {serial:?} is one that many machines have, and another one could be wiped: set pve_install_mac instead"
+                "serial number {serial:?} is a placeholder that many machines share, so the wrong machine could be \
+                 wiped: set pve_install_mac instead"
             ));
         }
         match &self.mac {
             Some(mac) if machine::mac(mac).is_none() => Some(format!(
-                "{mac:?} is not a MAC address: write it as in \"52:54:00:12:00:01\", in YAML with the quotes"
+                "{mac:?} is not a MAC address: use the form \"52:54:00:12:00:01\", including the quotes in YAML"
             )),
             None if self.serial.is_none() => {
-                Some("its machine is not identified: set pve_install_mac or pve_install_serial".to_owned())
+                Some("the machine cannot be identified: set pve_install_mac or pve_install_serial".to_owned())
             }
             _ => None,
         }
     }
 
-    /// Who configures the node must get in.
-    fn login_fault(&self, keys: &[String], is_open: bool) -> Option<String> {
+    /// Returns a problem if Ansible could not log in to configure the installed node.
+    fn login_problem(&self, keys: &[String], is_open: bool) -> Option<String> {
         let has_password = self.password.is_some();
         if is_open && !has_password && self.password_hash.is_none() {
             return Some(
-                "others can read the medium, so that root gets its password from the play: set pve_install_password".to_owned(),
+                "others can read the installation medium, so the playbook sets the root password after the \
+                 installation: set pve_install_password".to_owned(),
             );
         }
         (keys.is_empty() && (is_open || !has_password)).then(|| {
-            let or = if is_open { "" } else { ", or pve_install_password to the password by which you log in" };
-            format!("no ssh key is given, so nobody could log in to configure the node: set pve_install_ssh_keys{or}")
+            let alternative = if is_open { "" } else { ", or set pve_install_password to the password that you log in with" };
+            format!("no SSH key is set, so the node could not be configured after the installation: set \
+                 pve_install_ssh_keys{alternative}")
         })
     }
 
@@ -175,7 +182,7 @@ impl Wanted {
         fill(draft, "global", "keyboard", self.keyboard.as_deref(), "en-us");
         fill(draft, "global", "country", self.country.as_deref(), "us");
         fill(draft, "global", "timezone", self.timezone.as_deref(), "UTC");
-        let name = self.full_name(draft);
+        let name = self.fqdn(draft);
         draft.set("global", "fqdn", name);
         if let Some(mail) = &self.mail {
             draft.set("global", "mailto", mail.clone());
@@ -183,7 +190,7 @@ impl Wanted {
         let mut keys: Vec<String> = self.ssh_keys.iter().map(|key| key.trim().to_owned()).collect();
         let listed = draft.get("global", "root-ssh-keys").and_then(toml::Value::as_array);
         let listed = listed.into_iter().flatten().filter_map(|key| Some(key.as_str()?.trim().to_owned()));
-        // Templates that are not filled in have an empty one.
+        // A template that has not been filled in contains an empty key.
         for key in listed.filter(|key| !key.is_empty()).collect::<Vec<_>>() {
             if !keys.contains(&key) {
                 keys.push(key);
@@ -196,15 +203,16 @@ impl Wanted {
             draft.set("global", key, password.expose_secret());
         }
         if draft.get("global", "reboot-on-error").is_none() {
-            // It would boot what was there before, or install itself again.
+            // After a reboot, the machine would start its previous system or the installer again.
             draft.set("global", "reboot-on-error", false);
         }
     }
 
-    /// Where nobody says anything of its network, the installer writes down what DHCP gave it.
+    /// Fills in the network section. Without any network settings, the installer makes the DHCP configuration
+    /// permanent.
     fn fill_network(&self, draft: &mut Draft) -> Result<(), String> {
         let Ok(address) = self.address.parse::<IpAddr>() else {
-            return Err(format!("its address {:?} is not an IP address: set pve_address", self.address));
+            return Err(format!("address {:?} is not an IP address: set pve_address", self.address));
         };
         let given = [("gateway", &self.gateway), ("dns", &self.dns)];
         let is_given = self.network.is_some() || given.iter().any(|(_, value)| value.is_some());
@@ -221,8 +229,8 @@ impl Wanted {
                 draft.set("network", key, value.clone());
             }
         }
-        let card = match (&self.mac, &self.interface) {
-            // udev names each after its MAC address, too.
+        let nic_filter = match (&self.mac, &self.interface) {
+            // udev also derives a name for each NIC from its MAC address.
             (Some(mac), _) => {
                 let mac = machine::mac(mac).unwrap_or_default().replace(':', "");
                 Some(("ID_NET_NAME_MAC", format!("*{mac}")))
@@ -230,38 +238,38 @@ impl Wanted {
             (None, Some(interface)) => Some(("INTERFACE", interface.clone())),
             (None, None) => None,
         };
-        if let Some((property, pattern)) = card {
+        if let Some((property, pattern)) = nic_filter {
             draft.set("network", "filter", Table::from_iter([(property.to_owned(), pattern.into())]));
         }
         let network = self.network.as_deref().or(draft.text("network", "cidr"));
         let Some(network) = network else { return Ok(()) };
         let Ok(network) = network.parse::<IpNet>() else {
-            return Err(format!("{network:?} is not a network: write it as in \"10.10.1.0/24\""));
+            return Err(format!("{network:?} is not a network: use the form \"10.10.1.0/24\""));
         };
         if !network.contains(&address) {
-            return Err(format!("its address {address} is outside of the network {}", network.trunc()));
+            return Err(format!("address {address} is outside the network {}", network.trunc()));
         }
         draft.set("network", "cidr", format!("{address}/{}", network.prefix_len()));
         Ok(())
     }
 
-    /// How many disks are meant, if that is known.
+    /// Fills in the disk setup. Returns the number of selected disks, if known.
     fn fill_disks(&self, draft: &mut Draft) -> Result<Option<usize>, String> {
         fill(draft, "disk-setup", "filesystem", self.filesystem.as_deref(), "ext4");
         let listed = || draft.get("disk-setup", "disk-list")?.clone().try_into::<Value>().ok();
-        let wanted = if self.disks.is_null() { listed() } else { Some(self.disks.clone()) };
-        let seen = self.ceph.as_ref().map_or(&[][..], |ceph| &ceph.disks);
+        let specification = if self.disks.is_null() { listed() } else { Some(self.disks.clone()) };
+        let inspected = self.ceph.as_ref().map_or(&[][..], |ceph| &ceph.disks);
         let mut count = None;
-        if let Some(wanted) = wanted.filter(|wanted| wanted.as_array().is_none_or(|names| !names.is_empty()))
+        if let Some(specification) = specification.filter(|specification| specification.as_array().is_none_or(|names| !names.is_empty()))
         {
-            let choice = choose(&wanted, seen)?;
+            let selection = choose(&specification, inspected)?;
             draft.remove("disk-setup", &["disk-list", "filter", "filter-match"]);
-            match choice {
-                Choice::Names(names) => {
+            match selection {
+                Selection::Names(names) => {
                     count = Some(names.len());
                     draft.set("disk-setup", "disk-list", names);
                 }
-                Choice::Filter(filter, known) => {
+                Selection::Filter(filter, known) => {
                     count = known;
                     let filter = filter.into_iter().map(|(name, pattern)| (name, pattern.into()));
                     draft.set("disk-setup", "filter", Table::from_iter(filter));
@@ -269,26 +277,26 @@ impl Wanted {
             }
         }
         let system = draft.text("disk-setup", "filesystem").unwrap_or_default().to_owned();
-        let own = if system == "btrfs" { "btrfs" } else { "zfs" };
+        let options_key = if system == "btrfs" { "btrfs" } else { "zfs" };
         let mut settings =
-            draft.get("disk-setup", own).and_then(toml::Value::as_table).cloned().unwrap_or_default();
-        let is_lacking = ["zfs", "btrfs"].contains(&system.as_str()) && !settings.contains_key("raid");
-        let usual = match count {
+            draft.get("disk-setup", options_key).and_then(toml::Value::as_table).cloned().unwrap_or_default();
+        let lacks_raid = ["zfs", "btrfs"].contains(&system.as_str()) && !settings.contains_key("raid");
+        let default_raid = match count {
             Some(1) => Some("raid0"),
             Some(2) => Some("raid1"),
             _ => None,
         };
-        if let Some(raid) = self.raid.as_deref().or(usual.filter(|_| is_lacking)) {
+        if let Some(raid) = self.raid.as_deref().or(default_raid.filter(|_| lacks_raid)) {
             settings.insert("raid".to_owned(), raid.into());
-            draft.set("disk-setup", own, settings);
+            draft.set("disk-setup", options_key, settings);
         }
         Ok(count)
     }
 
-    fn fill_report(&self, draft: &mut Draft, report: &Report) {
+    fn fill_webhook(&self, draft: &mut Draft, report: &ReportTarget) {
         let section = "post-installation-webhook";
         let mut url = format!("https://{}/installed/{}", report.server, self.name);
-        match report.is_token_known {
+        match report.supports_token {
             true => draft.set(section, "auth-token", report.token.expose_secret()),
             false => url = format!("{url}/{}", report.token.expose_secret()),
         }
@@ -296,23 +304,24 @@ impl Wanted {
         draft.set(section, "cert-fingerprint", report.fingerprint.to_string());
     }
 
-    /// The inventory's name of the node goes before any other, since the cluster knows it by that.
-    fn full_name(&self, draft: &Draft) -> String {
+    /// Returns the node's FQDN. The node name from the inventory takes precedence over any other, because the cluster
+    /// knows the node by that name.
+    fn fqdn(&self, draft: &Draft) -> String {
         let host = self.host.as_deref().unwrap_or_default();
-        let of_host = host.strip_prefix(&self.name).and_then(|rest| rest.strip_prefix('.'));
-        let of_file = match draft.get("global", "fqdn") {
+        let host_domain = host.strip_prefix(&self.name).and_then(|rest| rest.strip_prefix('.'));
+        let file_domain = match draft.get("global", "fqdn") {
             Some(toml::Value::String(name)) => name.split_once('.').map(|(_, domain)| domain),
             Some(by_dhcp) => by_dhcp.get("domain").and_then(toml::Value::as_str),
             None => None,
         };
-        match self.domain.as_deref().or(of_host).or(of_file) {
+        match self.domain.as_deref().or(host_domain).or(file_domain) {
             Some(domain) => format!("{}.{domain}", self.name),
             None => self.name.clone(),
         }
     }
 }
 
-/// Puts a value in its place. Where there is none, that of the file stays, or the default comes.
+/// Sets a key to `value`. Without a value, keeps the one from the file, or sets the default if the file has none.
 fn fill(draft: &mut Draft, section: &str, key: &str, value: Option<&str>, default: &str) {
     match value.filter(|value| !value.is_empty()) {
         Some(value) => draft.set(section, key, value),

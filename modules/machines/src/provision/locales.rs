@@ -1,29 +1,30 @@
-//! Countries and time zones that the installer knows: it takes them from tzdata's `zone.tab`, and so does this.
+//! The countries and time zones that the installer accepts. Like the installer, this module reads them from tzdata's
+//! `zone.tab`.
 
 use std::collections::BTreeSet;
 
 use anyhow::Context;
 use host::Node;
 
-const TABLE: &str = "/usr/share/zoneinfo/zone.tab";
+const ZONE_TAB: &str = "/usr/share/zoneinfo/zone.tab";
 
-/// What there is in the world.
-pub struct Places {
-    /// ISO 3166, in small letters.
+/// The valid countries and time zones.
+pub struct Locales {
+    /// ISO 3166 country codes, in lower case.
     pub countries: BTreeSet<String>,
-    /// As in `Europe/Vienna`. Older names, as `Asia/Calcutta`, are not valid.
+    /// Time zone names such as `Europe/Vienna`. Obsolete names such as `Asia/Calcutta` are not valid.
     pub zones: BTreeSet<String>,
 }
 
-impl Places {
-    /// Reads the table of this machine.
+impl Locales {
+    /// Reads `zone.tab` on this host.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
-        let text = node.read(TABLE)?;
-        let text = text.with_context(|| format!("there is no {TABLE:?}: install the package tzdata"))?;
+        let text = node.read(ZONE_TAB)?;
+        let text = text.with_context(|| format!("{ZONE_TAB:?} is missing: install the tzdata package"))?;
         Ok(Self::parse(&text))
     }
 
-    /// Reads lines of country, place, zone and remarks.
+    /// Parses `zone.tab`, whose columns are country, coordinates, time zone and comments.
     pub fn parse(text: &str) -> Self {
         let (mut countries, mut zones) = (BTreeSet::new(), BTreeSet::from(["UTC".to_owned()]));
         for line in text.lines().filter(|line| !line.starts_with('#')) {

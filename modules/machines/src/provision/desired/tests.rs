@@ -1,44 +1,45 @@
-//! Answer files as people have published them (public repositories, 2024 to 2026; names and passwords are others), completed by an inventory.
+//! Tests completing published answer files with inventory settings. The files come from public repositories (2024 to
+//! 2026), with names and passwords replaced.
 
 use super::*;
 
-const PLACES: &str =
+const ZONE_TAB_SAMPLE: &str =
     "US\t+1\tAmerica/New_York\nFR\t+1\tEurope/Paris\nPL\t+1\tEurope/Warsaw\nJP\t+1\tAsia/Tokyo\n";
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA admin";
 
-fn node(file: &str) -> Wanted {
-    Wanted {
+fn node(file: &str) -> DesiredNode {
+    DesiredNode {
         name: "node1".into(),
         address: "10.10.1.21".into(),
         mac: Some("52:54:00:12:00:01".into()),
         answer: Some(file.into()),
         ssh_keys: vec![KEY.into()],
-        ..Wanted::default()
+        ..DesiredNode::default()
     }
 }
 
-fn made(node: &Wanted, is_open: bool) -> Result<(Made, toml::Table), Vec<String>> {
-    let report = Report {
+fn build_answer(node: &DesiredNode, is_open: bool) -> Result<(AnswerFile, toml::Table), Vec<String>> {
+    let report = ReportTarget {
         server: "10.10.1.10:8443".into(),
         fingerprint: Fingerprint([7; 32]),
         token: "t".into(),
-        is_token_known: true,
+        supports_token: true,
         is_open,
     };
-    let made = node.answer(&report, &Places::parse(PLACES))?;
-    let text = made.text.expose_secret().parse().unwrap();
-    Ok((made, text))
+    let generated = node.answer(&report, &Locales::parse(ZONE_TAB_SAMPLE))?;
+    let text = generated.text.expose_secret().parse().unwrap();
+    Ok((generated, text))
 }
 
 #[test]
-fn a_published_file_is_taken_as_it_is() {
+fn published_answer_file_is_accepted_without_edits() {
     let file = "[global]\nkeyboard = \"pl\"\ncountry = \"pl\"\nfqdn = \"pve.example.com\"\nmailto = \"a@example.com\"\n\
                 timezone = \"Europe/Warsaw\"\nroot_password = \"Długie hasło\"\nreboot_mode = \"power-off\"\n\
                 subscription-key = \"pve2c-0123456789\"\n[network]\nsource = \"from-dhcp\"\ninterface-name-pinning.enabled = true\n\
                 [disk-setup]\nfilesystem = \"xfs\"\nlvm.swapsize = 0\nlvm.maxvz = 0.5\ndisk_list = ['/dev/vda']\n\
                 [first-boot]\nsource = \"from-iso\"\nordering = \"fully-up\"\n[post-installation-webhook]\nurl = \"https://example.com\"\n";
-    let (made, text) = made(&node(file), false).unwrap();
-    assert!(made.is_by_dhcp && made.remarks.len() == 2, "{:?}", made.remarks);
+    let (generated, text) = build_answer(&node(file), false).unwrap();
+    assert!(generated.is_by_dhcp && generated.warnings.len() == 2, "{:?}", generated.warnings);
     let global = text["global"].as_table().unwrap();
     for (key, value) in [
         ("keyboard", "pl"),
@@ -60,19 +61,19 @@ fn a_published_file_is_taken_as_it_is() {
 }
 
 #[test]
-fn what_the_inventory_says_goes_before_the_file() {
+fn inventory_takes_precedence_over_the_answer_file() {
     let file = "[global]\nkeyboard = \"fr\"\nfqdn = {source = \"from-dhcp\", domain = \"example.com\"}\nmailto = \"a@example.com\"\n\
                 root-password = \"12345678\"\nroot-ssh-keys = [\"\"]\n[network]\nsource = \"from-answer\"\ncidr = \"10.10.1.7/16\"\n\
                 dns = \"10.10.1.1\"\ngateway = \"10.10.1.1\"\nfilter.ID_NET_NAME = \"en*\"\n[disk-setup]\nfilesystem = \"zfs\"\n\
                 disk-list = [\"sda\"]\n";
-    let wanted = Wanted {
+    let desired = DesiredNode {
         keyboard: Some("en-us".into()),
         disks: serde_json::json!(["ID_SERIAL_SHORT=S1", "ID_SERIAL_SHORT=S2"]),
         password: Some("From the vault".into()),
         ..node(file)
     };
-    let (made, text) = made(&wanted, false).unwrap();
-    assert!(!made.is_by_dhcp);
+    let (generated, text) = build_answer(&desired, false).unwrap();
+    assert!(!generated.is_by_dhcp);
     assert_eq!(text["global"]["keyboard"].as_str(), Some("en-us"));
     assert_eq!(text["global"]["root-password"].as_str(), Some("From the vault"));
     assert_eq!(text["network"]["cidr"].as_str(), Some("10.10.1.21/16"));
@@ -83,26 +84,26 @@ fn what_the_inventory_says_goes_before_the_file() {
 }
 
 #[test]
-fn what_is_left_out_is_reported_at_once_and_no_secret_with_it() {
-    let refused = |node: &Wanted, is_open: bool| made(node, is_open).err().unwrap_or_default().join("\n");
-    let bare = Wanted { answer: None, ssh_keys: Vec::new(), ..node("") };
+fn all_missing_settings_are_reported_together_without_secrets() {
+    let refused = |node: &DesiredNode, is_open: bool| build_answer(node, is_open).err().unwrap_or_default().join("\n");
+    let bare = DesiredNode { answer: None, ssh_keys: Vec::new(), ..node("") };
     let message = refused(&bare, false);
-    for word in [
+    for fragment in [
         "pve_install_domain",
         "pve_install_mail",
         "pve_install_disks",
         "pve_install_password",
         "pve_install_ssh_keys",
     ] {
-        assert!(message.contains(word), "{word}: {message}");
+        assert!(message.contains(fragment), "{fragment}: {message}");
     }
     let file = "[global]\nfqdn = \"a.example.com\"\nmailto = \"a@example.com\"\nroot-password = \"{{ Secret12 }}\"\n\
                 [disk-setup]\ndisk-list = [\"sda\"]\n";
     let message = refused(&node(file), false);
     assert!(message.contains("placeholder") && !message.contains("Secret12"), "{message}");
-    // Whoever reads the medium could read the password, too.
+    // Anyone who can read the medium could obtain the password too.
     assert!(refused(&node(&file.replace(['{', '}'], "")), true).contains("set pve_install_password"));
     let uuid =
-        Wanted { mac: None, serial: Some("03000200-0400-0500-0006-000700080009".into()), ..node(file) };
+        DesiredNode { mac: None, serial: Some("03000200-0400-0500-0006-000700080009".into()), ..node(file) };
     assert!(refused(&uuid, false).contains("set pve_install_mac instead"));
 }
