@@ -1,4 +1,5 @@
-//! From a machine to a node: the installer, Proxmox VE on Debian, and bonds, VLANs and bridges.
+//! Turns a host into a Proxmox VE node: automated installation, installation on top of Debian, and bonds, VLANs and
+//! bridges.
 
 pub mod debian;
 pub mod modules;

@@ -49,10 +49,10 @@ fn main() -> ExitCode {
         }
         [_, command] if command == trial::COMMAND => printed(trial::roll_back(&Node::real())),
         [_, command] if command == network::trial::COMMAND => {
-            printed(network::trial::undo_as_unit(&Node::real()))
+            printed(network::trial::run_rollback_unit(&Node::real()))
         }
         [_, command] if command == debian::boot::COMMAND => {
-            printed(debian::boot::undo_as_unit(&Node::real()))
+            printed(debian::boot::run_rollback_unit(&Node::real()))
         }
         [_, command, cluster] if command == address::ALIVE_COMMAND => {
             ended(address::ensure_alive(&Node::real(), cluster))

@@ -1,5 +1,6 @@
-//! The network that the machine has, as /etc/network/interfaces: Proxmox VE knows no other file, and no DHCP. What netplan,
-//! systemd-networkd, NetworkManager or a lease has set up is read from the kernel.
+//! Converts the host's current network configuration to /etc/network/interfaces, because Proxmox VE supports neither
+//! other files nor DHCP. Settings made by netplan, systemd-networkd, NetworkManager or a DHCP lease are read from the
+//! kernel.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,58 +16,59 @@ use tools::services;
 use super::record::Record;
 use crate::network::files;
 
-/// Units that manage a network, each with those that start it or wait for it.
+/// Network management services, each with the units that activate it or wait for it.
 const MANAGERS: [(&str, &[&str]); 3] = [
     ("systemd-networkd", &["systemd-networkd.socket", "systemd-networkd-wait-online.service"]),
     ("NetworkManager", &["NetworkManager-wait-online.service"]),
     ("dhcpcd", &[]),
 ];
-/// The file as it was when the machine first went back.
-pub(super) const FAILED: &str = "/etc/network/interfaces.failed-sddc-pve";
+/// A copy of the interfaces file as it was before the first rollback.
+pub(super) const FAILED_CONFIG: &str = "/etc/network/interfaces.failed-sddc-pve";
 const RESOLVER: &str = "/etc/resolv.conf";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What taking the network over means for a machine.
+/// The changes needed to move a host's network configuration into the main interfaces file.
 #[derive(Debug)]
 pub(super) struct Adoption {
-    /// The main file afterwards.
+    /// The parsed main file after the change.
     pub(super) file: Interfaces,
-    /// Its text.
+    /// The text of the main file after the change.
     pub(super) text: String,
-    /// Paths and new texts of the files that change.
-    texts: Vec<(String, String)>,
+    /// The path and new content of each file that changes.
+    changed_files: Vec<(String, String)>,
     pub(super) managers: Vec<&'static str>,
     pub(super) links: Vec<Link>,
-    plain: Interfaces,
-    /// Interfaces whose addresses no file had.
-    taken: Vec<String>,
-    /// Routes that the file can't have.
-    surplus: Vec<links::Route>,
+    kernel_state: Interfaces,
+    /// Interfaces whose addresses were not configured in any file.
+    adopted: Vec<String>,
+    /// Routes that cannot be expressed in the file.
+    unsupported_routes: Vec<links::Route>,
 }
 
 impl Adoption {
-    /// `own` is the node's address, which stays even if a router gave it.
-    pub(super) fn look(node: &Node, own: IpAddr) -> anyhow::Result<Self> {
+    /// Inspects the host's network and plans the changes. `node_address` is made static even if it was assigned by a
+    /// router.
+    pub(super) fn plan(node: &Node, node_address: IpAddr) -> anyhow::Result<Self> {
         let (links, routes) = (links::links(node)?, links::routes(node)?);
-        let (plain, surplus) = from_kernel(&links, &routes, own);
+        let (kernel_state, unsupported_routes) = from_kernel(&links, &routes, node_address);
         let (former, before) = files::read(node, FILE)?;
-        let whole = files::whole(node, &former)?;
-        let (mut file, mut texts) = (before.clone(), Vec::new());
+        let combined = files::parse_with_sourced(node, &former)?;
+        let (mut file, mut changed_files) = (before.clone(), Vec::new());
         for (path, mut sourced) in files::sourced(node, &before)? {
-            let is_ours = |name: &String| plain.all.contains_key(without_alias(name));
-            let moved: Vec<String> = sourced.all.keys().filter(|name| is_ours(name)).cloned().collect();
+            let is_adopted = |name: &String| kernel_state.all.contains_key(without_alias(name));
+            let moved: Vec<String> = sourced.all.keys().filter(|name| is_adopted(name)).cloned().collect();
             if moved.iter().any(|name| name != "lo") {
-                sourced.all.retain(|name, _| !is_ours(name));
-                file.all.extend(moved.iter().map(|name| (name.clone(), whole.all[name].clone())));
+                sourced.all.retain(|name, _| !is_adopted(name));
+                file.all.extend(moved.iter().map(|name| (name.clone(), combined.all[name].clone())));
                 let text = edit(&files::read(node, &path)?.0, &sourced, &moved)?;
-                texts.push((path, text));
+                changed_files.push((path, text));
             }
         }
-        let mut taken = Vec::new();
-        for (name, live) in &plain.all {
-            let had = file.entry(name).addresses.clone();
+        let mut adopted = Vec::new();
+        for (name, live) in &kernel_state.all {
+            let old_addresses = file.entry(name).addresses.clone();
             merge(name, file.entry(name), live, &links);
-            taken.extend((had != file.all[name].addresses).then(|| name.clone()));
+            adopted.extend((old_addresses != file.all[name].addresses).then(|| name.clone()));
         }
         let text = if node.exists(FILE) {
             edit(&former, &file, &before.differing(&file))?
@@ -77,90 +79,95 @@ impl Adoption {
             file.to_string()
         };
         if text != former {
-            // First, so that an interruption leaves an interface in two files rather than in none.
-            texts.insert(0, (FILE.to_owned(), text.clone()));
+            // The main file is written first, so that an interruption leaves an interface in two files rather than in
+            // none.
+            changed_files.insert(0, (FILE.to_owned(), text.clone()));
         }
         let units = services::query(node, &MANAGERS.map(|(unit, _)| unit), TIMEOUT)?;
         let managers =
             MANAGERS.into_iter().map(|(unit, _)| unit).filter(|unit| units[*unit].is_active()).collect();
-        Ok(Self { file, text, texts, managers, links, plain, taken, surplus })
+        Ok(Self { file, text, changed_files, managers, links, kernel_state, adopted, unsupported_routes })
     }
 
-    /// Links, routes and rules that are not taken over, and that a retired manager or a lease may have made.
-    pub(super) fn left_behind(&self, node: &Node) -> anyhow::Result<Vec<String>> {
+    /// Lists the links, routes and rules that are not adopted and may have been created by a network manager that will
+    /// be disabled, or by DHCP.
+    pub(super) fn not_adopted(&self, node: &Node) -> anyhow::Result<Vec<String>> {
         let has_manager = !self.managers.is_empty();
-        let is_left = |link: &&Link| {
-            let is_numbered = has_manager && (!link.addresses.is_empty() || is_misnamed(link));
-            is_numbered && link.kind != "bridge" && !self.file.all.contains_key(&link.name)
+        let is_omitted = |link: &&Link| {
+            let has_addressing = has_manager && (!link.addresses.is_empty() || is_misnamed(link));
+            has_addressing && link.kind != "bridge" && !self.file.all.contains_key(&link.name)
         };
-        let links = self.links.iter().filter(is_left).map(|link| link.name.clone());
-        let routes = self.surplus.iter().filter(|route| self.taken.contains(&route.link)).map(|route| {
+        let links = self.links.iter().filter(is_omitted).map(|link| link.name.clone());
+        let routes = self.unsupported_routes.iter().filter(|route| self.adopted.contains(&route.link)).map(|route| {
             let hop = route.via.map(|via| format!(" via {via}")).unwrap_or_default();
-            format!("the route to {}{hop} over {}", route.to, route.link)
+            format!("the route to {}{hop} on {}", route.to, route.link)
         });
         let is_lost =
-            |one: &links::AdvancedRouting| one.link.as_ref().map_or(has_manager, |link| self.taken.contains(link));
-        let specials = links::advanced_routing(node)?.into_iter().filter(is_lost).map(|one| one.text);
+            |special: &links::AdvancedRouting| special.link.as_ref().map_or(has_manager, |link| self.adopted.contains(link));
+        let specials = links::advanced_routing(node)?.into_iter().filter(is_lost).map(|special| special.text);
         Ok(links.chain(routes).chain(specials).collect())
     }
 
-    /// Writes the files. They say what the kernel has already, so a reboot may come at any moment.
+    /// Writes the files. They describe the kernel's current state, so a reboot is safe at any point.
     pub(super) fn write(&self, node: &Node, record: &mut Record) -> anyhow::Result<()> {
-        for path in self.texts.iter().map(|(path, _)| path.as_str()).chain([FILE]) {
+        for path in self.changed_files.iter().map(|(path, _)| path.as_str()).chain([FILE]) {
             let text = node.read(path)?.unwrap_or_default();
             record.originals.entry(path.to_owned()).or_insert(text);
         }
         let units = MANAGERS.iter().filter(|(unit, _)| self.managers.contains(unit));
-        let units = units.flat_map(|(unit, more)| {
-            more.iter().map(|one| (*one).to_owned()).chain([format!("{unit}.service")])
+        let units = units.flat_map(|(unit, related_units)| {
+            related_units.iter().map(|unit_name| (*unit_name).to_owned()).chain([format!("{unit}.service")])
         });
         record.managers = units.collect();
-        record.plain = self.plain.to_string();
+        record.plain = self.kernel_state.to_string();
         let is_leased = self.links.iter().any(|link| !link.leased.is_empty());
         if record.resolver.is_none() && (is_leased || !self.managers.is_empty()) {
-            // systemd-resolved's own stub knows no server once its manager is gone.
+            // The systemd-resolved stub resolver has no name servers once the network manager is disabled.
             record.resolver = node.read("/run/systemd/resolve/resolv.conf")?.or(node.read(RESOLVER)?);
         }
         record.save(node)?;
         node.create_public_dir("/etc/network/interfaces.d")?;
-        self.texts.iter().try_for_each(|(path, text)| node.rewrite(path, text.as_bytes()).map(drop))
+        self.changed_files.iter().try_for_each(|(path, text)| node.rewrite(path, text.as_bytes()).map(drop))
     }
 }
 
-/// From the next boot on, only ifupdown2 manages the network.
-pub(super) fn hand_over(node: &Node, record: &Record) -> anyhow::Result<()> {
-    // Proxmox's ifupdown2 stages a rewritten file when it is installed, which may lack addresses.
+/// Makes ifupdown2 the only network manager from the next boot on.
+pub(super) fn switch_to_ifupdown2(node: &Node, record: &Record) -> anyhow::Result<()> {
+    // When it is installed, the Proxmox ifupdown2 package stages a rewritten file, which may be missing addresses.
     node.remove(STAGED)?;
     services::systemctl(node, &["enable", "networking.service"], TIMEOUT)?;
-    // A manager that learns of its mask is killed for its watchdog, and takes its lease along.
-    managers(node, record, "mask")
+    // systemd is not reloaded: a running manager that is found to be masked is killed by its watchdog, and its lease is
+    // lost.
+    systemctl_managers(node, record, "mask")
 }
 
-/// The former manager gets its interfaces back. The others get nothing but what the kernel had: ifupdown and its client of DHCP are gone.
-pub(super) fn go_back(node: &Node, record: &Record) -> anyhow::Result<()> {
+/// Returns the interfaces to their previous network manager. All other interfaces get a static copy of the earlier
+/// kernel state, because ifupdown and its DHCP client are no longer installed.
+pub(super) fn roll_back(node: &Node, record: &Record) -> anyhow::Result<()> {
     node.remove(STAGED)?;
-    if !node.exists(FAILED) {
-        node.write_like(FAILED, &node.read_bytes(FILE)?.unwrap_or_default(), FILE)?;
+    if !node.exists(FAILED_CONFIG) {
+        node.write_like(FAILED_CONFIG, &node.read_bytes(FILE)?.unwrap_or_default(), FILE)?;
     }
-    // The way back must not fail for a file that it can't read.
-    let text = beside_a_manager(record).ok().flatten().unwrap_or_else(|| record.plain.clone());
+    // The rollback must not fail because a file cannot be parsed.
+    let text = rollback_file_with_manager(record).ok().flatten().unwrap_or_else(|| record.plain.clone());
     node.rewrite(FILE, text.as_bytes())?;
-    managers(node, record, "unmask")
+    systemctl_managers(node, record, "unmask")
 }
 
-/// The original file, with the fixed form of what ifupdown had in any file.
-fn beside_a_manager(record: &Record) -> anyhow::Result<Option<String>> {
+/// Returns the original main file, with a static configuration for each interface that ifupdown managed in any file.
+/// Returns `None` if no network manager was active or the original was not saved.
+fn rollback_file_with_manager(record: &Record) -> anyhow::Result<Option<String>> {
     let Some(original) = record.originals.get(FILE).filter(|_| !record.managers.is_empty()) else {
         return Ok(None);
     };
-    let (before, plain) = (Interfaces::parse(original)?, Interfaces::parse(&record.plain)?);
+    let (before, kernel_state) = (Interfaces::parse(original)?, Interfaces::parse(&record.plain)?);
     let mut after = before.clone();
     for text in record.originals.values() {
-        for (name, one) in &Interfaces::parse(text)?.all {
+        for (name, iface) in &Interfaces::parse(text)?.all {
             let name = without_alias(name);
-            let is_numbered = one.methods != [None, None] || !one.addresses.concat().is_empty();
-            let own = plain.all_lower(name).into_iter().chain([name]).filter(|_| is_numbered && name != "lo");
-            for (name, live) in own.filter_map(|name| plain.all.get_key_value(name)) {
+            let has_addressing = iface.methods != [None, None] || !iface.addresses.concat().is_empty();
+            let own = kernel_state.all_lower(name).into_iter().chain([name]).filter(|_| has_addressing && name != "lo");
+            for (name, live) in own.filter_map(|name| kernel_state.all.get_key_value(name)) {
                 after.all.retain(|own, _| without_alias(own) != name);
                 after.all.insert(name.clone(), live.clone());
             }
@@ -169,13 +176,13 @@ fn beside_a_manager(record: &Record) -> anyhow::Result<Option<String>> {
     edit(original, &after, &before.differing(&after)).map(Some)
 }
 
-fn managers(node: &Node, record: &Record, verb: &str) -> anyhow::Result<()> {
+fn systemctl_managers(node: &Node, record: &Record, verb: &str) -> anyhow::Result<()> {
     let args: Vec<&str> =
         [verb, "--no-reload"].into_iter().chain(record.managers.iter().map(String::as_str)).collect();
     if record.managers.is_empty() { Ok(()) } else { services::systemctl(node, &args, TIMEOUT) }
 }
 
-/// Makes the name servers a plain file, as Proxmox VE's interface edits it.
+/// Stores the name servers in a regular /etc/resolv.conf, because the Proxmox VE web interface edits that file.
 pub(super) fn keep_name_servers(node: &Node, record: &Record) -> anyhow::Result<()> {
     let Some(text) = &record.resolver else { return Ok(()) };
     let lines =
@@ -187,84 +194,88 @@ pub(super) fn keep_name_servers(node: &Node, record: &Record) -> anyhow::Result<
     node.write(RESOLVER, text.as_bytes(), FileMode::Public).map(drop)
 }
 
-fn is_of_machine(link: &Link) -> bool {
+fn is_host_interface(link: &Link) -> bool {
     link.is_nic() || ["bond", "vlan", "bridge"].contains(&&*link.kind) && !is_misnamed(link)
 }
 
-/// Proxmox VE takes `vlan.101` for VLAN 101 of a card called `vlan`.
+/// Returns whether a VLAN's name implies the wrong parent or ID. Proxmox VE interprets `vlan.101` as VLAN 101 on a NIC
+/// named `vlan`.
 fn is_misnamed(link: &Link) -> bool {
-    let usual = format!("{}.{}", link.parent.as_deref().unwrap_or_default(), link.details["id"]);
-    link.kind == "vlan" && vlan_parent_from_name(&link.name).is_some() && link.name != usual
+    let expected = format!("{}.{}", link.parent.as_deref().unwrap_or_default(), link.details["id"]);
+    link.kind == "vlan" && vlan_parent_from_name(&link.name).is_some() && link.name != expected
 }
 
-/// Every bond, every card, VLAN and bridge over them that has an address, and what lies below those. And the routes that are left over.
-fn from_kernel(links: &[Link], routes: &[links::Route], own: IpAddr) -> (Interfaces, Vec<links::Route>) {
+/// Builds an interfaces file from the kernel state. It contains every bond, every NIC, VLAN and bridge that has an
+/// address, and the interfaces below them. Also returns the routes that the file cannot express.
+fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) -> (Interfaces, Vec<links::Route>) {
     let mut all = Interfaces::default();
-    let of_machine = || links.iter().filter(|link| is_of_machine(link));
-    for link in of_machine() {
-        let members = of_machine().filter(|other| other.master.as_ref() == Some(&link.name));
+    let host_links = || links.iter().filter(|link| is_host_interface(link));
+    for link in host_links() {
+        let members = host_links().filter(|other| other.master.as_ref() == Some(&link.name));
         let members: Vec<&str> = members.map(|member| &*member.name).collect();
-        // Those of Docker and libvirt, and the bond that the kernel makes by itself.
+        // Skips bridges and bonds without members: those of Docker and libvirt, and the bond that the kernel creates
+        // automatically.
         if !["bridge", "bond"].contains(&&*link.kind) || !members.is_empty() {
-            let mut one = interface(link, &members.join(" "), own);
-            if usual_mac(link, &one, links).is_some_and(|usual| *usual != link.mac) {
-                one.custom_lines[0].push(format!("hwaddress {}", link.mac));
+            let mut iface = interface_from_link(link, &members.join(" "), node_address);
+            if default_mac(link, &iface, links).is_some_and(|expected| *expected != link.mac) {
+                iface.custom_lines[0].push(format!("hwaddress {}", link.mac));
             }
-            *all.entry(&link.name) = one;
+            *all.entry(&link.name) = iface;
         }
     }
-    let (mut kept, mut surplus) = (Vec::<&links::Route>::new(), Vec::new());
+    let (mut kept, mut unsupported_routes) = (Vec::<&links::Route>::new(), Vec::new());
     for route in routes {
-        let Some(one) = all.all.get_mut(&route.link) else { continue };
+        let Some(iface) = all.all.get_mut(&route.link) else { continue };
         let family = family(route.to.addr());
         let is_own_network =
-            route.via.is_none() && one.addresses[family].iter().any(|own| own.trunc() == route.to);
+            route.via.is_none() && iface.addresses[family].iter().any(|net| net.trunc() == route.to);
         let preferred = kept.iter().find(|other| other.to == route.to);
         if is_own_network
             || preferred.is_some_and(|other| (other.via, &other.link) == (route.via, &route.link))
         {
             continue;
         }
-        if one.addresses[family].is_empty() || preferred.is_some() {
-            surplus.extend((!route.is_advertised).then(|| route.clone()));
+        if iface.addresses[family].is_empty() || preferred.is_some() {
+            unsupported_routes.extend((!route.is_advertised).then(|| route.clone()));
             continue;
         }
         kept.push(route);
         match route.via.filter(|_| route.to.prefix_len() == 0) {
-            Some(gateway) => one.gateways[family] = Some(gateway),
-            None => one.routes[family].push(Route { to: route.to, via: route.via }),
+            Some(gateway) => iface.gateways[family] = Some(gateway),
+            None => iface.routes[family].push(Route { to: route.to, via: route.via }),
         }
     }
     let is_used =
-        |name: &str, one: &Interface| one.kind(name) == Kind::Bond || !one.addresses.concat().is_empty();
-    let used = all.all.iter().filter(|(name, one)| is_used(name, one));
+        |name: &str, iface: &Interface| iface.kind(name) == Kind::Bond || !iface.addresses.concat().is_empty();
+    let used = all.all.iter().filter(|(name, iface)| is_used(name, iface));
     let used = used.flat_map(|(name, _)| all.all_lower(name).into_iter().chain([name.as_str()]));
     let used: Vec<String> = used.map(str::to_owned).collect();
     all.all.retain(|name, _| used.contains(name));
     *all.entry("lo") = Interface::loopback();
-    (all, surplus)
+    (all, unsupported_routes)
 }
 
-/// The MAC address that a link gets without a line for it; a hoster's switch may let only the present one pass.
-fn usual_mac<'a>(link: &'a Link, one: &Interface, links: &'a [Link]) -> Option<&'a String> {
+/// Returns the MAC address that a link gets without a `hwaddress` line. This matters because a hosting provider's
+/// switch may accept only the current address.
+fn default_mac<'a>(link: &'a Link, iface: &Interface, links: &'a [Link]) -> Option<&'a String> {
     let find = |name: &str| links.iter().find(|other| other.name == name);
     match &*link.kind {
-        "bond" => Some(&find(one.members().first()?)?.permanent_mac),
-        "bridge" => Some(&find(one.members().first()?)?.mac),
+        "bond" => Some(&find(iface.members().first()?)?.permanent_mac),
+        "bridge" => Some(&find(iface.members().first()?)?.mac),
         "vlan" => Some(&find(link.parent.as_ref()?)?.mac),
         _ if link.master.as_deref().and_then(find).is_some_and(|master| master.kind == "bond") => None,
         _ => Some(&link.permanent_mac),
     }
 }
 
-fn interface(link: &Link, members: &str, own: IpAddr) -> Interface {
-    let mut one = Interface { is_auto: true, ..Interface::default() };
+fn interface_from_link(link: &Link, members: &str, node_address: IpAddr) -> Interface {
+    let mut iface = Interface { is_auto: true, ..Interface::default() };
     for address in &link.addresses {
-        // The kernel takes such an address from the router by itself, and follows a new prefix.
+        // The kernel autoconfigures such an address from router advertisements, and updates it when the prefix changes.
         let is_from_router =
-            address.prefix_len() == 64 && link.leased.contains(address) && address.addr() != own;
+            address.prefix_len() == 64 && link.leased.contains(address) && address.addr() != node_address;
         if !is_from_router {
-            one.addresses[family(address.addr())].push(*address);
+            iface.addresses[family(address.addr())].push(*address);
         }
     }
     let detail = |key: &str| link.details[key].as_str().map(str::to_owned);
@@ -274,7 +285,7 @@ fn interface(link: &Link, members: &str, own: IpAddr) -> Interface {
             let is_lacp = link.details["mode"] == "802.3ad";
             let has_hash = is_lacp || link.details["mode"] == "balance-xor";
             let rate = detail("ad_lacp_rate").filter(|_| is_lacp);
-            one.custom_lines[0].extend(rate.map(|rate| format!("bond-lacp-rate {rate}")));
+            iface.custom_lines[0].extend(rate.map(|rate| format!("bond-lacp-rate {rate}")));
             vec![
                 (SLAVES, Some(members.to_owned())),
                 ("bond-mode", detail("mode")),
@@ -288,18 +299,19 @@ fn interface(link: &Link, members: &str, own: IpAddr) -> Interface {
         _ => Vec::new(),
     };
     let mtu = (MTU, Some(link.mtu.to_string()).filter(|_| link.mtu != 1500));
-    one.settings.extend(settings.into_iter().chain([mtu]).filter_map(|(key, value)| Some((key, value?))));
-    one.normalise();
-    one
+    iface.settings.extend(settings.into_iter().chain([mtu]).filter_map(|(key, value)| Some((key, value?))));
+    iface.normalise();
+    iface
 }
 
-/// What the file has statically stays as it is written, where ifupdown2 makes the same of it.
+/// Merges the kernel state into a configured interface. Static settings are kept as written, provided that ifupdown2
+/// interprets them in the same way.
 fn merge(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) {
     if *written == Interface::default() {
         return written.clone_from(live);
     }
     merge_members(name, written, live, links);
-    // Without a line ifupdown2 sets 1500, also on a bridge whose port has another one.
+    // Without an `mtu` line ifupdown2 sets 1500, even on a bridge whose port has a different MTU.
     if let Some(mtu) = live.settings.get(MTU).filter(|_| written.mtu().is_none()) {
         written.settings.insert(MTU, mtu.clone());
     }
@@ -313,31 +325,32 @@ fn merge(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) 
             written.methods[family] = None;
             written.addresses[family].clone_from(&live.addresses[family]);
             written.gateways[family] = live.gateways[family];
-            let own = written.custom_routes(name);
+            let existing_routes = written.custom_routes(name);
             written.routes[family] =
-                live.routes[family].iter().copied().filter(|one| !own.contains(one)).collect();
-            // DHCP may give an MTU, too.
+                live.routes[family].iter().copied().filter(|route| !existing_routes.contains(route)).collect();
+            // DHCP may also have set the MTU.
             written.settings.extend(live.settings.get(MTU).map(|mtu| (MTU, mtu.clone())));
         }
     }
 }
 
-/// cloud-init has each card name its bond, as ifenslave allows. ifupdown2 releases every slave that the bond does not name (`addons/bond.py`).
+/// Makes a bond or bridge list all of its current members. cloud-init specifies the bond on each NIC instead, which
+/// ifenslave allows, but ifupdown2 releases every slave that the bond does not list (`addons/bond.py`).
 fn merge_members(name: &str, written: &mut Interface, live: &Interface, links: &[Link]) {
     if live.kind(name) == Kind::Nic && written.option("bond-master").is_some() {
         written.is_auto = true;
         written.settings.retain(|key, _| !key.starts_with("bond-"));
-        let is_of_bond = |line: &String| line.starts_with("bond-") || line.starts_with("bond_");
-        written.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_of_bond(line)));
+        let is_bond_option = |line: &String| line.starts_with("bond-") || line.starts_with("bond_");
+        written.custom_lines.iter_mut().for_each(|lines| lines.retain(|line| !is_bond_option(line)));
     }
     if live.members().iter().all(|member| written.members().contains(member)) {
         return;
     }
-    let is_other = |member: &&str| links.iter().any(|link| link.is_named(member) && !is_of_machine(link));
+    let is_other = |member: &&str| links.iter().any(|link| link.is_named(member) && !is_host_interface(link));
     let members = live.members().into_iter().chain(written.members().into_iter().filter(is_other));
     let members = members.collect::<Vec<_>>().join(" ");
-    let of_bond = live.settings.iter().filter(|(key, _)| key.starts_with("bond-") && **key != "bond-miimon");
-    written.settings.extend(of_bond.map(|(key, value)| (*key, value.clone())));
+    let bond_settings = live.settings.iter().filter(|(key, _)| key.starts_with("bond-") && **key != "bond-miimon");
+    written.settings.extend(bond_settings.map(|(key, value)| (*key, value.clone())));
     written.settings.insert(if live.kind(name) == Kind::Bond { SLAVES } else { PORTS }, members);
     if let Some(rate) = live.option("bond-lacp-rate").filter(|_| written.option("bond-lacp-rate").is_none()) {
         written.custom_lines[0].push(format!("bond-lacp-rate {rate}"));

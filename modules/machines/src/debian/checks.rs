@@ -1,4 +1,4 @@
-//! Whether the installation can end well on this machine. Nothing of it changes.
+//! Checks whether Proxmox VE can be installed successfully on a Debian host. The checks do not modify the host.
 
 use std::cell::OnceCell;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use tools::{nic_names, efi, grub, packages};
 
 use super::adoption::Adoption;
 use super::name::Name;
-use super::sources::Rehearsed;
+use super::sources::DryRunResult;
 use super::usage::Usage;
 use super::{Request, running_kernel, sources};
-use crate::network::{self, Wanted};
+use crate::network::{self, DesiredInterface};
 
-type Look = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
-/// All of them.
-pub const CHECKS: &[Check<Look>] = &[
+/// The checks that run before the first stage of the installation.
+pub const CHECKS: &[Check<CheckFn>] = &[
     Check::mandatory(
         "debian-release",
         "The host runs Debian 12 or 13 on amd64.",
@@ -93,7 +93,7 @@ pub const CHECKS: &[Check<Look>] = &[
         "debian-cards",
         "The name of each NIC in use can be pinned.",
         "Pin the NIC's name with a `.link` file, or check its network after the installation.",
-        card_names,
+        nic_names,
     ),
     Check::warning(
         "debian-lease",
@@ -136,86 +136,87 @@ pub const CHECKS: &[Check<Look>] = &[
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const EFI: &str = "/sys/firmware/efi";
-/// MiB for packages, for their archives, and for a kernel.
-const ROOM: [(&str, u64); 3] = [("/usr", 3072), ("/var", 1024), ("/boot", 200)];
-/// Beginnings of the names of packages that Proxmox VE has its own of.
+/// Free space required, in MiB: for the installed packages, the package archives and a kernel.
+const REQUIRED_SPACE: [(&str, u64); 3] = [("/usr", 3072), ("/var", 1024), ("/boot", 200)];
+/// Name prefixes of the packages for which Proxmox VE provides its own replacement.
 const REPLACED: [&str; 9] =
     ["ifupdown", "ifenslave", "vlan", "systemd-timesyncd", "ntp", "firmware-", "grub", "shim", "qemu-utils"];
 
-/// A machine, and what it is to become.
+/// The host to check and the requested installation.
 pub struct Subject<'a> {
     node: &'a Node,
     request: &'a Request,
-    interfaces: &'a [Wanted],
+    interfaces: &'a [DesiredInterface],
     bridge: Option<&'a str>,
     usage: &'a Usage,
-    rehearsed: OnceCell<Result<Rehearsed, String>>,
+    dry_run: OnceCell<Result<DryRunResult, String>>,
 }
 
 impl<'a> Subject<'a> {
-    /// `interfaces` and `bridge` are as [`network::inspect`] takes them afterwards.
+    /// Creates the subject. `interfaces` and `bridge` are the arguments that [`network::prepare`] will receive after
+    /// the installation.
     pub fn new(
         node: &'a Node,
         request: &'a Request,
-        interfaces: &'a [Wanted],
+        interfaces: &'a [DesiredInterface],
         bridge: Option<&'a str>,
         usage: &'a Usage,
     ) -> Self {
-        Self { node, request, interfaces, bridge, usage, rehearsed: OnceCell::new() }
+        Self { node, request, interfaces, bridge, usage, dry_run: OnceCell::new() }
     }
 
-    /// /etc/network/interfaces in the end.
+    /// Returns the content that /etc/network/interfaces will have once the installation is complete.
     pub fn network(&self) -> anyhow::Result<String> {
-        let (own, Adoption { file, text, links, .. }) = self.adoption()?;
-        let after = network::foresee(&file, self.interfaces, self.bridge, &links)?;
-        let is_lost = file.owner(own.address).is_some() && after.owner(own.address).is_none();
-        anyhow::ensure!(!is_lost, "the node would lose its address {}", own.address);
+        let (node_name, Adoption { file, text, links, .. }) = self.adoption()?;
+        let after = network::predict(&file, self.interfaces, self.bridge, &links)?;
+        let is_lost = file.owner(node_name.address).is_some() && after.owner(node_name.address).is_none();
+        anyhow::ensure!(!is_lost, "the node would lose its address {}", node_name.address);
         edit(&text, &after, &file.differing(&after))
     }
 
     fn adoption(&self) -> anyhow::Result<(Name, Adoption)> {
         let name = Name::find(self.node, self.request)?;
-        Adoption::look(self.node, name.address).map(|adoption| (name, adoption))
+        Adoption::plan(self.node, name.address).map(|adoption| (name, adoption))
     }
 
-    fn rehearsed(&self) -> &Result<Rehearsed, String> {
-        self.rehearsed
-            .get_or_init(|| sources::rehearse(self.node, self.request).map_err(|error| format!("{error:#}")))
+    fn dry_run(&self) -> &Result<DryRunResult, String> {
+        self.dry_run
+            .get_or_init(|| sources::simulate_installation(self.node, self.request).map_err(|error| format!("{error:#}")))
     }
 
     fn output(&self, program: &str, args: &[&str]) -> anyhow::Result<String> {
         Ok(self.node.run(&Cmd::new(program, args.iter().copied(), TIMEOUT))?.stdout.trim().to_owned())
     }
 
-    /// The value of a variable of the firmware; the first four bytes are its attributes.
+    /// Reads an EFI variable, omitting the first four bytes, which hold its attributes.
     fn efi_variable(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
-        let folder = format!("{EFI}/efivars");
-        let file = self.node.list(&folder)?.into_iter().find(|file| file.split('-').next() == Some(name));
-        let bytes = file.map(|file| self.node.read_bytes(&format!("{folder}/{file}"))).transpose()?.flatten();
+        let directory = format!("{EFI}/efivars");
+        let file = self.node.list(&directory)?.into_iter().find(|file| file.split('-').next() == Some(name));
+        let bytes = file.map(|file| self.node.read_bytes(&format!("{directory}/{file}"))).transpose()?.flatten();
         Ok(bytes.map(|bytes| bytes.into_iter().skip(4).collect()))
     }
 }
 
 fn release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    const HINT: &str = "install Debian 13 for amd64, or Proxmox VE by its installer";
+    const HINT: &str = "install Debian 13 for amd64, or use the Proxmox VE installer";
     let release = match sources::release(subject.node) {
         Ok(release) => release,
         Err(error) => return Finding::failed(format!("{error:#}"), HINT),
     };
     match subject.output("dpkg", &["--print-architecture"])?.as_str() {
-        "amd64" => Finding::passed(format!("Debian {} takes Proxmox VE {}", release.suite, release.pve)),
-        other => Finding::failed(format!("the machine runs Debian for {other}"), HINT),
+        "amd64" => Finding::passed(format!("Debian {} is the base for Proxmox VE {}", release.suite, release.pve)),
+        other => Finding::failed(format!("the host runs Debian for {other}"), HINT),
     }
 }
 
 fn supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match sources::release(subject.node) {
         Ok(release) if !release.is_supported => Finding::failed(
-            format!("Debian {} takes Proxmox VE {}, which gets no more updates", release.suite, release.pve),
-            "install Debian 13, or ignore this check to join a cluster of that version",
+            format!("Debian {} is the base for Proxmox VE {}, which no longer receives updates", release.suite, release.pve),
+            "install Debian 13, or ignore this check to join a cluster that runs that version",
         ),
         Ok(_) => Finding::passed(""),
-        Err(_) => Finding::skipped("the release is not known"),
+        Err(_) => Finding::skipped("the Debian release is not recognised"),
     }
 }
 
@@ -223,8 +224,8 @@ fn machine(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match subject.output("systemd-detect-virt", &["--container"])?.as_str() {
         "none" => Finding::passed(""),
         kind => Finding::failed(
-            format!("this is a container ({kind}), which can't boot a kernel"),
-            "use a physical or a virtual machine",
+            format!("the host is a container ({kind}) and cannot boot its own kernel"),
+            "use a physical or virtual machine",
         ),
     }
 }
@@ -232,29 +233,29 @@ fn machine(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn boot(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (node, kernel) = (subject.node, running_kernel(subject.node)?);
     let has = |package: &str| packages::versions(node, &[package]).map(|found| !found.is_empty());
-    // In UTF-16.
+    // The value is encoded in UTF-16.
     let loader: Vec<u8> =
         subject.efi_variable("LoaderInfo")?.unwrap_or_default().into_iter().step_by(2).collect();
     if loader.starts_with(b"systemd-boot") || grub::entry(node, &kernel)?.is_none() {
         return Finding::failed(
-            format!("the kernel {kernel} was not booted from GRUB's menu"),
-            "let the machine boot from its own disk with GRUB, and not a kernel of the hoster",
+            format!("kernel {kernel} was not booted from the GRUB menu"),
+            "boot the host from its own disk with GRUB, not with a kernel supplied by the hosting provider",
         );
     }
     if subject.efi_variable("SecureBoot")?.is_some_and(|value| value == [1]) {
         return Finding::failed(
-            "Secure Boot is on, and Debian's shim does not start Proxmox's kernel",
-            "switch it off in the firmware until Proxmox VE is installed",
+            "Secure Boot is enabled, and the Debian shim cannot start the Proxmox kernel",
+            "disable Secure Boot in the firmware until Proxmox VE is installed",
         );
     }
     if node.exists(EFI) && !has("grub-efi-amd64")? && !has("grub-cloud-amd64")? {
         return Finding::failed(
-            "the machine boots by UEFI, and no package keeps that boot loader up to date",
-            "install the package grub-efi-amd64",
+            "the host boots with UEFI, but no installed package keeps its boot loader up to date",
+            "install the grub-efi-amd64 package",
         );
     }
-    if let Some(fault) = grub::install_device_problem(node)? {
-        return Finding::failed(fault, grub::INSTALL_DEVICE_REMEDY);
+    if let Some(problem) = grub::install_device_problem(node)? {
+        return Finding::failed(problem, grub::INSTALL_DEVICE_REMEDY);
     }
     Finding::passed(format!("GRUB boots {kernel}"))
 }
@@ -263,23 +264,24 @@ fn efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let lines = efi::unmaintained_loaders(subject.node)?;
     Finding::failed_if_any(
         &lines,
-        &format!("{}; if the firmware never starts it, ignore this check", efi::REMEDY),
+        &format!("{}. If the firmware never starts them, ignore this check", efi::REMEDY),
     )
 }
 
 fn fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let found =
         subject.output("findmnt", &["--noheadings", "--output", "SOURCE,FSTYPE", "--target", "/boot"])?;
-    let is_beyond_grub = |word: &&str| {
-        ["/dev/md", "/dev/mapper/", "/dev/dm-"].iter().any(|start| word.starts_with(start))
+    let is_unwritable_by_grub = |word: &&str| {
+        ["/dev/md", "/dev/mapper/", "/dev/dm-"].iter().any(|prefix| word.starts_with(prefix))
             || ["zfs", "btrfs"].contains(word)
     };
-    match found.split_whitespace().find(is_beyond_grub) {
-        Some(place) => Finding::failed(
+    match found.split_whitespace().find(is_unwritable_by_grub) {
+        Some(location) => Finding::failed(
             format!(
-                "GRUB can't write to /boot on {place}: a kernel that does not start at all would be tried forever"
+                "GRUB cannot write to /boot on {location}, so a kernel that fails to start would be retried on every \
+                 boot"
             ),
-            "make sure that you have a console or a rescue system, and ignore this check",
+            "make sure that you have a console or a rescue system, then ignore this check",
         ),
         None => Finding::passed(""),
     }
@@ -288,43 +290,43 @@ fn fallback(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn modules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut built = subject.node.list("/var/lib/dkms")?;
     built.retain(|name| subject.node.path(&format!("/var/lib/dkms/{name}")).is_dir());
-    let built: Vec<String> = built.iter().map(|name| format!("DKMS has built {name}")).collect();
+    let built: Vec<String> = built.iter().map(|name| format!("kernel module {name} was built by DKMS")).collect();
     Finding::failed_if_any(
         &built,
-        "Proxmox's kernel boots without it: if the machine can too, ignore this check",
+        "the Proxmox kernel will not have these modules. If the host works without them, ignore this check",
     )
 }
 
 fn space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let args =
-        [&["--output=avail,target", "--block-size=1M", "--"][..], &ROOM.map(|(place, _)| place)].concat();
-    let listed = subject.output("df", &args)?;
-    let rows = listed.lines().skip(1).filter_map(|line| line.trim().split_once(' ')).zip(ROOM);
+        [&["--output=avail,target", "--block-size=1M", "--"][..], &REQUIRED_SPACE.map(|(location, _)| location)].concat();
+    let stdout = subject.output("df", &args)?;
+    let rows = stdout.lines().skip(1).filter_map(|line| line.trim().split_once(' ')).zip(REQUIRED_SPACE);
     let rows: Vec<(u64, &str, u64)> = rows
         .map(|((free, mount), (_, needed))| Ok((free.parse()?, mount.trim(), needed)))
         .collect::<anyhow::Result<_>>()?;
-    anyhow::ensure!(rows.len() == ROOM.len(), "the output of df is not as expected");
-    let mut short = Vec::new();
+    anyhow::ensure!(rows.len() == REQUIRED_SPACE.len(), "unexpected output from df");
+    let mut shortages = Vec::new();
     for (free, mount, _) in &rows {
         let needed: u64 = rows.iter().filter(|(_, other, _)| other == mount).map(|(.., needed)| needed).sum();
-        let line = format!("{free} MiB are free on {mount}, and {needed} are needed");
-        short.extend(Some(line).filter(|line| *free < needed && !short.contains(line)));
+        let line = format!("only {free} MiB are free on {mount}, but {needed} MiB are required");
+        shortages.extend(Some(line).filter(|line| *free < needed && !shortages.contains(line)));
     }
-    Finding::failed_if_any(&short, "free some space, or enlarge the file system")
+    Finding::failed_if_any(&shortages, "free up disk space, or enlarge the file system")
 }
 
 fn name(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match Name::find(subject.node, subject.request) {
-        Ok(name) => Finding::passed(format!("{} on {}", name.full, name.address)),
+        Ok(name) => Finding::passed(format!("{} with address {}", name.full, name.address)),
         Err(error) => {
-            Finding::failed(format!("{error:#}"), "set pve_node_name to letters, digits and hyphens")
+            Finding::failed(format!("{error:#}"), "set pve_node_name to a name that consists of letters, digits and hyphens")
         }
     }
 }
 
 fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     match (Name::find(subject.node, subject.request), subject.network()) {
-        (Err(_), _) => Finding::skipped("the node's address is not known"),
+        (Err(_), _) => Finding::skipped("the node's address is unknown"),
         (_, Ok(_)) => Finding::passed(""),
         (_, Err(error)) => Finding::failed(format!("{error:#}"), "check pve_networks"),
     }
@@ -334,18 +336,20 @@ fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (_, adoption) = subject.adoption()?;
     let manager =
         if adoption.managers.is_empty() { "DHCP".to_owned() } else { adoption.managers.join(" and ") };
-    let left = adoption.left_behind(subject.node)?;
-    let left: Vec<String> = left.iter().map(|one| format!("{one} may be gone with {manager}")).collect();
+    let at_risk = adoption.not_adopted(subject.node)?;
+    let at_risk: Vec<String> = at_risk.iter().map(|item| format!("{item} may be lost when the host stops using {manager}")).collect();
     Finding::failed_if_any(
-        &left,
-        "if another service makes it, you do not need it, or you add it afterwards, ignore this check",
+        &at_risk,
+        "ignore this check if another service creates the item, if you do not need it, or if you will add it \
+         afterwards",
     )
 }
 
-fn card_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+fn nic_names(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
         &nic_names::inspect(subject.node)?.problems,
-        "Proxmox's kernel may name it otherwise, and only the way in is on trial: check its network afterwards",
+        "the Proxmox kernel may give the NIC a different name, and the automatic rollback protects only the \
+         management connection. Check the NIC's network after the installation",
     )
 }
 
@@ -353,62 +357,63 @@ fn lease(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (_, Adoption { file, links, .. }) = subject.adoption()?;
     let leased = links.iter().flat_map(|link| &link.leased).filter(|one| file.owner(one.addr()).is_some());
     let leased: Vec<String> =
-        leased.map(|address| format!("the leased address {address} becomes a fixed one")).collect();
-    Finding::failed_if_any(&leased, "make sure that the DHCP server gives it to nobody else")
+        leased.map(|address| format!("the DHCP address {address} will become static")).collect();
+    Finding::failed_if_any(&leased, "make sure that the DHCP server does not assign the address to another host")
 }
 
 fn ports(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let all =
         subject.usage.ports.iter().flat_map(|(program, ports)| ports.iter().map(move |port| (program, port)));
     let taken = all.filter(|(_, port)| [85, 3128, 8006].contains(*port));
-    let taken: Vec<String> = taken.map(|(program, port)| format!("{program} has port {port}")).collect();
-    Finding::failed_if_any(&taken, "Proxmox VE needs that port: give the service another one")
+    let taken: Vec<String> = taken.map(|(program, port)| format!("{program} is listening on port {port}")).collect();
+    Finding::failed_if_any(&taken, "Proxmox VE needs this port, so move the service to another one")
 }
 
 fn unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let signs = [("serves", subject.usage.services()), ("has data in", subject.usage.data.clone())];
-    let signs = signs
+    let findings = [("has ports opened by", subject.usage.services()), ("has data in", subject.usage.data.clone())];
+    let findings = findings
         .iter()
         .filter(|(_, all)| !all.is_empty())
         .map(|(verb, all)| format!("{verb} {}", all.join(", ")));
-    match Vec::from_iter(signs).join(" and ").as_str() {
+    match Vec::from_iter(findings).join(" and ").as_str() {
         "" => Finding::passed(""),
-        signs => Finding::failed(
-            format!("the machine {signs}"),
-            "these stay, but it is renamed and reboots twice: if that is right, name it in pve_convert, or ignore this check",
+        findings => Finding::failed(
+            format!("the host {findings}"),
+            "services and data are kept, but the host will be renamed and rebooted twice. If that is acceptable, add \
+             it to pve_convert or ignore this check",
         ),
     }
 }
 
 fn installable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if sources::release(subject.node).is_err() {
-        return Finding::skipped("the release is not known");
+        return Finding::skipped("the Debian release is not recognised");
     }
-    match subject.rehearsed() {
-        Ok(Rehearsed { changes, .. }) => Finding::passed(format!("{} packages change", changes.len())),
-        Err(error) => Finding::failed(error, "correct the source that it names, or set pve_mirror"),
+    match subject.dry_run() {
+        Ok(DryRunResult { changes, .. }) => Finding::passed(format!("{} packages would change", changes.len())),
+        Err(error) => Finding::failed(error, "correct the APT source given in the message, or set pve_mirror"),
     }
 }
 
 fn removals(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Ok(Rehearsed { changes, .. }) = subject.rehearsed() else {
-        return Finding::skipped("apt has no plan");
+    let Ok(DryRunResult { changes, .. }) = subject.dry_run() else {
+        return Finding::skipped("the installation could not be simulated");
     };
-    let gone = changes.iter().filter(|change| change.to.is_none()).map(|change| &*change.name);
-    match gone.filter(|name| !REPLACED.iter().any(|start| name.starts_with(start))).collect::<Vec<_>>()[..] {
+    let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| &*change.name);
+    match removed.filter(|name| !REPLACED.iter().any(|prefix| name.starts_with(prefix))).collect::<Vec<_>>()[..] {
         [] => Finding::passed(""),
-        ref gone => Finding::failed(
-            format!("apt would remove {}", gone.join(", ")),
-            "they can't be installed beside Proxmox VE: if they may go, ignore this check",
+        ref removed => Finding::failed(
+            format!("apt would remove {}", removed.join(", ")),
+            "these packages conflict with Proxmox VE. If they may be removed, ignore this check",
         ),
     }
 }
 
 fn kernels(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Ok(Rehearsed { dependants, .. }) = subject.rehearsed() else {
-        return Finding::skipped("apt has no plan");
+    let Ok(DryRunResult { dependants, .. }) = subject.dry_run() else {
+        return Finding::skipped("the installation could not be simulated");
     };
     let lines: Vec<String> =
-        dependants.iter().map(|name| format!("{name} needs Debian's kernel or os-prober")).collect();
+        dependants.iter().map(|name| format!("{name} depends on the Debian kernel or on os-prober")).collect();
     Finding::failed_if_any(&lines, "remove that package first")
 }

@@ -1,5 +1,6 @@
-//! Installs Proxmox VE on a machine that runs Debian, in the order of Proxmox's guide and in three stages. After each of the first two the
-//! machine reboots, and goes back by itself unless somebody gets in.
+//! Installs Proxmox VE on a Debian host in three stages, in the order given in the Proxmox guide. The host reboots
+//! after each of the first two stages, and rolls back automatically unless a new connection confirms that it is still
+//! reachable.
 
 mod adoption;
 pub mod boot;
@@ -19,7 +20,7 @@ pub use record::{Record, Stage};
 pub use stages::{Request, TARGET};
 pub use usage::Usage;
 
-/// What is to be done next; `None` on a node that got Proxmox VE in another way.
+/// Returns the next stage to run, or `None` if Proxmox VE was installed on the node by other means.
 pub fn next_stage(node: &Node) -> anyhow::Result<Option<Stage>> {
     match Record::read(node)? {
         Some(record) => Ok(Some(record.stage)),
@@ -28,27 +29,29 @@ pub fn next_stage(node: &Node) -> anyhow::Result<Option<Stage>> {
     }
 }
 
-/// Refuses to go on with an installation that has not ended, on a machine that is in use as a node by now.
-pub fn ensure_idle(node: &Node, guests: usize) -> anyhow::Result<()> {
+/// Refuses to resume an unfinished installation if the host has since joined a cluster or has guests.
+pub fn ensure_not_in_use(node: &Node, guests: usize) -> anyhow::Result<()> {
     let why = match guests {
         _ if is_member(node) => "is a member of a cluster",
         0 => return Ok(()),
         _ => "has guests",
     };
     anyhow::bail!(
-        "this machine {why}, and its installation from Debian has not ended: going on would reboot it or remove kernels. If it \
-         works as it is, remove {}; else move its guests away, take it out of its cluster, and run this again",
+        "this host {why}, but its installation on Debian is unfinished, and resuming it would reboot the host or \
+         remove kernels. If the host works as it is, remove {}. Otherwise, migrate its guests, remove it from its \
+         cluster and run this again",
         record::FILE
     )
 }
 
-/// Debian's own corosync comes with an example of the configuration, and without a key.
+/// Returns whether the host is a cluster member. The key is checked too, because Debian's corosync package ships an
+/// example configuration but no key.
 fn is_member(node: &Node) -> bool {
     node.exists(LOCAL_CONF) && node.exists(AUTHKEY)
 }
 
 fn running_kernel(node: &Node) -> anyhow::Result<String> {
-    let release = node.read("/proc/sys/kernel/osrelease")?.context("the kernel does not say its version")?;
+    let release = node.read("/proc/sys/kernel/osrelease")?.context("cannot determine the version of the running kernel")?;
     Ok(release.trim().to_owned())
 }
 

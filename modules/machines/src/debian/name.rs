@@ -1,4 +1,4 @@
-//! The machine's own name, on a real address: pmxcfs starts on no other.
+//! Sets the host name and maps it to a non-loopback address, without which pmxcfs does not start.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,17 +14,18 @@ use super::Request;
 
 const HOSTS: &str = "/etc/hosts";
 
-/// What the node is called.
+/// The node's host name and the address that it resolves to.
 #[derive(Debug)]
 pub(super) struct Name {
     pub(super) short: String,
-    /// With its domain, where there is one.
+    /// The name including the domain, if there is one.
     pub(super) full: String,
     pub(super) address: IpAddr,
 }
 
 impl Name {
-    /// The name that is asked for, on the address that is asked for if the machine has it, else on that of the connection.
+    /// Determines the name and address from the request. Uses the requested address if the host has it, and otherwise
+    /// the local address of the SSH connection.
     pub(super) fn find(node: &Node, request: &Request) -> anyhow::Result<Self> {
         let given = request.name.clone().filter(|name| name.parse::<IpAddr>().is_err());
         let given = given.map_or_else(|| names::own_name(node), Ok)?;
@@ -35,16 +36,17 @@ impl Name {
         ensure!(full.split('.').all(is_node_name), "{full:?} is not a valid host name");
         let connection = audit::ssh_connection(node).unwrap_or_default();
         let preferred = request.address.as_deref().into_iter().chain(connection.split(' ').nth(2));
-        let own: Vec<IpAddr> =
-            links::links(node)?.iter().flat_map(|link| &link.addresses).map(|one| one.addr()).collect();
-        let address = preferred.filter_map(|text| text.parse().ok()).find(|address| own.contains(address));
-        let address = address.or(own.first().copied()).context("the machine has no address")?;
+        let local_addresses: Vec<IpAddr> =
+            links::links(node)?.iter().flat_map(|link| &link.addresses).map(|net| net.addr()).collect();
+        let address = preferred.filter_map(|text| text.parse().ok()).find(|address| local_addresses.contains(address));
+        let address = address.or(local_addresses.first().copied()).context("the host has no IP address")?;
         Ok(Self { short: short.to_owned(), full, address })
     }
 
-    /// Gives it to the machine.
+    /// Sets the host name and updates /etc/hosts.
     pub(super) fn apply(&self, node: &Node, cluster: &str) -> anyhow::Result<()> {
-        // It would write both files again at the next boot, whatever /etc/cloud says. What it has set up stays.
+        // cloud-init would rewrite both files at the next boot, regardless of the settings in /etc/cloud. Disabling it
+        // keeps what it has already configured.
         if cloud_init::read(node)?.is_some() {
             node.write("/etc/cloud/cloud-init.disabled", b"", FileMode::Public)?;
         }
@@ -55,11 +57,11 @@ impl Name {
 
     fn hosts(&self, text: &str, cluster: &str) -> String {
         let Self { short, full, address } = self;
-        let own = [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
-        let text = hosts_file::with_nodes(text, cluster, short, &own);
-        match hosts_file::addresses(&text, full).contains(&own[0].address) {
+        let entries = [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
+        let text = hosts_file::with_nodes(text, cluster, short, &entries);
+        match hosts_file::addresses(&text, full).contains(&entries[0].address) {
             true => text,
-            // The first name on the first line is what programs take for the full one.
+            // Programs treat the first name on the first line as the fully qualified name.
             false => format!("{address} {full} {short}\n{text}"),
         }
     }

@@ -1,4 +1,4 @@
-//! How far the installation is, and what the way back needs. The file outlives the reboots.
+//! The progress of the installation and the data needed for a rollback, stored in a file that persists across reboots.
 
 use std::collections::BTreeMap;
 
@@ -9,51 +9,51 @@ use serde::{Deserialize, Serialize};
 
 pub(super) const FILE: &str = "/var/lib/sddc-pve/debian.json";
 
-/// A part of the installation.
+/// A stage of the installation.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// Name, sources, updates and Proxmox's kernel.
+    /// Sets the host name, adds the APT source, updates the packages and installs the Proxmox kernel.
     #[default]
     Kernel,
-    /// Proxmox VE, and the network in its file.
+    /// Moves the network configuration into /etc/network/interfaces and installs Proxmox VE.
     Packages,
-    /// Debian's kernels go.
+    /// Removes the Debian kernels.
     Cleanup,
-    /// Nothing is left to do.
+    /// The installation is complete.
     Done,
 }
 
-/// The installation on this machine.
+/// The state of the installation on this host.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Record {
     pub(super) version: u32,
     pub(super) stage: Stage,
-    /// The stage is done but for its reboot, after which somebody must get in.
+    /// Whether the stage is complete except for its reboot, which a new connection must then confirm.
     pub(super) is_on_trial: bool,
-    /// Packages of the stage may have run their scripts, and nobody has got in since.
+    /// Whether the stage's packages may have run their scripts, with no new connection since.
     pub(super) is_installing: bool,
-    /// Seconds in which somebody must get in.
+    /// How long to wait for a new connection before rolling back, in seconds.
     pub(super) patience: u64,
-    /// Why the last trial failed, until somebody has heard it.
+    /// Why the last trial failed. Cleared once it has been reported.
     pub(super) undone: Option<String>,
-    /// Proxmox's kernel.
+    /// The version of the Proxmox kernel.
     pub(super) kernel: String,
-    /// Files of the network as they were, by their paths.
+    /// The original content of the network configuration files, by path.
     pub(super) originals: BTreeMap<String, String>,
-    /// Units that managed the network.
+    /// The units that previously managed the network.
     pub(super) managers: Vec<String>,
-    /// /etc/network/interfaces from nothing but what the kernel had.
+    /// An /etc/network/interfaces generated solely from the kernel state.
     pub(super) plain: String,
-    /// /etc/resolv.conf with the name servers that those units or DHCP gave.
+    /// The content of /etc/resolv.conf with the name servers provided by the network managers or DHCP.
     pub(super) resolver: Option<String>,
 }
 
 impl Record {
     pub(super) fn read(node: &Node) -> anyhow::Result<Option<Self>> {
         let Some(text) = node.read(FILE)? else { return Ok(None) };
-        serde_json::from_str(&text).map(Some).with_context(|| format!("{FILE:?} can't be read"))
+        serde_json::from_str(&text).map(Some).with_context(|| format!("cannot parse {FILE:?}"))
     }
 
     pub(super) fn save(&mut self, node: &Node) -> anyhow::Result<()> {

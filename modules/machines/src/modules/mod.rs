@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this crate, one per directory.
 
 use ansible_module::Module;
 
@@ -7,8 +7,9 @@ pub mod pve_network;
 pub mod pve_provision;
 pub mod pve_provision_info;
 
-/// Those of the program for nodes.
+/// The modules in the `pve` binary, which runs on nodes.
 pub static ON_NODES: &[&Module] = &[&pve_debian::MODULE, &pve_network::MODULE];
 
-/// Those of the program for hosts that install others: it has a web server.
+/// The modules in the `pve-provision` binary, which runs on the host that installs other hosts and includes a web
+/// server.
 pub static ON_INSTALLERS: &[&Module] = &[&pve_provision::MODULE, &pve_provision_info::MODULE];

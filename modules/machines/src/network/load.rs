@@ -1,4 +1,5 @@
-//! Has the kernel take a file, and compares what it then has. Neither ifreload's exit code nor the API's says whether it did.
+//! Applies an interfaces file and compares the resulting kernel state with it. The exit codes of ifreload and the API
+//! do not show whether the file was applied.
 
 use std::time::Duration;
 
@@ -10,81 +11,85 @@ use tools::pvesh;
 
 use super::{Change, foreign};
 
-const RELOAD: Duration = Duration::from_secs(120);
-const SETTLE: Duration = Duration::from_secs(5);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(120);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const DOWN: &str = "did not come up";
 
-/// Applies the staged file, and waits until the interfaces that change are as it says, and no other has a fault but those it `had`.
-pub(super) fn by_api(node: &Node, path: &str, change: &Change, had: &[String]) -> anyhow::Result<()> {
+/// Applies the staged file through the API. Then waits until the changed interfaces match the file and the other
+/// interfaces have no mismatches beyond `known_mismatches`.
+pub(super) fn apply_staged(node: &Node, path: &str, change: &Change, known_mismatches: &[String]) -> anyhow::Result<()> {
     let output = pvesh::Change::new("apply the network", "set", path).run(node)?;
     anyhow::ensure!(!node.exists(STAGED), "Proxmox VE did not apply the staged file: {}", output.tail());
     let after = Interfaces::parse(&change.edited)?;
-    retire(node, &Interfaces::parse(&change.text)?, &after)?;
-    let counts = |fault: &Fault| change.touched.contains(&fault.name) || !had.contains(&fault.text);
-    // One that was down may come up by half.
-    let was_up = |fault: &Fault| {
-        change.touched.contains(&fault.name) || !had.contains(&format!("{} {DOWN}", fault.name))
+    remove_obsolete(node, &Interfaces::parse(&change.text)?, &after)?;
+    let is_relevant = |mismatch: &Mismatch| change.touched.contains(&mismatch.name) || !known_mismatches.contains(&mismatch.text);
+    // An unchanged interface that was down before may come up only partially, which is ignored.
+    let was_up = |mismatch: &Mismatch| {
+        change.touched.contains(&mismatch.name) || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
     };
-    let settled = Deadline::after(node, SETTLE).wait(node, "the network", Duration::from_millis(200), || {
-        let faults = faults(node, &after)?.into_iter().filter(counts).filter(was_up);
-        let faults: Vec<String> = faults.map(|one| one.text).collect();
-        Ok(if faults.is_empty() { Progress::Done(()) } else { Progress::Pending(faults.join("; ")) })
+    let settled = Deadline::after(node, SETTLE_TIMEOUT).wait(node, "the network configuration to take effect", Duration::from_millis(200), || {
+        let pending = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
+        let pending: Vec<String> = pending.map(|found| found.text).collect();
+        Ok(if pending.is_empty() { Progress::Done(()) } else { Progress::Pending(pending.join("; ")) })
     });
-    let complaints = output.stdout.lines().chain(output.stderr.lines()).map(str::trim);
-    let complaints: Vec<&str> = complaints.filter(|line| line.contains("error")).take(2).collect();
-    match complaints.is_empty() {
+    let errors = output.stdout.lines().chain(output.stderr.lines()).map(str::trim);
+    let errors: Vec<&str> = errors.filter(|line| line.contains("error")).take(2).collect();
+    match errors.is_empty() {
         true => settled,
-        false => settled.with_context(|| format!("ifupdown2 reports {:?}", complaints.join(" | "))),
+        false => settled.with_context(|| format!("ifupdown2 reports {:?}", errors.join(" | "))),
     }
 }
 
-/// Loads a former file without the API, which needs more of the node than the way back may rely on. Returns what is still not as the
-/// file says, but for the faults that it `had` before.
-pub(super) fn former(node: &Node, text: &str, tried: &str, had: &[String]) -> anyhow::Result<Vec<String>> {
+/// Restores a previous file without using the API, because a rollback cannot rely on the services that the API needs.
+/// Returns the remaining mismatches, other than `known_mismatches`.
+pub(super) fn restore(node: &Node, text: &str, tried: &str, known_mismatches: &[String]) -> anyhow::Result<Vec<String>> {
     node.remove(STAGED)?;
-    // 1.0.0 noted the new file only once it was staged.
+    // Release 1.0.0 recorded the new file only after staging it.
     if node.read(FILE)?.as_deref() == Some(text) && tried.is_empty() {
         return Ok(Vec::new());
     }
     node.rewrite(FILE, text.as_bytes())?;
     let (file, tried) = (Interfaces::parse(text)?, Interfaces::parse(tried)?);
-    let mut left = Vec::new();
-    // A card that leaves a bond goes down after ifreload has set it up, and loses its routes.
+    let mut remaining = Vec::new();
+    // Several attempts are needed because a NIC that leaves a bond goes down after ifreload has configured it, and
+    // loses its routes.
     for _ in 0..3 {
-        node.run(&Cmd::new("ifreload", ["-a"], RELOAD))?;
-        retire(node, &tried, &file)?;
-        left =
-            faults(node, &file)?.into_iter().map(|one| one.text).filter(|text| !had.contains(text)).collect();
-        if left.is_empty() {
+        node.run(&Cmd::new("ifreload", ["-a"], RELOAD_TIMEOUT))?;
+        remove_obsolete(node, &tried, &file)?;
+        remaining =
+            mismatches(node, &file)?.into_iter().map(|found| found.text).filter(|text| !known_mismatches.contains(text)).collect();
+        if remaining.is_empty() {
             break;
         }
     }
-    Ok(left)
+    Ok(remaining)
 }
 
-/// Removes addresses and routes that are no longer wanted: ifupdown2 does not know what `post-up` lines have added.
-fn retire(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()> {
-    let (links, none) = (links::links(node)?, Interface::default());
-    for (name, was) in &old.all {
-        let is = new.all.get(name).unwrap_or(&none);
+/// Removes addresses and routes that are no longer configured. ifupdown2 does not track what `post-up` lines have
+/// added.
+fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()> {
+    let (links, empty) = (links::links(node)?, Interface::default());
+    for (name, old_iface) in &old.all {
+        let new_iface = new.all.get(name).unwrap_or(&empty);
         let Some(link) = links.iter().find(|link| link.is_named(name)) else { continue };
-        let ip = |kind: &str, what: String| {
-            node.run_ok(&Cmd::new("ip", [kind, "delete", &what, "dev", &link.name], SETTLE)).map(drop)
+        let ip = |kind: &str, object: String| {
+            node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT)).map(drop)
         };
-        let routes = |one: &Interface| [one.routes.concat(), one.custom_routes(name)].concat();
-        for route in routes(was).into_iter().filter(|route| route.to.prefix_len() > 0) {
-            let is_wanted = routes(is).iter().any(|kept| kept.to == route.to);
-            if !is_wanted
+        let routes = |iface: &Interface| [iface.routes.concat(), iface.custom_routes(name)].concat();
+        for route in routes(old_iface).into_iter().filter(|route| route.to.prefix_len() > 0) {
+            let is_desired = routes(new_iface).iter().any(|kept| kept.to == route.to);
+            if !is_desired
                 && links::routes(node)?.iter().any(|live| live.to == route.to && live.link == link.name)
             {
                 ip("route", route.to.to_string())?;
             }
         }
-        // The last first: the kernel removes the further addresses of a network with its first one.
+        // Addresses are removed in reverse order, because removing the first address of a network also removes the
+        // others.
         for address in link.addresses.iter().rev() {
-            let has = |one: &Interface| one.addresses.iter().flatten().any(|own| own == address);
-            let is_kept = has(is) || new.extra_addresses(without_alias(name)).contains(address);
-            if (has(was) || old.extra_addresses(name).contains(address)) && !is_kept {
+            let has = |iface: &Interface| iface.addresses.iter().flatten().any(|own| own == address);
+            let is_kept = has(new_iface) || new.extra_addresses(without_alias(name)).contains(address);
+            if (has(old_iface) || old.extra_addresses(name).contains(address)) && !is_kept {
                 ip("address", address.to_string())?;
             }
         }
@@ -92,48 +97,48 @@ fn retire(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Something in which the kernel differs from the file.
-pub(super) struct Fault {
+/// A difference between the kernel state and the interfaces file.
+pub(super) struct Mismatch {
     name: String,
     pub(super) text: String,
 }
 
-/// All of them.
-pub(super) fn faults(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Fault>> {
+/// Compares the kernel state with `file` and returns all mismatches.
+pub(super) fn mismatches(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Mismatch>> {
     let (links, routes) = (links::links(node)?, links::routes(node)?);
-    let started = file.all.iter().filter(|(name, one)| one.is_auto && one.kind(name) != Kind::Loopback);
-    let of_one = |(name, one): (&String, &Interface)| {
+    let started = file.all.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
+    let mismatches_of = |(name, iface): (&String, &Interface)| {
         let name = name.clone();
-        let texts = differences(without_alias(&name), one, &links, &routes);
-        texts.into_iter().map(move |text| Fault { name: name.clone(), text: format!("{name} {text}") })
+        let texts = differences(without_alias(&name), iface, &links, &routes);
+        texts.into_iter().map(move |text| Mismatch { name: name.clone(), text: format!("{name} {text}") })
     };
-    Ok(started.flat_map(of_one).collect())
+    Ok(started.flat_map(mismatches_of).collect())
 }
 
-fn differences(name: &str, one: &Interface, links: &[Link], routes: &[Route]) -> Vec<String> {
+fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) -> Vec<String> {
     let find = |name: &str| links.iter().find(|link| link.is_named(name));
     let Some(link) = find(name).filter(|link| link.is_up) else { return vec![DOWN.to_owned()] };
     let mut found = Vec::new();
-    let is_held =
+    let is_attached =
         |member: &&str| find(member).is_some_and(|own| own.is_up && own.master.as_ref() == Some(&link.name));
-    let is_of_linux = ["bond", "bridge"].contains(&link.kind.as_str()) && !foreign::has_pattern(one);
+    let has_explicit_members = ["bond", "bridge"].contains(&link.kind.as_str()) && !foreign::has_pattern(iface);
     found.extend(
-        one.members().into_iter().filter(|m| is_of_linux && !is_held(m)).map(|m| format!("did not get {m}")),
+        iface.members().into_iter().filter(|m| has_explicit_members && !is_attached(m)).map(|m| format!("did not get {m}")),
     );
-    let lacking = one.addresses.iter().flatten().filter(|address| !link.addresses.contains(address));
-    found.extend(lacking.map(|address| format!("did not get the address {address}")));
-    found.extend(one.mtu().filter(|mtu| *mtu != link.mtu).map(|mtu| format!("did not get the MTU {mtu}")));
-    let mode = one.settings.get("bond-mode").filter(|mode| link.details["mode"] != mode.as_str());
+    let missing = iface.addresses.iter().flatten().filter(|address| !link.addresses.contains(address));
+    found.extend(missing.map(|address| format!("did not get the address {address}")));
+    found.extend(iface.mtu().filter(|mtu| *mtu != link.mtu).map(|mtu| format!("did not get the MTU {mtu}")));
+    let mode = iface.settings.get("bond-mode").filter(|mode| link.details["mode"] != mode.as_str());
     found.extend(mode.map(|mode| format!("did not get the mode {mode}")));
-    let own = || routes.iter().filter(|route| route.link == link.name);
-    for gateway in one.gateways.iter().flatten() {
-        if !own().any(|route| route.to.prefix_len() == 0 && route.via == Some(*gateway)) {
+    let link_routes = || routes.iter().filter(|route| route.link == link.name);
+    for gateway in iface.gateways.iter().flatten() {
+        if !link_routes().any(|route| route.to.prefix_len() == 0 && route.via == Some(*gateway)) {
             found.push(format!("did not get the gateway {gateway}"));
         }
     }
-    for wanted in one.routes.iter().flatten() {
-        if !own().any(|route| (route.to, route.via) == (wanted.to, wanted.via)) {
-            found.push(format!("did not get the route to {}", wanted.to));
+    for desired in iface.routes.iter().flatten() {
+        if !link_routes().any(|route| (route.to, route.via) == (desired.to, desired.via)) {
+            found.push(format!("did not get the route to {}", desired.to));
         }
     }
     found

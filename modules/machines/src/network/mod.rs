@@ -1,18 +1,20 @@
-//! A node's networks: bonds, VLANs, bridges, addresses and routes. Only the lines that differ change in the file. Proxmox VE's API has
-//! ifupdown2 load it, and the node undoes the change by itself unless somebody still gets in.
+//! Configures a node's bonds, VLANs, bridges, addresses and routes. Only the lines that differ are changed in the
+//! interfaces file. The file is applied through the Proxmox VE API, which runs ifupdown2, and the node rolls the change
+//! back automatically if it is no longer reachable.
 //!
-//! The API's calls for single interfaces are not used: each rewrites the whole file, with losses, and refuses files that ifupdown2 takes.
+//! The API endpoints for individual interfaces are not used. Each of them rewrites the whole file, losing information,
+//! and they reject files that ifupdown2 accepts.
 
 pub mod files;
 mod foreign;
-mod guards;
+mod safety;
 mod load;
 mod mtus;
-mod needs;
-mod numbers;
+mod dependencies;
+mod addressing;
 mod plan;
 pub mod trial;
-mod wanted;
+mod desired;
 
 use anyhow::Context;
 use formats::interfaces::{FILE, Interface, Interfaces, STAGED, edit};
@@ -21,78 +23,79 @@ use operation::audit::log;
 use tools::{links, names};
 
 use trial::Trial;
-pub use wanted::Wanted;
+pub use desired::DesiredInterface;
 
-/// The operation in the audit trail.
+/// The operation name recorded in the audit log.
 pub const OPERATION: &str = "network";
-/// Its method there. 1.0.0 noted none.
+/// The method recorded in the audit log. Entries written by release 1.0.0 have no method.
 pub const METHOD: &str = "edit";
 
-/// What is to change.
+/// A planned change to the interfaces file.
 #[derive(Debug)]
 pub struct Change {
-    /// The file as it is.
+    /// The current content of the file.
     pub text: String,
-    /// The file as it will be.
+    /// The content of the file after the change.
     pub edited: String,
-    /// Names of the interfaces that differ.
+    /// The names of the interfaces that change.
     pub touched: Vec<String>,
-    /// With the interfaces of sourced files, as `after` is.
+    /// The interfaces before the change. Like `after`, this includes the interfaces in sourced files.
     before: Interfaces,
     after: Interfaces,
-    /// Whether it may cut the connection that asks for it.
+    /// Whether the change may break the connection that requested it.
     is_risky: bool,
 }
 
-/// Plans the change, or refuses it. With `bridge`, a node that would have no bridge gets this one over the interface of its default
-/// route.
-pub fn look(node: &Node, wanted: &[Wanted], bridge: Option<&str>) -> anyhow::Result<Change> {
+/// Plans the change, or refuses it if it is invalid or unsafe. If `bridge` is given and the node would have no bridge,
+/// a bridge of that name is created on the interface that has the default route.
+pub fn prepare(node: &Node, desired: &[DesiredInterface], bridge: Option<&str>) -> anyhow::Result<Change> {
     let links = links::links(node)?;
     let (text, _) = files::read(node, FILE)?;
-    let mut before = files::whole(node, &text)?;
+    let mut before = files::parse_with_sourced(node, &text)?;
     claim_routes(node, &mut before);
-    let after = foresee(&before, wanted, bridge, &links)?;
+    let after = predict(&before, desired, bridge, &links)?;
     let touched = before.differing(&after);
     let mut change = Change { edited: text.clone(), text, touched, before, after, is_risky: false };
     if !change.touched.is_empty() {
-        guards::ensure_harmless(node, &change, &links)?;
+        safety::ensure_safe(node, &change, &links)?;
         change.edited = edit(&change.text, &change.after, &change.touched)
             .with_context(|| format!("cannot change {FILE}"))?;
-        change.is_risky = guards::may_cut_the_way(node, &change)?;
+        change.is_risky = safety::may_break_connection(node, &change)?;
     }
     Ok(change)
 }
 
-/// The interfaces that `before` becomes.
-pub fn foresee(
+/// Computes the interfaces that result from applying the desired settings to `before`.
+pub fn predict(
     before: &Interfaces,
-    wanted: &[Wanted],
+    desired: &[DesiredInterface],
     bridge: Option<&str>,
     links: &[links::Link],
 ) -> anyhow::Result<Interfaces> {
-    let after = plan::plan(before, wanted, links)?;
-    // A card that is named with an address gets it first, and then gives it to the bridge.
+    let after = plan::plan(before, desired, links)?;
+    // A NIC that is requested with an address gets the address first, and then passes it to the bridge.
     match bridge.and_then(|name| plan::first_bridge(&after, name)) {
         Some(first) => plan::plan(&after, &[first], links),
         None => Ok(after),
     }
 }
 
-/// The routes of 1.0.0 look like people's own. They count as such, unless that release was the last to change their interface.
+/// Marks routes written by release 1.0.0 as managed. They look like user-defined routes, so they are treated as managed
+/// only if the audit log shows that 1.0.0 made the last change to their interface.
 fn claim_routes(node: &Node, file: &mut Interfaces) {
     let mut claimed = file.clone();
-    claimed.all.iter_mut().for_each(|(name, one)| one.adopt_legacy_routes(name));
+    claimed.all.iter_mut().for_each(|(name, iface)| iface.adopt_legacy_routes(name));
     let names = file.differing(&claimed);
     if names.is_empty() {
         return;
     }
-    // Without a trail they stay, and nothing is lost.
+    // Without an audit log the routes count as user-defined and are kept, so nothing is lost.
     let entries = log::read(node).unwrap_or_default().entries;
     for name in names {
         let last = entries.iter().rfind(|entry| {
-            let is_about =
-                entry["subjects"].as_array().is_some_and(|all| all.iter().any(|one| *one == *name));
-            is_about && entry["operation"] == OPERATION && entry["result"] == "succeeded"
+            let concerns_interface =
+                entry["subjects"].as_array().is_some_and(|all| all.iter().any(|subject| *subject == *name));
+            concerns_interface && entry["operation"] == OPERATION && entry["result"] == "succeeded"
         });
         if last.is_some_and(|entry| entry["method"].is_null()) {
             file.entry(&name).adopt_legacy_routes(&name);
@@ -100,16 +103,17 @@ fn claim_routes(node: &Node, file: &mut Interfaces) {
     }
 }
 
-/// What is written beside the file (PVE/API2/Network.pm).
-pub fn effects() -> String {
+/// Describes the other files that are written when a change is applied (`PVE/API2/Network.pm`).
+pub fn side_effects() -> String {
     format!(
-        "{}: a copy of the former file\n/etc/network/interfaces.d/sdn: Proxmox VE writes it when it loads networks\n",
-        files::FORMER
+        "{}: a copy of the previous file\n/etc/network/interfaces.d/sdn: written by Proxmox VE when it reloads the \
+         network\n",
+        files::BACKUP
     )
 }
 
 impl Change {
-    /// The interfaces that differ, but for cards that only get an empty stanza.
+    /// Returns the interfaces that change, except for NICs that only get an empty stanza.
     pub fn subjects(&self) -> Vec<String> {
         let is_empty = |name: &String| {
             !self.before.all.contains_key(name) && self.after.all.get(name) == Some(&Interface::default())
@@ -117,14 +121,14 @@ impl Change {
         self.touched.iter().filter(|name| !is_empty(name)).cloned().collect()
     }
 
-    /// Makes the change. Returns whether it is on trial: then it is undone in `seconds`, unless [`trial::settle`] is reached by a new
-    /// connection.
+    /// Applies the change and returns whether it is on trial. A change on trial is rolled back after `seconds`, unless
+    /// a new connection calls [`trial::resolve_pending`].
     pub fn apply(&self, node: &Node, attempt: &str, seconds: u64) -> anyhow::Result<bool> {
         let path = format!("/nodes/{}/network", names::own_name(node)?);
-        // A staged file would be loaded by the next boot, so the trial begins before there is one.
+        // The next boot would load a staged file, so the trial must begin before the file is staged.
         let mut trial = Trial::begin(node, attempt, &self.text, &self.edited, seconds)?;
         let staged = node.write_like(STAGED, self.edited.as_bytes(), FILE);
-        match staged.and_then(|_| load::by_api(node, &path, self, trial.faults())) {
+        match staged.and_then(|_| load::apply_staged(node, &path, self, trial.faults())) {
             Ok(()) if self.is_risky => trial.await_connection(node).map(|()| true),
             Ok(()) => trial.confirm(node).map(|()| false),
             Err(error) => Err(trial.fail(node, &error)),

@@ -1,15 +1,17 @@
-//! MTUs that suit each other. ifupdown2 gives a bridge or a bond 1500 unless one is written, whatever its ports have (`addons/address.py`),
-//! and packets that are too long for a port vanish without an error. Pure.
+//! Keeps the MTUs of stacked interfaces consistent. ifupdown2 gives a bridge or bond an MTU of 1500 unless one is
+//! configured, regardless of its ports (`addons/address.py`), and packets that are too large for a port are dropped
+//! silently. Performs no I/O.
 
 use anyhow::ensure;
 use formats::interfaces::{Masters, Interface, Interfaces, Kind, MTU, vlan_parent_from_name};
 use tools::links::Link;
 
-use super::wanted::Wanted;
+use super::desired::DesiredInterface;
 
-const USUAL: u32 = 1500;
+const DEFAULT_MTU: u32 = 1500;
 
-/// A new bridge or bond without an MTU gets that of the members whose addresses it takes, else the least of all.
+/// Sets the MTU of a new bridge or bond that has none. It inherits the MTU of the members whose addresses it takes
+/// over, or otherwise the smallest MTU of all its members.
 pub(super) fn inherit(
     file: &mut Interfaces,
     before: &Interfaces,
@@ -17,8 +19,8 @@ pub(super) fn inherit(
     name: &str,
     links: &[Link],
 ) {
-    let one = &file.all[name];
-    if one.mtu().is_some() || before.all.get(name).is_some_and(|old| old.kind(name) == one.kind(name)) {
+    let iface = &file.all[name];
+    if iface.mtu().is_some() || before.all.get(name).is_some_and(|old| old.kind(name) == iface.kind(name)) {
         return;
     }
     let has_address = |name: &str| {
@@ -27,32 +29,32 @@ pub(super) fn inherit(
             .get(name)
             .is_some_and(|old| old.methods != [None, None] || !old.addresses.concat().is_empty())
     };
-    let members = one.members();
-    let numbered = members
+    let members = iface.members();
+    let with_address = members
         .iter()
         .filter(|member| has_address(member) || file.all_lower(member).into_iter().any(has_address));
-    let of = |member: &&str| of_card(file, member, links).unwrap_or_else(|| effective(file, holders, member));
-    let mtu = numbered.map(of).min().or_else(|| members.iter().map(of).min());
-    file.entry(name).settings.extend(mtu.filter(|mtu| *mtu != USUAL).map(|mtu| (MTU, mtu.to_string())));
+    let mtu_of = |member: &&str| live_nic_mtu(file, member, links).unwrap_or_else(|| effective(file, holders, member));
+    let mtu = with_address.map(mtu_of).min().or_else(|| members.iter().map(mtu_of).min());
+    file.entry(name).settings.extend(mtu.filter(|mtu| *mtu != DEFAULT_MTU).map(|mtu| (MTU, mtu.to_string())));
 }
 
-/// Fits what is below the interfaces to them, and refuses what would not suit.
-pub(super) fn fit(
+/// Adjusts the MTUs of the underlying interfaces to the requested ones, and refuses incompatible MTUs.
+pub(super) fn adjust(
     file: &mut Interfaces,
     before: &Interfaces,
-    present: &[&Wanted],
+    present: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let (holders, former) = (&file.masters(), &before.masters());
-    for name in present.iter().map(|one| &one.name) {
-        let is_same = effective(file, holders, name) == effective(before, former, name)
+    let (holders, old_holders) = (&file.masters(), &before.masters());
+    for name in present.iter().map(|iface| &iface.name) {
+        let is_same = effective(file, holders, name) == effective(before, old_holders, name)
             && file.all_lower(name) == before.all_lower(name);
         if !is_same {
-            fit_below(file, [holders, former], name, present, links)?;
+            adjust_lower(file, [holders, old_holders], name, present, links)?;
         }
     }
-    // What it has without a line needs none.
-    for name in present.iter().map(|one| &one.name) {
+    // An `mtu` line is omitted if the interface already has that MTU without it.
+    for name in present.iter().map(|iface| &iface.name) {
         let is_unwritten = before.all.get(name).is_none_or(|old| old.mtu().is_none());
         let live = links.iter().find(|link| link.is_named(name)).map(|link| link.mtu);
         let Some(mtu) = file.all[name].mtu().filter(|mtu| is_unwritten && Some(*mtu) == live) else {
@@ -63,76 +65,79 @@ pub(super) fn fit(
             file.entry(name).settings.insert(MTU, mtu.to_string());
         }
     }
-    for (upper, _) in file.all.iter().filter(|(_, one)| !one.is_ovs()) {
+    for (upper, _) in file.all.iter().filter(|(_, iface)| !iface.is_ovs()) {
         for lower in file.lower(upper) {
             let pair = |file, holders| (effective(file, holders, upper), effective(file, holders, lower));
             let (above, written) = pair(file, holders);
-            let is_new_member = holders.first(lower) == Some(upper) && former.first(lower) != Some(upper);
-            let below = of_card(file, lower, links)
+            let is_new_member = holders.first(lower) == Some(upper) && old_holders.first(lower) != Some(upper);
+            let below = live_nic_mtu(file, lower, links)
                 .filter(|_| is_new_member)
                 .map_or(written, |live| live.min(written));
             ensure!(
                 above <= below
-                    || before.lower(upper).contains(&lower) && pair(before, former) == (above, below),
-                "the MTU {below} of {lower} does not suit the MTU {above} of {upper}, which is built on it: give both an mtu"
+                    || before.lower(upper).contains(&lower) && pair(before, old_holders) == (above, below),
+                "the MTU {below} of {lower} is incompatible with the MTU {above} of {upper}, which is built on it: \
+                 set mtu on both"
             );
         }
     }
     Ok(())
 }
 
-/// Raises what is below an interface to its MTU, as Proxmox VE demands; a slave has that of its bond.
-fn fit_below(
+/// Raises the MTUs of the underlying interfaces to that of `name`, as Proxmox VE requires. A slave gets exactly the MTU
+/// of its bond.
+fn adjust_lower(
     file: &mut Interfaces,
-    [holders, former]: [&Masters; 2],
+    [holders, old_holders]: [&Masters; 2],
     name: &str,
-    present: &[&Wanted],
+    present: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
     let is_bond = file.all[name].kind(name) == Kind::Bond;
-    let Some(mtu) = file.all[name].mtu().or(is_bond.then_some(USUAL)) else { return Ok(()) };
+    let Some(mtu) = file.all[name].mtu().or(is_bond.then_some(DEFAULT_MTU)) else { return Ok(()) };
     for lower in file.all_lower(name).into_iter().map(str::to_owned).collect::<Vec<_>>() {
-        // A port such as `eno1.20` needs no stanza, and follows its parent.
+        // A port such as `eno1.20` needs no stanza and inherits the MTU of its parent.
         if vlan_parent_from_name(&lower).is_some() && !file.all.contains_key(&lower) {
             continue;
         }
-        let own = file.all.get(&lower).and_then(Interface::mtu).unwrap_or(USUAL);
+        let configured_mtu = file.all.get(&lower).and_then(Interface::mtu).unwrap_or(DEFAULT_MTU);
         let is_slave = is_bond && holders.first(&lower) == Some(name);
         let is_given = present.iter().any(|other| other.name == lower && other.mtu.is_some());
-        let least = of_card(file, &lower, links).filter(|_| !is_given).unwrap_or(own).min(own);
-        // Somebody has lowered it, because its network carries no more.
-        let is_limit = least < USUAL && least < mtu && !(is_slave && former.first(&lower) == Some(name));
-        let is_unsuited = own < mtu || own > mtu && is_slave;
+        let smallest = live_nic_mtu(file, &lower, links).filter(|_| !is_given).unwrap_or(configured_mtu).min(configured_mtu);
+        // An MTU below the default was lowered deliberately, because the network cannot carry larger packets.
+        let is_limit = smallest < DEFAULT_MTU && smallest < mtu && !(is_slave && old_holders.first(&lower) == Some(name));
+        let is_incompatible = configured_mtu < mtu || configured_mtu > mtu && is_slave;
         ensure!(
-            !(is_limit || is_unsuited && is_given),
-            "the MTU {least} of {lower} does not suit the MTU {mtu} of {name}, which is built on it: give both the same mtu"
+            !(is_limit || is_incompatible && is_given),
+            "the MTU {smallest} of {lower} is incompatible with the MTU {mtu} of {name}, which is built on it: set the \
+             same mtu on both"
         );
-        if is_unsuited {
+        if is_incompatible {
             file.entry(&lower).settings.insert(MTU, mtu.to_string());
         }
     }
     Ok(())
 }
 
-/// What a card has from DHCP or from systemd, where the file says nothing.
-fn of_card(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
-    let is_written = file.all.get(name).is_some_and(|one| one.mtu().is_some());
+/// Returns the MTU that a NIC got from DHCP or systemd, if the file does not set one.
+fn live_nic_mtu(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
+    let is_written = file.all.get(name).is_some_and(|iface| iface.mtu().is_some());
     let link = links.iter().find(|link| link.is_named(name) && link.is_nic() && link.master.is_none())?;
     Some(link.mtu).filter(|mtu| !is_written && *mtu > 0)
 }
 
-/// The MTU that ifupdown2 gives an interface: its own, else that of its bond or of a VLAN's parent.
+/// Returns the MTU that ifupdown2 gives an interface: its own if configured, otherwise that of its bond or VLAN parent.
 fn effective<'a>(file: &'a Interfaces, holders: &'a Masters, mut name: &'a str) -> u32 {
     for _ in 0..=file.all.len() {
-        let one = file.all.get(name);
-        if let Some(mtu) = one.and_then(|one| one.mtu().or_else(|| one.option("ovs-mtu")?.parse().ok())) {
+        let iface = file.all.get(name);
+        if let Some(mtu) = iface.and_then(|iface| iface.mtu().or_else(|| iface.option("ovs-mtu")?.parse().ok())) {
             return mtu;
         }
         let bond = holders.first(name).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond);
-        match bond.or(one.map_or(vlan_parent_from_name(name), |one| one.parent(name))) {
+        match bond.or(iface.map_or(vlan_parent_from_name(name), |iface| iface.parent(name))) {
             Some(next) => name = next,
             None => break,
         }
     }
-    USUAL
+    DEFAULT_MTU
 }

@@ -1,5 +1,5 @@
-//! The interfaces that a node is to have, from those that it has and those that are wanted. What is so already is neither judged nor
-//! changed. Pure.
+//! Computes a node's new interfaces from its current and desired ones. Settings that already match are neither
+//! validated nor changed. Performs no I/O.
 
 use std::collections::BTreeSet;
 
@@ -7,90 +7,92 @@ use anyhow::{bail, ensure};
 use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from_name, without_alias};
 use tools::links::Link;
 
-use super::wanted::{State, Wanted};
-use super::{foreign, mtus, needs, numbers};
+use super::desired::{State, DesiredInterface};
+use super::{foreign, mtus, dependencies, addressing};
 
-/// A bridge over the interface with the preferred default gateway, if there is no bridge.
-pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<Wanted> {
-    let has_one =
-        file.all.iter().any(|(own, one)| own == name || one.kind(own) == Kind::Bridge || one.is_ovs());
+/// Returns a bridge on the interface with the preferred default gateway, or `None` if the node already has a bridge.
+pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<DesiredInterface> {
+    let has_bridge =
+        file.all.iter().any(|(key, iface)| key == name || iface.kind(key) == Kind::Bridge || iface.is_ovs());
     let with = |has: fn(&Interface) -> bool| {
-        let all = file.all.iter().filter(|(own, one)| without_alias(own) != "lo" && has(one));
-        all.min_by_key(|(_, one)| needs::metric(one))
+        let all = file.all.iter().filter(|(key, iface)| without_alias(key) != "lo" && has(iface));
+        all.min_by_key(|(_, iface)| dependencies::metric(iface))
     };
-    let (port, _) = with(|one| one.gateways[0].is_some())
-        .or_else(|| with(|one| one.gateways[1].is_some()))
-        .or_else(|| with(|one| one.addresses.iter().any(|all| !all.is_empty())))?;
-    (!has_one).then(|| Wanted::bridge(name, without_alias(port)))
+    let (port, _) = with(|iface| iface.gateways[0].is_some())
+        .or_else(|| with(|iface| iface.gateways[1].is_some()))
+        .or_else(|| with(|iface| iface.addresses.iter().any(|all| !all.is_empty())))?;
+    (!has_bridge).then(|| DesiredInterface::bridge(name, without_alias(port)))
 }
 
-/// The interfaces afterwards.
-pub(super) fn plan(before: &Interfaces, wanted: &[Wanted], links: &[Link]) -> anyhow::Result<Interfaces> {
+/// Returns the interfaces that result from applying `desired` to `before`.
+pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[Link]) -> anyhow::Result<Interfaces> {
     let mut names = BTreeSet::new();
-    if let Some(twice) = wanted.iter().find(|one| !names.insert(&one.name)) {
-        bail!("{} is named twice: give all of its settings in one place", twice.name);
+    if let Some(duplicate) = desired.iter().find(|iface| !names.insert(&iface.name)) {
+        bail!("{} is listed twice: put all of its settings in one entry", duplicate.name);
     }
-    ensure!(!names.iter().any(|name| *name == "lo"), "lo can't be changed");
-    let wanted = wanted.iter().map(|one| foreign::understood(one, before, links));
-    let wanted: Vec<Wanted> = wanted.collect::<anyhow::Result<_>>()?;
-    let (mut present, absent): (Vec<&Wanted>, Vec<&Wanted>) =
-        wanted.iter().partition(|one| one.state == State::Present);
+    ensure!(!names.iter().any(|name| *name == "lo"), "the loopback interface lo cannot be changed");
+    let desired = desired.iter().map(|iface| foreign::without_unmanaged(iface, before, links));
+    let desired: Vec<DesiredInterface> = desired.collect::<anyhow::Result<_>>()?;
+    let (mut present, absent): (Vec<&DesiredInterface>, Vec<&DesiredInterface>) =
+        desired.iter().partition(|iface| iface.state == State::Present);
     let mut after = before.clone();
-    for one in &present {
-        let is_there = before.all.contains_key(&one.name);
-        one.shape(after.entry(&one.name), is_there)?;
+    for iface in &present {
+        let exists = before.all.contains_key(&iface.name);
+        iface.apply_link_settings(after.entry(&iface.name), exists)?;
     }
-    // Their addresses may still move to another interface.
-    for one in &absent {
-        after.all.entry(one.name.clone()).and_modify(|gone| gone.settings.clear());
+    // Absent interfaces are not removed yet, because their addresses may still move to another interface.
+    for iface in &absent {
+        after.all.entry(iface.name.clone()).and_modify(|removed| removed.settings.clear());
     }
-    // From here on no interface gets or loses a member.
+    // No interface gains or loses a member after this point.
     let holders = after.masters();
-    for one in &present {
-        connect(&mut after, before, &holders, &one.name)?;
+    for iface in &present {
+        attach_members(&mut after, before, &holders, &iface.name)?;
     }
-    present.sort_by_cached_key(|one| after.all_lower(&one.name).len());
-    for one in &present {
-        mtus::inherit(&mut after, before, &holders, &one.name, links);
+    present.sort_by_cached_key(|iface| after.all_lower(&iface.name).len());
+    for iface in &present {
+        mtus::inherit(&mut after, before, &holders, &iface.name, links);
     }
-    for one in &present {
-        numbers::take_over_members(&mut after, before, &holders, &one.name, &wanted, links)?;
+    for iface in &present {
+        addressing::take_over_members(&mut after, before, &holders, &iface.name, &desired, links)?;
     }
-    numbers::number(&mut after, before, &holders, &wanted)?;
-    for one in &absent {
-        remove(&mut after, before, &one.name, &absent, links)?;
+    addressing::assign_addresses(&mut after, before, &holders, &desired)?;
+    for iface in &absent {
+        remove(&mut after, before, &iface.name, &absent, links)?;
     }
-    mtus::fit(&mut after, before, &present, links)?;
-    for one in &present {
-        start(&mut after, before, &one.name, links)?;
+    mtus::adjust(&mut after, before, &present, links)?;
+    for iface in &present {
+        enable_at_boot(&mut after, before, &iface.name, links)?;
     }
     foreign::ensure_untouched(before, &after, links)?;
-    needs::ensure_met(before, &after)?;
+    dependencies::ensure_met(before, &after)?;
     Ok(after)
 }
 
-/// The ports or slaves that an interface did not have before.
+/// Returns the ports or slaves that the change adds to an interface.
 pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) -> Vec<String> {
-    let [all, had] =
+    let [all, old_members] =
         [file, before].map(|file| file.all.get(name).map(Interface::members).unwrap_or_default());
-    all.into_iter().filter(|member| !had.contains(member)).map(str::to_owned).collect()
+    all.into_iter().filter(|member| !old_members.contains(member)).map(str::to_owned).collect()
 }
 
-/// Makes sure that what an interface gets is its own.
-fn connect(file: &mut Interfaces, before: &Interfaces, holders: &Masters, name: &str) -> anyhow::Result<()> {
-    ensure!(!file.all_lower(name).contains(&name), "{name} is built on itself: check its ports and slaves");
+/// Checks that the new members of an interface are suitable and belong to no other interface, and makes new slaves
+/// start at boot.
+fn attach_members(file: &mut Interfaces, before: &Interfaces, holders: &Masters, name: &str) -> anyhow::Result<()> {
+    ensure!(!file.all_lower(name).contains(&name), "{name} would be built on itself: check its ports and slaves");
     let is_bond = file.all[name].kind(name) == Kind::Bond;
     for member in new_members(file, before, name) {
         if let Some(holder) = holders.all(&member).iter().find(|other| *other != name) {
             bail!(
-                "{member} belongs to {holder} on this node: name another card for {name}, or give {holder} others"
+                "{member} belongs to {holder} on this node: choose another NIC for {name}, or change the members of \
+                 {holder}"
             );
         }
         if is_bond {
             let slave = file.entry(&member);
             ensure!(
                 slave.kind(&member) <= Kind::Bond,
-                "{member} can't be a slave of {name}: name a network card"
+                "{member} cannot be a slave of {name}: specify a NIC"
             );
             slave.is_auto = true;
         }
@@ -98,53 +100,54 @@ fn connect(file: &mut Interfaces, before: &Interfaces, holders: &Masters, name: 
     Ok(())
 }
 
-/// A card stays, without any setting.
+/// Removes an interface and its aliases. A NIC keeps an empty stanza.
 fn remove(
     file: &mut Interfaces,
     before: &Interfaces,
     name: &str,
-    absent: &[&Wanted],
+    absent: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
     let Some(former) = before.all.get(name) else { return Ok(()) };
-    let stays = |upper: &&String| !absent.iter().any(|gone| gone.name == **upper);
-    if let Some(upper) = file.all.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(stays) {
-        bail!("{upper} is built on {name}: change or remove it too");
+    let is_kept = |upper: &&String| !absent.iter().any(|removed| removed.name == **upper);
+    if let Some(upper) = file.all.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept) {
+        bail!("{upper} is built on {name}: change or remove that interface too");
     }
-    file.all.retain(|own, _| own != name && without_alias(own) != name);
-    let is_made = links.iter().any(|link| link.is_named(name) && !link.is_nic() && !link.kind.is_empty());
-    if former.kind(name) == Kind::Nic && !is_made && without_alias(name) == name {
+    file.all.retain(|key, _| key != name && without_alias(key) != name);
+    let is_virtual = links.iter().any(|link| link.is_named(name) && !link.is_nic() && !link.kind.is_empty());
+    if former.kind(name) == Kind::Nic && !is_virtual && without_alias(name) == name {
         file.entry(name);
     }
     Ok(())
 }
 
-/// Has an interface come up at boot, with all that it needs, unless it is as it was and nothing of it is lacking.
-fn start(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) -> anyhow::Result<()> {
-    let (none, old, new) = (Interface::default(), before.all.get(name), &file.all[name]);
-    let had = old.map(|_| before.all_lower(name)).unwrap_or_default();
+/// Makes an interface start at boot and checks that the NICs it needs exist. An interface that is unchanged and
+/// complete is left alone.
+fn enable_at_boot(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) -> anyhow::Result<()> {
+    let (empty, old, new) = (Interface::default(), before.all.get(name), &file.all[name]);
+    let old_lower = old.map(|_| before.all_lower(name)).unwrap_or_default();
     let is_below =
-        |file: &Interfaces| file.all.iter().any(|(own, one)| one.is_auto && file.all_lower(own).contains(&name));
+        |file: &Interfaces| file.all.iter().any(|(own, iface)| iface.is_auto && file.all_lower(own).contains(&name));
     let is_bare = new.kind(name) == Kind::Nic && new.addresses.iter().all(Vec::is_empty);
-    let is_as_it_was =
-        old.unwrap_or(&none) == new && (new.is_auto || new.is_ovs() || is_bare || is_below(before));
+    let is_unchanged =
+        old.unwrap_or(&empty) == new && (new.is_auto || new.is_ovs() || is_bare || is_below(before));
     let mut needed: Vec<&str> =
-        file.all_lower(name).into_iter().filter(|one| !is_as_it_was && !had.contains(one)).collect();
-    needed.extend((!is_as_it_was || old.is_none()).then_some(name));
+        file.all_lower(name).into_iter().filter(|interface_name| !is_unchanged && !old_lower.contains(interface_name)).collect();
+    needed.extend((!is_unchanged || old.is_none()).then_some(name));
     let needed: Vec<String> =
-        needed.into_iter().filter(|one| vlan_parent_from_name(one).is_none()).map(str::to_owned).collect();
-    let is_unused = is_as_it_was && old.is_none() && (!is_below(file) || is_below(before));
-    for one in needed {
-        let own = file.entry(&one);
-        // Lines of its own may make it, as those of a tunnel do.
-        let is_card = own.kind(&one) == Kind::Nic && own.custom_lines.iter().all(Vec::is_empty);
-        if is_card && !links.iter().any(|link| link.is_named(&one)) {
-            let cards: Vec<&str> =
+        needed.into_iter().filter(|interface_name| vlan_parent_from_name(interface_name).is_none()).map(str::to_owned).collect();
+    let is_unused = is_unchanged && old.is_none() && (!is_below(file) || is_below(before));
+    for interface_name in needed {
+        let own = file.entry(&interface_name);
+        // An interface with user-defined lines may be created by those lines, as a tunnel is.
+        let is_nic = own.kind(&interface_name) == Kind::Nic && own.custom_lines.iter().all(Vec::is_empty);
+        if is_nic && !links.iter().any(|link| link.is_named(&interface_name)) {
+            let nics: Vec<&str> =
                 links.iter().filter(|link| link.is_nic()).map(|link| &*link.name).collect();
-            bail!("this node has no network card {one}: its cards are {}", cards.join(", "));
+            bail!("this node has no NIC named {interface_name}: its NICs are {}", nics.join(", "));
         }
     }
-    if !is_as_it_was {
+    if !is_unchanged {
         file.entry(name).is_auto = true;
     } else if is_unused {
         file.all.remove(name);

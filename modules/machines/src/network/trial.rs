@@ -1,5 +1,6 @@
-//! A new network is on trial until a new connection has got in, and corosync has its links again. If the time is up before, or the node
-//! boots, the node loads its former file by itself.
+//! Automatic rollback of a network change. A new configuration is on trial until a new connection has reached the node
+//! and the corosync links are connected again. If the timeout expires or the node reboots first, the node restores its
+//! previous file.
 
 use std::time::Duration;
 
@@ -14,10 +15,10 @@ use tools::cfgtool;
 
 use super::{files, load};
 
-/// The program's word for loading the former file again.
+/// The `pve` subcommand that restores the previous file.
 pub const COMMAND: &str = "__undo-network";
-const STATE: &str = "/var/lib/sddc-pve/network-trial.json";
-const UNDO: Deferred = Deferred {
+const STATE_FILE: &str = "/var/lib/sddc-pve/network-trial.json";
+const ROLLBACK: Deferred = Deferred {
     unit: "sddc-pve-undo-network",
     command: COMMAND,
     service_description: "Load the former network configuration again",
@@ -25,92 +26,93 @@ const UNDO: Deferred = Deferred {
     unit_lines: "After=networking.service\n",
     service_lines: "Type=oneshot\nRestartSec=15\n",
 };
-/// knet needs some seconds to trust a link again.
-const LINKS: Duration = Duration::from_secs(20);
-/// And some to notice that one is gone.
-const STABLE: Duration = Duration::from_secs(6);
+/// How long to wait for the corosync links. knet takes several seconds to mark a link as up again.
+const LINK_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long the links must stay up. knet also takes several seconds to detect that a link is down.
+const STABLE_PERIOD: Duration = Duration::from_secs(6);
 
-/// What is kept while the trial lasts, and after it has failed.
+/// The state that is stored during a trial and after a failed one.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(super) struct Trial {
     version: u32,
-    /// Who asks again with the same word is not given a second try.
+    /// The ID of the attempt. A caller that repeats the same ID does not get a second try.
     attempt: String,
-    /// SSH_CONNECTION of who made the change, once the node has loaded it.
+    /// The `SSH_CONNECTION` value of the caller that made the change. Set once the node has loaded the new file.
     connection: Option<String>,
     former: String,
-    /// The new file.
+    /// The content of the new file.
     tried: String,
-    /// In what the kernel differed from the former file.
+    /// The mismatches between the kernel state and the previous file that existed before the change.
     faults: Vec<String>,
-    /// corosync's links that were connected: number, and the other node's id.
+    /// The corosync links that were connected before the change, as link number and peer node ID.
     links: Vec<(u8, u32)>,
-    /// Why it was undone.
+    /// Why the change was rolled back.
     undone: Option<String>,
-    /// Whether its attempt has heard that.
+    /// Whether the rollback has been reported to the attempt that made the change.
     is_reported: bool,
 }
 
-/// What an earlier change means for whoever asks now.
+/// The status of an earlier change, as seen by the current caller.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// Nothing.
+pub enum TrialStatus {
+    /// There is no earlier change to report.
     Clear,
-    /// This connection is the one that made it, and proves nothing.
+    /// The change is still on trial. It was made over this connection, which therefore cannot confirm it.
     OnTrial,
-    /// This connection has made it last.
+    /// This connection has just confirmed the change.
     Confirmed,
-    /// Another attempt was undone, for this reason.
-    Undone(String),
+    /// A change made by another attempt was rolled back for the given reason.
+    RolledBack(String),
 }
 
-/// One change at a time, and no undoing in the middle of one.
+/// Takes the lock that serialises network changes and prevents a rollback in the middle of one.
 pub fn lock(node: &Node) -> anyhow::Result<Lock> {
     node.create_private_dir(RUNTIME_DIR)?;
     node.lock("/run/sddc-pve/network.lock", Deadline::after(node, Duration::from_secs(400)))
 }
 
-/// Whether an earlier change waits for its end.
-pub fn is_open(node: &Node) -> anyhow::Result<bool> {
+/// Returns whether an earlier change is still on trial.
+pub fn is_pending(node: &Node) -> anyhow::Result<bool> {
     Ok(Trial::read(node)?.is_some_and(|trial| trial.undone.is_none()))
 }
 
-/// Ends an earlier trial where that is possible. An error if it was this `attempt`, and failed.
-pub fn settle(node: &Node, attempt: &str) -> anyhow::Result<Standing> {
-    let Some(mut trial) = Trial::read(node)? else { return Ok(Standing::Clear) };
+/// Confirms or rolls back an earlier change if possible. Returns an error if the change was made by this `attempt` and
+/// failed.
+pub fn resolve_pending(node: &Node, attempt: &str) -> anyhow::Result<TrialStatus> {
+    let Some(mut trial) = Trial::read(node)? else { return Ok(TrialStatus::Clear) };
     if trial.undone.is_none() {
         match &trial.connection {
-            None => trial.undo(node, "the change was interrupted")?,
-            Some(then) if audit::ssh_connection(node).as_ref() == Some(then) => return Ok(Standing::OnTrial),
-            Some(_) => return trial.confirm(node).map(|()| Standing::Confirmed),
+            None => trial.roll_back(node, "the change was interrupted")?,
+            Some(original) if audit::ssh_connection(node).as_ref() == Some(original) => return Ok(TrialStatus::OnTrial),
+            Some(_) => return trial.confirm(node).map(|()| TrialStatus::Confirmed),
         }
     }
     if trial.attempt == attempt {
         return Err(trial.report(node)?);
     }
-    node.remove(STATE)?;
-    Ok(trial.undone.filter(|_| !trial.is_reported).map_or(Standing::Clear, Standing::Undone))
+    node.remove(STATE_FILE)?;
+    Ok(trial.undone.filter(|_| !trial.is_reported).map_or(TrialStatus::Clear, TrialStatus::RolledBack))
 }
 
-/// Loads the former file; returns what there is to say.
-pub fn undo_as_unit(node: &Node) -> anyhow::Result<String> {
+/// The entry point of the rollback unit. Restores the previous file and returns a message for the log.
+pub fn run_rollback_unit(node: &Node) -> anyhow::Result<String> {
     let _lock = lock(node)?;
     let Some(mut trial) = Trial::read(node)?.filter(|trial| trial.undone.is_none()) else {
-        return UNDO.clear(node).map(|()| "no network is on trial".to_owned());
+        return ROLLBACK.clear(node).map(|()| "no network change is awaiting confirmation".to_owned());
     };
     let why = match trial.connection {
         Some(_) => {
-            "no new connection got in after the change: check VLANs, cables, the gateway and the switch"
+            "no new connection was made after the change. Check the VLANs, cables, gateway and switch"
         }
         None => "the change was interrupted",
     };
-    trial.undo(node, why)?;
+    trial.roll_back(node, why)?;
     Ok(trial.undone.unwrap_or_default())
 }
 
 impl Trial {
-    /// Begins it, before anything is changed.
+    /// Starts a trial and schedules the rollback. Must be called before anything is changed.
     pub(super) fn begin(
         node: &Node,
         attempt: &str,
@@ -118,98 +120,99 @@ impl Trial {
         tried: &str,
         seconds: u64,
     ) -> anyhow::Result<Self> {
-        let faults = load::faults(node, &Interfaces::parse(former)?)?;
+        let faults = load::mismatches(node, &Interfaces::parse(former)?)?;
         let trial = Self {
             version: 1,
             attempt: attempt.to_owned(),
             former: former.to_owned(),
             tried: tried.to_owned(),
-            faults: faults.into_iter().map(|fault| fault.text).collect(),
-            links: connected(node)?,
+            faults: faults.into_iter().map(|mismatch| mismatch.text).collect(),
+            links: connected_links(node)?,
             ..Self::default()
         };
         trial.save(node)?;
-        UNDO.schedule(node, unix_seconds(node) + seconds, seconds)?;
+        ROLLBACK.schedule(node, unix_seconds(node) + seconds, seconds)?;
         Ok(trial)
     }
 
-    /// In what the kernel differed from the former file.
+    /// Returns the mismatches between the kernel state and the previous file that existed before the change.
     pub(super) fn faults(&self) -> &[String] {
         &self.faults
     }
 
-    /// The new file is loaded.
+    /// Records that the new file is loaded and that a new connection must confirm it.
     pub(super) fn await_connection(&mut self, node: &Node) -> anyhow::Result<()> {
         self.connection = audit::ssh_connection(node);
         self.save(node)
     }
 
-    /// Keeps the new network if corosync has all links that it had.
+    /// Keeps the new configuration if all previously connected corosync links are up, and otherwise rolls it back.
     pub(super) fn confirm(&mut self, node: &Node) -> anyhow::Result<()> {
         let mut since = node.monotonic();
         let wait =
-            Deadline::after(node, LINKS).wait(node, "corosync's links", Duration::from_millis(250), || {
-                let now = connected(node)?;
-                if let Some((link, id)) = self.links.iter().find(|link| !now.contains(link)) {
+            Deadline::after(node, LINK_TIMEOUT).wait(node, "the corosync links to reconnect", Duration::from_millis(250), || {
+                let current = connected_links(node)?;
+                if let Some((link, id)) = self.links.iter().find(|link| !current.contains(link)) {
                     since = node.monotonic();
                     return Ok(Progress::Pending(format!("link {link} to node {id} is down")));
                 }
-                let is_stable = self.links.is_empty() || node.monotonic() >= since + STABLE;
+                let is_stable = self.links.is_empty() || node.monotonic() >= since + STABLE_PERIOD;
                 Ok(if is_stable {
                     Progress::Done(())
                 } else {
-                    Progress::Pending("a link came back too late".to_owned())
+                    Progress::Pending("a link reconnected too recently to be considered stable".to_owned())
                 })
             });
         if let Err(error) = wait {
             return Err(self.fail(node, &error));
         }
-        if let Err(error) = node.write_like(files::FORMER, self.former.as_bytes(), FILE) {
+        if let Err(error) = node.write_like(files::BACKUP, self.former.as_bytes(), FILE) {
             return Err(self.fail(node, &error));
         }
-        node.remove(STATE)?;
-        UNDO.clear(node)
+        node.remove(STATE_FILE)?;
+        ROLLBACK.clear(node)
     }
 
-    /// Undoes it now; returns the whole error.
+    /// Rolls the change back immediately and returns an error that describes both the cause and the rollback.
     pub(super) fn fail(&mut self, node: &Node, error: &anyhow::Error) -> anyhow::Error {
         let why = format!("{error:#}");
-        let reported = self.undo(node, &why).and_then(|()| self.report(node));
+        let reported = self.roll_back(node, &why).and_then(|()| self.report(node));
         reported.unwrap_or_else(|error| {
-            anyhow!("{why}. Undoing failed too, and the node keeps trying: {error:#}")
+            anyhow!("{why}. The rollback also failed, and the node will keep retrying it: {error:#}")
         })
     }
 
-    /// Why it was undone. The answer may get lost, so an attempt with a name hears it as often as it asks.
+    /// Returns the reason for the rollback as an error. The response may get lost, so an attempt that has an ID
+    /// receives the error on every call.
     fn report(&mut self, node: &Node) -> anyhow::Result<anyhow::Error> {
         self.is_reported = true;
-        if self.attempt.is_empty() { node.remove(STATE).map(drop) } else { self.save(node) }?;
+        if self.attempt.is_empty() { node.remove(STATE_FILE).map(drop) } else { self.save(node) }?;
         Ok(anyhow!(self.undone.clone().unwrap_or_default()))
     }
 
-    fn undo(&mut self, node: &Node, why: &str) -> anyhow::Result<()> {
-        let left = load::former(node, &self.former, &self.tried, &self.faults)?;
-        self.undone = Some(match left.is_empty() {
+    fn roll_back(&mut self, node: &Node, why: &str) -> anyhow::Result<()> {
+        let remaining = load::restore(node, &self.former, &self.tried, &self.faults)?;
+        self.undone = Some(match remaining.is_empty() {
             true => format!("the previous network configuration was restored: {why}"),
-            false => format!("{why}. The previous file is back, but {}: reboot the node", left.join("; ")),
+            false => format!("{why}. The previous file was restored, but {}: reboot the node", remaining.join("; ")),
         });
         self.save(node)?;
-        UNDO.clear(node)
+        ROLLBACK.clear(node)
     }
 
     fn read(node: &Node) -> anyhow::Result<Option<Self>> {
-        let Some(text) = node.read(STATE)? else { return Ok(None) };
-        serde_json::from_str(&text).map(Some).with_context(|| format!("{STATE:?} can't be read: remove it"))
+        let Some(text) = node.read(STATE_FILE)? else { return Ok(None) };
+        serde_json::from_str(&text).map(Some).with_context(|| format!("cannot parse {STATE_FILE:?}: remove the file"))
     }
 
     fn save(&self, node: &Node) -> anyhow::Result<()> {
         node.create_private_dir(STATE_DIR)?;
-        node.write(STATE, &serde_json::to_vec(self)?, FileMode::Private).map(drop)
+        node.write(STATE_FILE, &serde_json::to_vec(self)?, FileMode::Private).map(drop)
     }
 }
 
-fn connected(node: &Node) -> anyhow::Result<Vec<(u8, u32)>> {
-    let links = cfgtool::query(node, LINKS)?.unwrap_or_default().links;
+fn connected_links(node: &Node) -> anyhow::Result<Vec<(u8, u32)>> {
+    let links = cfgtool::query(node, LINK_TIMEOUT)?.unwrap_or_default().links;
     let up = links.iter().flat_map(|link| {
         link.peers.iter().filter(|peer| peer.connected).map(|peer| (link.number, peer.nodeid))
     });

@@ -1,4 +1,4 @@
-//! `pve_debian`: installs Proxmox VE on a machine that runs Debian, up to the next reboot.
+//! `pve_debian`: installs Proxmox VE on a Debian host. Each call runs until the next reboot is required.
 
 pub mod spec;
 
@@ -17,11 +17,11 @@ use crate::debian::checks::{CHECKS, Subject};
 use crate::debian::{self, Request, Stage, Usage, boot};
 use spec::Args;
 
-/// The module.
+/// The specification and entry point of `pve_debian`.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let outcome = match debian::next_stage(node)? {
@@ -36,37 +36,37 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         .with("is_member", node.exists("/etc/corosync/corosync.conf")))
 }
 
-/// Tells the machine that a connection gets in; fails if it has gone back already.
+/// Confirms that a new connection can reach the host. Fails if the host has already rolled back.
 fn confirm(node: &Node) -> anyhow::Result<Outcome> {
-    let is_at_work = boot::got_in(node)?;
-    let is_reboot_due = !is_at_work && boot::settle(node)?;
-    let msg = if is_at_work { "the packages are still being installed" } else { "a connection got in" };
-    Ok(Outcome::unchanged(msg).with("reboot", is_reboot_due).with("is_at_work", is_at_work))
+    let is_installing = boot::record_connection(node)?;
+    let is_reboot_due = !is_installing && boot::confirm_reboot(node)?;
+    let msg = if is_installing { "the packages are still being installed" } else { "a new connection reached the host" };
+    Ok(Outcome::unchanged(msg).with("reboot", is_reboot_due).with("is_at_work", is_installing))
 }
 
 fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let request = args.request();
-    request.ensure_no_login()?;
-    // Now, since the connection may be gone once a running stage was waited for.
+    request.ensure_no_credentials()?;
+    // The connection is recorded first, because it may be lost while waiting for a running stage.
     if !is_check {
-        boot::got_in(node)?;
+        boot::record_connection(node)?;
     }
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| debian::TARGET.to_owned())?;
     session.audit = args.audit;
     session.describe_attempt(&args.cluster_name, None, vec![session.facts.node.clone()]);
-    let mut is_reboot_due = !is_check && session.inspect("look at the last reboot", boot::settle)?;
+    let mut is_reboot_due = !is_check && session.inspect("look at the last reboot", boot::confirm_reboot)?;
     let stage = session.inspect("look how far it is", debian::next_stage)?;
     if stage != Some(Stage::Done) {
         let guests = session.facts.guests.len();
-        session.inspect("look for guests and a cluster", |node| debian::ensure_idle(node, guests))?;
+        session.inspect("look for guests and a cluster", |node| debian::ensure_not_in_use(node, guests))?;
     }
-    let mut found = Outcome::changed("");
+    let mut report = Outcome::changed("");
     if stage == Some(Stage::Kernel) && !is_reboot_due {
-        found = look(&mut session, &args, is_check)?;
+        report = run_checks(&mut session, &args, is_check)?;
     }
     let msg = if is_check {
-        "it would get Proxmox VE, and reboot twice at most"
+        "Proxmox VE would be installed, with at most two reboots"
     } else {
         if stage == Some(Stage::Cleanup) {
             session.inspect("switch off the enterprise source", prepare::disable_enterprise_unless_subscribed)?;
@@ -75,15 +75,15 @@ fn install(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> 
             session.perform(request)?;
             is_reboot_due = stage != Some(Stage::Cleanup);
         }
-        if is_reboot_due { "reboot the machine, and run this again" } else { "Proxmox VE is installed" }
+        if is_reboot_due { "reboot the host, then run this again" } else { "Proxmox VE is installed" }
     };
-    let outcome = session.outcome(true, msg).with_fields(found.data).with("reboot", is_reboot_due);
-    Ok(found.diff.into_iter().fold(outcome, Outcome::diff))
+    let outcome = session.outcome(true, msg).with_fields(report.data).with("reboot", is_reboot_due);
+    Ok(report.diff.into_iter().fold(outcome, Outcome::diff))
 }
 
-/// Refuses with every reason; else returns what there is to show.
-fn look(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcome, Failure> {
-    let usage = session.inspect("look at services and data", Usage::look)?;
+/// Runs the checks. Returns their results and the services and data found, or refuses with a list of all failed checks.
+fn run_checks(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcome, Failure> {
+    let usage = session.inspect("look at services and data", Usage::inspect)?;
     let request = args.request();
     let subject =
         Subject::new(session.node, &request, &args.interfaces, args.first_bridge.as_deref(), &usage);
@@ -93,21 +93,21 @@ fn look(session: &mut Session<'_>, args: &Args, is_check: bool) -> Result<Outcom
         selection.ensure_known(CHECKS).map(|()| selection.run(CHECKS, &subject))
     })?;
     session.warnings.extend(warning_lines(&checks));
-    let faults = fatal_lines(&checks);
-    if !faults.is_empty() {
+    let problems = fatal_lines(&checks);
+    if !problems.is_empty() {
         return Err(session
-            .refusal("Proxmox VE is not installed on this machine", &faults)
+            .refusal("cannot install Proxmox VE on this host", &problems)
             .with("checks", checks));
     }
-    let found = Outcome::changed("")
+    let report = Outcome::changed("")
         .with("checks", checks)
         .with("services", usage.services())
         .with("data", &usage.data);
     if !is_check {
-        return Ok(found);
+        return Ok(report);
     }
     let before = session.node.read(FILE)?.unwrap_or_default();
-    Ok(found.diff(Diff::text(FILE, before, subject.network()?)))
+    Ok(report.diff(Diff::text(FILE, before, subject.network()?)))
 }
 
 #[cfg(test)]

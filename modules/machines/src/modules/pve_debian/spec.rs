@@ -1,6 +1,6 @@
-//! The table of `pve_debian`.
+//! The options, return values and documentation of `pve_debian`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented by the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -12,51 +12,56 @@ use serde::Deserialize;
 
 use crate::debian::Request;
 use crate::modules::pve_network::INTERFACE;
-use crate::network::Wanted;
+use crate::network::DesiredInterface;
 
-/// Checked arguments.
+/// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The node's host name, short or full. Without it, or with an address, it keeps its own.
+    /// The node's host name, either short or fully qualified. If this is omitted or is an IP address, the host keeps
+    /// its current name.
     pub name: Option<String>,
-    /// Its domain. Default is that of O(name).
+    /// The node's domain. Defaults to the domain in O(name).
     pub domain: Option<String>,
-    /// The address that the name stands for, if the machine has it. Default is that of this connection.
+    /// The address that the host name resolves to. It is used only if the host has this address. Defaults to the host's
+    /// address in the current connection.
     pub address: Option<String>,
-    /// Where Proxmox's packages come from: the URL above C(pve/dists).
+    /// The base URL of the Proxmox package repository, that is, the part before C(pve/dists).
     #[option(default = "http://download.proxmox.com/debian")]
     pub mirror: String,
-    /// URL of the key that signs them. Default is Proxmox's, in O(mirror).
+    /// The URL of the repository's signing key. Defaults to the Proxmox key in O(mirror).
     #[option(not_secret)]
     pub key: Option<String>,
-    /// SHA-256 of a key of your own. Default is the sum in Proxmox's manual.
+    /// The SHA-256 checksum of a custom signing key. Defaults to the checksum published in the Proxmox VE manual.
     #[option(not_secret)]
     pub key_checksum: Option<String>,
-    /// What M(sddc.pve.pve_network) is given afterwards. It is only checked here.
+    /// The interfaces that will be passed to M(sddc.pve.pve_network) after the installation. This module only validates
+    /// them.
     #[option(options = INTERFACE, default = [], most = limits::INTERFACES)]
-    pub interfaces: Vec<Wanted>,
-    /// Likewise.
+    pub interfaces: Vec<DesiredInterface>,
+    /// The name of the first bridge, which will be created after the installation. This module only validates it.
     pub first_bridge: Option<String>,
-    /// Checks that may fail, by id.
+    /// The IDs of checks whose failure is ignored.
     #[option(default = [])]
     pub ignore: Vec<String>,
-    /// Seconds after the packages, and after a reboot, in which this must run again, or the machine goes back.
+    /// The number of seconds within which the module must run again after the packages are installed and after each
+    /// reboot. Otherwise the host rolls back.
     #[option(default = 300, range = 20..=3600)]
     pub undo_after: u64,
-    /// Only shows the machine that a new connection gets in. The collection does so by itself after the packages.
+    /// Only confirm that a new connection can reach the host. The collection does this automatically after the packages
+    /// are installed.
     #[option(default = false)]
     pub confirm: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds until the next reboot.
+    /// The timeout in seconds for one stage, that is, for the work up to the next reboot.
     #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
 impl Args {
-    /// The installation that these ask for.
+    /// Builds the installation request from the arguments.
     pub(super) fn request(&self) -> Request {
         let Self { cluster_name, name, domain, address, mirror, key, key_checksum, undo_after, .. } =
             self.clone();
@@ -64,71 +69,73 @@ impl Args {
     }
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
-const AT_FIRST: &str = "before the first reboot";
-const MEANWHILE: &str = "until Proxmox VE is installed";
+const BEFORE_FIRST_REBOOT: &str = "before the first reboot";
+const UNTIL_INSTALLED: &str = "until Proxmox VE is installed";
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Runs all checks, and shows C(/etc/network/interfaces) as it will be in the end."],
+    check_mode_details: &["Runs all checks and shows the final content of C(/etc/network/interfaces)."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("reboot", Kind::Bool, &["Whether the machine must be rebooted now, and this run again."]),
-        Ret::new("is_installed", Kind::Bool, &["Whether nothing is left to do."]),
+        Ret::new("reboot", Kind::Bool, &["Whether the host must be rebooted now and the module run again."]),
+        Ret::new("is_installed", Kind::Bool, &["Whether the installation is complete."]),
         Ret::new(
             "is_from_debian",
             Kind::Bool,
-            &["Whether the node gets or got Proxmox VE from this module."],
+            &["Whether Proxmox VE is being installed, or was installed, by this module."],
         ),
-        Ret::new("is_member", Kind::Bool, &["Whether it is in a cluster."]),
+        Ret::new("is_member", Kind::Bool, &["Whether the node is a member of a cluster."]),
         Ret::new(
             "is_at_work",
             Kind::Bool,
-            &["Whether packages are still being installed, so that this must be repeated."],
+            &["Whether packages are still being installed, in which case the confirmation must be repeated."],
         )
         .returned("with O(confirm)"),
-        CHECKS.returned(AT_FIRST),
-        Ret::new("services", Kind::List, &["Services of the machine, with their ports. They stay."])
+        CHECKS.returned(BEFORE_FIRST_REBOOT),
+        Ret::new("services", Kind::List, &["The services running on the host, with their ports. The installation keeps them."])
             .elements(Kind::Str)
-            .returned(AT_FIRST)
+            .returned(BEFORE_FIRST_REBOOT)
             .sample(r#"["nginx (80, 443)"]"#),
-        Ret::new("data", Kind::List, &["Usual places for data that have some. It stays."])
+        Ret::new("data", Kind::List, &["The common data directories that contain data. The installation keeps the data."])
             .elements(Kind::Str)
-            .returned(AT_FIRST)
+            .returned(BEFORE_FIRST_REBOOT)
             .sample(r#"["/home", "/srv"]"#),
-        ATTACHED.returned(MEANWHILE),
+        ATTACHED.returned(UNTIL_INSTALLED),
         OPERATION,
-        STEPS.returned(MEANWHILE),
-        ELAPSED.returned(MEANWHILE),
+        STEPS.returned(UNTIL_INSTALLED),
+        ELAPSED.returned(UNTIL_INSTALLED),
     ],
     notes: &[
-        "It takes three calls with a reboot between them, as the role C(sddc.pve.debian) makes them. Each goes on without \
-         its connection, and the next call continues one that was interrupted.",
-        "The first sets the name, switches cloud-init off, updates all packages, and installs Proxmox's kernel for one boot. \
-         The second writes the running network into C(/etc/network/interfaces), and installs Proxmox VE. The third removes \
-         Debian's kernels and C(os-prober).",
-        "A package may cut the machine off. With C(async), or with the module in a role's C(library), reboot or run the task \
-         again within O(undo_after), or the machine goes back and reboots.",
-        "A node that has Proxmox VE already is left alone.",
+        "The installation takes three calls with reboots between them, which the role C(sddc.pve.debian) performs. \
+         Each call keeps running if the connection is lost, and the next call resumes an interrupted one.",
+        "The first call sets the host name, disables cloud-init, updates all packages, and installs the Proxmox \
+         kernel and selects it for one boot. The second writes the running network configuration to \
+         C(/etc/network/interfaces) and installs Proxmox VE. The third removes the Debian kernels and C(os-prober).",
+        "Installing a package can make the host unreachable. If you use C(async), or run the module from a role's \
+         C(library), reboot the host or run the task again within O(undo_after) seconds. Otherwise the host rolls \
+         back and reboots.",
+        "A node that already has Proxmox VE is not changed.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Adds the first bridge afterwards.")],
-    requirements: &["Runs as root on Debian 12 or 13 (C(become: true)); needs no Python there."],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_network", "Creates the first bridge after the installation.")],
+    requirements: &["Must run as root (C(become: true)) on Debian 12 or 13. Python is not required on the host."],
     author: AUTHOR,
     ..Spec::new(
         "pve_debian",
-        "Install Proxmox VE on a machine that runs Debian",
+        "Install Proxmox VE on a Debian host",
         &[
-            "Installs Proxmox VE in the order of Proxmox's guide, after checking that this can end well. Does not reboot.",
+            "Checks that the installation can succeed, then installs Proxmox VE in the order given in the Proxmox \
+             guide. The module does not reboot the host.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Install Proxmox VE, as far as that goes without a reboot
+const EXAMPLES: &str = r#"- name: Install Proxmox VE up to the next required reboot
   sddc.pve.pve_debian:
     cluster_name: sddc-cluster
     name: "{{ inventory_hostname }}"

@@ -1,4 +1,4 @@
-//! The module over a machine whose programs do as they are asked, through all stages.
+//! Tests that run `pve_debian` through all stages on a fake Debian host whose commands succeed by default.
 
 use ansible_module::Invocation;
 use fake::harness::{run_module, fields, invocation};
@@ -13,15 +13,15 @@ const NETWORK: &str = "auto lo\niface lo inet loopback\nauto eno1\niface eno1 in
 const DEBIAN: &str = "6.12.48+deb13-amd64";
 const PROXMOX: &str = "6.17.2-1-pve";
 const STATUS: &str = "/var/lib/dpkg/status";
-const CHOICE: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
+const GRUB_DEFAULTS: &str = "/etc/default/grub.d/zz-sddc-pve.cfg";
 
-fn installed(machine: &Machine, names: &[&str]) {
+fn mark_installed(machine: &Machine, names: &[&str]) {
     let added =
         names.iter().map(|name| format!("Package: {name}\nStatus: install ok installed\nVersion: 9.1\n\n"));
     machine.write(STATUS, machine.read(STATUS) + &added.collect::<String>());
 }
 
-fn with_kernel(machine: &Machine, version: &str) {
+fn add_kernel(machine: &Machine, version: &str) {
     let menu = std::fs::read_to_string(machine.path("/boot/grub/grub.cfg")).unwrap_or_default();
     machine.write(
         "/boot/grub/grub.cfg",
@@ -30,13 +30,13 @@ fn with_kernel(machine: &Machine, version: &str) {
     machine.write(&format!("/boot/vmlinuz-{version}"), "");
 }
 
-fn debian() -> Fake {
+fn debian_host() -> Fake {
     let fake = Fake::standalone("pve1", "10.88.0.11").with_network(NETWORK);
     fake.write(FILE, NETWORK);
     fake.write(STATUS, "");
     std::fs::remove_file(fake.path("/etc/apt/sources.list.d/pve.sources")).unwrap();
-    installed(&fake.machine(), &["linux-headers-amd64", "linux-image-amd64", "os-prober"]);
-    with_kernel(&fake.machine(), DEBIAN);
+    mark_installed(&fake.machine(), &["linux-headers-amd64", "linux-image-amd64", "os-prober"]);
+    add_kernel(&fake.machine(), DEBIAN);
     fake.write("/etc/os-release", "ID=debian\nVERSION_CODENAME=trixie\n");
     fake.write("/etc/hosts", "127.0.0.1 localhost\n127.0.1.1 pve1\n");
     fake.write("/etc/cloud/cloud.cfg", "");
@@ -62,9 +62,9 @@ fn debian() -> Fake {
                 "Remv ifupdown [0.8]\nRemv qemu-utils [10]\nInst proxmox-ve (9.1.0 P [all])\n"
             }
             "env" if line.contains(" install ") => {
-                with_kernel(machine, PROXMOX);
+                add_kernel(machine, PROXMOX);
                 if line.contains("proxmox-ve") {
-                    installed(machine, &["pve-manager"]);
+                    mark_installed(machine, &["pve-manager"]);
                     machine.write("/etc/network/interfaces.new", "");
                     machine.write(
                         "/etc/apt/sources.list",
@@ -86,9 +86,9 @@ fn boot(fake: &Fake, kernel: &str) {
     fake.node().remove_tree("/run/sddc-pve").unwrap();
 }
 
-fn says(fake: &Fake, word: &'static str, code: i32, text: &'static str) {
+fn stub_command(fake: &Fake, pattern: &'static str, code: i32, text: &'static str) {
     let output = Output { code: Some(code), stdout: text.to_owned(), stderr: text.to_owned() };
-    fake.on(move |_, cmd| cmd.line().contains(word).then(|| Ok(output.clone())));
+    fake.on(move |_, cmd| cmd.line().contains(pattern).then(|| Ok(output.clone())));
 }
 
 fn arguments() -> Invocation {
@@ -102,19 +102,19 @@ fn call(fake: &Fake) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &arguments()))
 }
 
-fn asks_for_a_reboot(fake: &Fake) {
+fn assert_requests_reboot(fake: &Fake) {
     let result = call(fake);
     assert_eq!(result.get("reboot"), Some(&json!(true)), "{result:?}");
 }
 
 #[test]
-fn debian_s_kernel_is_the_default_until_somebody_got_in_and_goes_last() {
-    let fake = debian();
+fn debian_kernel_stays_the_default_until_confirmation_and_is_removed_last() {
+    let fake = debian_host();
     let read = |path: &str| fake.machine().read(path);
     let has_run = |end: &str| fake.calls().iter().any(|line| line.ends_with(end));
-    asks_for_a_reboot(&fake);
-    asks_for_a_reboot(&fake);
-    assert!(read(CHOICE).contains(DEBIAN) && read(CHOICE).contains("GRUB_DISABLE_SUBMENU=y"));
+    assert_requests_reboot(&fake);
+    assert_requests_reboot(&fake);
+    assert!(read(GRUB_DEFAULTS).contains(DEBIAN) && read(GRUB_DEFAULTS).contains("GRUB_DISABLE_SUBMENU=y"));
     assert!(has_run(&format!("next_entry=gnulinux-{PROXMOX}-advanced-U fallback=0")));
     assert!(
         read("/etc/hosts").starts_with("10.88.0.11 pve1.example.com pve1\n")
@@ -124,8 +124,8 @@ fn debian_s_kernel_is_the_default_until_somebody_got_in_and_goes_last() {
     assert!(read("/etc/systemd/network/50-sddc-pve-eno1.link").ends_with("Name=eno1\n"));
 
     boot(&fake, PROXMOX);
-    asks_for_a_reboot(&fake);
-    assert!(read(CHOICE).contains(PROXMOX) && !fake.path("/etc/network/interfaces.new").exists());
+    assert_requests_reboot(&fake);
+    assert!(read(GRUB_DEFAULTS).contains(PROXMOX) && !fake.path("/etc/network/interfaces.new").exists());
     assert!(!has_run("os-prober"));
 
     boot(&fake, PROXMOX);
@@ -137,27 +137,27 @@ fn debian_s_kernel_is_the_default_until_somebody_got_in_and_goes_last() {
     );
     assert!(
         has_run("dpkg --remove -- linux-headers-amd64 linux-image-amd64 os-prober")
-            && !fake.path(CHOICE).exists()
+            && !fake.path(GRUB_DEFAULTS).exists()
     );
     assert!(read("/etc/apt/sources.list").starts_with("# deb"));
     assert_eq!(call(&fake)["changed"], false);
 }
 
 #[test]
-fn a_kernel_that_does_not_start_or_lets_nobody_in_is_reported_and_tried_again() {
-    for (kernel, reason) in [(DEBIAN, "did not start"), (PROXMOX, "nobody got in for 300 s")] {
-        let fake = debian();
-        asks_for_a_reboot(&fake);
+fn kernel_that_fails_to_boot_or_leaves_the_host_unreachable_is_reported_and_retried() {
+    for (kernel, reason) in [(DEBIAN, "failed to boot"), (PROXMOX, "no new connection was made within 300 s")] {
+        let fake = debian_host();
+        assert_requests_reboot(&fake);
         boot(&fake, kernel);
-        boot::undo_as_unit(&fake.node()).unwrap();
+        boot::run_rollback_unit(&fake.node()).unwrap();
         assert_eq!(fake.calls().contains(&"systemctl reboot".to_owned()), kernel == PROXMOX);
         boot(&fake, DEBIAN);
         assert!(call(&fake)["msg"].to_string().contains(reason));
-        asks_for_a_reboot(&fake);
+        assert_requests_reboot(&fake);
     }
 }
 
-fn confirmed(fake: &Fake) -> Map<String, Value> {
+fn call_confirm(fake: &Fake) -> Map<String, Value> {
     fields(run_module(
         run,
         &fake.node(),
@@ -170,190 +170,190 @@ fn has_rebooted(fake: &Fake) -> bool {
 }
 
 #[test]
-fn the_way_back_runs_before_any_package_and_is_taken_if_nobody_gets_in() {
+fn rollback_unit_starts_before_any_package_and_rolls_back_without_a_connection() {
     for stage in 0..2 {
-        let fake = debian();
+        let fake = debian_host();
         if stage == 1 {
-            asks_for_a_reboot(&fake);
+            assert_requests_reboot(&fake);
             boot(&fake, PROXMOX);
         }
         let status = fake.machine().read(STATUS);
         fake.write(STATUS, status + "Package: a\nStatus: install ok half-configured\nVersion: 1\n\n");
         let earlier = fake.calls().len();
-        asks_for_a_reboot(&fake);
+        assert_requests_reboot(&fake);
         let first = |part: &str| fake.calls()[earlier..].iter().position(|line| line.contains(part)).unwrap();
         assert!(first("start --no-block sddc-pve-undo-boot") < first("--configure -a").min(first("--yes")));
-        boot::undo_as_unit(&fake.node()).unwrap();
+        boot::run_rollback_unit(&fake.node()).unwrap();
         assert!(has_rebooted(&fake));
         boot(&fake, [DEBIAN, PROXMOX][stage]);
-        assert!(confirmed(&fake)["msg"].to_string().contains("nobody got in for 300 s after the packages"));
-        asks_for_a_reboot(&fake);
+        assert!(call_confirm(&fake)["msg"].to_string().contains("no new connection was made within 300 s after the packages"));
+        assert_requests_reboot(&fake);
     }
 }
 
 #[test]
-fn only_a_login_after_the_packages_counts() {
+fn only_a_connection_after_the_package_installation_counts() {
     for is_early in [true, false] {
-        let (fake, unit) = (debian(), "/run/systemd/transient/sddc-pve-operation.service");
-        asks_for_a_reboot(&fake);
+        let (fake, unit) = (debian_host(), "/run/systemd/transient/sddc-pve-operation.service");
+        assert_requests_reboot(&fake);
         if is_early {
             fake.write(unit, "");
         }
-        assert_eq!(confirmed(&fake)["is_at_work"], is_early);
+        assert_eq!(call_confirm(&fake)["is_at_work"], is_early);
         fake.node().remove(unit).unwrap();
-        boot::undo_as_unit(&fake.node()).unwrap();
+        boot::run_rollback_unit(&fake.node()).unwrap();
         assert_eq!(has_rebooted(&fake), is_early);
     }
 }
 
 #[test]
-fn a_boot_in_the_middle_of_the_packages_is_on_trial_unless_somebody_got_in_before() {
-    for has_got_in in [true, false] {
-        let (fake, staged) = (debian(), "/etc/network/interfaces.new");
-        asks_for_a_reboot(&fake);
+fn reboot_during_package_installation_rolls_back_unless_confirmed_earlier() {
+    for has_connected in [true, false] {
+        let (fake, staged) = (debian_host(), "/etc/network/interfaces.new");
+        assert_requests_reboot(&fake);
         boot(&fake, PROXMOX);
         fake.on(move |machine, cmd| {
             cmd.line().contains("install proxmox-ve").then(|| machine.write(staged, ""))?;
             Some(Ok(Output { code: Some(100), ..Output::default() }))
         });
         assert!(call(&fake).contains_key("failed"));
-        if has_got_in {
-            confirmed(&fake);
+        if has_connected {
+            call_confirm(&fake);
         }
         boot(&fake, PROXMOX);
-        boot::undo_as_unit(&fake.node()).unwrap();
-        assert_eq!((has_rebooted(&fake), fake.path(staged).exists()), (!has_got_in, false));
+        boot::run_rollback_unit(&fake.node()).unwrap();
+        assert_eq!((has_rebooted(&fake), fake.path(staged).exists()), (!has_connected, false));
         assert!(fake.machine().read(FILE).contains("address 10.88.0.11/24"));
     }
 }
 
 #[test]
-fn no_reboot_is_due_where_grub_s_package_could_not_renew_the_loader() {
+fn no_reboot_is_requested_if_grub_could_not_update_the_boot_loader() {
     const CORE: &str = "/boot/grub/x86_64-efi/core.efi";
-    let fake = debian();
-    installed(&fake.machine(), &["grub-efi-amd64"]);
+    let fake = debian_host();
+    mark_installed(&fake.machine(), &["grub-efi-amd64"]);
     fake.write("/sys/firmware/efi/fw_platform_size", "64");
     [CORE, "/boot/efi/EFI/debian/grubx64.efi"].iter().for_each(|path| fake.write(path, "grub_mod_init"));
-    says(&fake, "lsblk", 0, r#"{"blockdevices": []}"#);
+    stub_command(&fake, "lsblk", 0, r#"{"blockdevices": []}"#);
     fake.on(|machine, cmd| {
         cmd.line().contains("--yes").then(|| machine.write(CORE, "grub_mod_init of Proxmox"));
         None
     });
-    assert!(call(&fake)["msg"].to_string().contains("could not renew /boot/efi/EFI/debian/grubx64.efi"));
-    assert_eq!(confirmed(&fake)["reboot"], false);
+    assert!(call(&fake)["msg"].to_string().contains("could not update /boot/efi/EFI/debian/grubx64.efi"));
+    assert_eq!(call_confirm(&fake)["reboot"], false);
 }
 
 #[test]
-fn a_pin_hides_no_link_file_of_a_person() {
-    let fake = debian();
+fn pinning_a_nic_name_does_not_override_a_custom_link_file() {
+    let fake = debian_host();
     fake.write("/sys/class/net/eno1/ifindex", "2\n");
     fake.write("/run/udev/data/n2", "E:ID_NET_LINK_FILE=/etc/systemd/network/70-wake.link\n");
     fake.write("/etc/systemd/network/70-wake.link", "[Link]\nWakeOnLan=magic\n");
-    assert!(call(&fake)["warnings"].to_string().contains("eno1 has the file"));
+    assert!(call(&fake)["warnings"].to_string().contains("eno1 is configured by"));
     assert!(!fake.path("/etc/systemd/network/50-sddc-pve-eno1.link").exists());
 }
 
 #[test]
-fn later_kernels_bring_no_second_boot_loader() {
+fn later_kernels_do_not_pull_in_a_second_boot_loader() {
     for (loader, is_pinned) in [("grub-cloud-amd64", true), ("grub-efi-amd64", false)] {
-        let fake = debian();
-        installed(&fake.machine(), &[loader]);
-        asks_for_a_reboot(&fake);
+        let fake = debian_host();
+        mark_installed(&fake.machine(), &[loader]);
+        assert_requests_reboot(&fake);
         assert_eq!(fake.path("/etc/apt/preferences.d/sddc-pve-grub").exists(), is_pinned);
     }
 }
 
 #[test]
 fn check_mode_shows_the_bridge_and_changes_nothing() {
-    let fake = debian();
+    let fake = debian_host();
     fake.write("/srv/shop", "");
     fake.write("/home/debian/.bashrc", "");
     let before = state(&fake);
-    let named = json!({"cluster_name": "oracle", "name": "pve1.example.com", "first_bridge": "vmbr0", "ignore": ["debian-unused"]});
-    let foreseen = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, named), true)).unwrap();
-    assert!(foreseen.changed && format!("{:?}", foreseen.diff).contains("bridge-ports eno1"));
-    assert_eq!(foreseen.data["data"], json!(["/srv"]));
+    let args = json!({"cluster_name": "oracle", "name": "pve1.example.com", "first_bridge": "vmbr0", "ignore": ["debian-unused"]});
+    let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), true)).unwrap();
+    assert!(predicted.changed && format!("{:?}", predicted.diff).contains("bridge-ports eno1"));
+    assert_eq!(predicted.data["data"], json!(["/srv"]));
     assert_unchanged(&fake, &before);
 }
 
 #[test]
-fn what_can_t_end_well_is_refused_before_the_first_change() {
-    type Spoil = fn(&Fake);
-    let cases: [(Spoil, &str); 21] = [
+fn installation_that_cannot_succeed_is_refused_before_any_change() {
+    type SetUp = fn(&Fake);
+    let cases: [(SetUp, &str); 21] = [
         (
             |fake| {
-                says(fake, "linux-image-amd64-", 0, "Remv linux-headers-amd64 [1]\nRemv raid-modules [1]\n")
+                stub_command(fake, "linux-image-amd64-", 0, "Remv linux-headers-amd64 [1]\nRemv raid-modules [1]\n")
             },
-            "debian-kernels] raid-modules needs Debian's kernel",
+            "debian-kernels] raid-modules depends on the Debian kernel",
         ),
         (|fake| fake.write("/var/lib/mysql/ibdata1", ""), "has data in /var/lib/mysql"),
         (|fake| fake.write("/home/jane/thesis.tex", ""), "has data in /home"),
         (
-            |fake| says(fake, "--listening", 0, "udp UNCONN 0 0 0.0.0.0:51820 0.0.0.0:*"),
-            "serves the kernel (51820)",
+            |fake| stub_command(fake, "--listening", 0, "udp UNCONN 0 0 0.0.0.0:51820 0.0.0.0:*"),
+            "has ports opened by the kernel (51820)",
         ),
         (
-            |fake| says(fake, "--listening", 0, "tcp LISTEN 0 1 0.0.0.0:25 *:* users:((\"master\",pid=7))"),
-            "serves master (25)",
+            |fake| stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 0.0.0.0:25 *:* users:((\"master\",pid=7))"),
+            "has ports opened by master (25)",
         ),
         (
             |fake| fake.write("/etc/os-release", "ID=ubuntu\nPRETTY_NAME=\"Ubuntu\"\n"),
-            "debian-release] the machine runs Ubuntu",
+            "debian-release] the host runs Ubuntu",
         ),
         (
-            |fake| says(fake, "--print-architecture", 0, "i386"),
-            "debian-release] the machine runs Debian for i386",
+            |fake| stub_command(fake, "--print-architecture", 0, "i386"),
+            "debian-release] the host runs Debian for i386",
         ),
         (|fake| fake.write("/etc/os-release", "ID=debian\nVERSION_CODENAME=bookworm\n"), "debian-supported]"),
-        (|fake| says(fake, "systemd-detect-virt", 0, "lxc"), "debian-machine]"),
-        (|fake| boot(fake, "6.1.0-hoster"), "was not booted from GRUB's menu"),
+        (|fake| stub_command(fake, "systemd-detect-virt", 0, "lxc"), "debian-machine]"),
+        (|fake| boot(fake, "6.1.0-hoster"), "was not booted from the GRUB menu"),
         (
             |fake| fake.write("/sys/firmware/efi/efivars/SecureBoot-8be4", [6, 0, 0, 0, 1]),
-            "Secure Boot is on",
+            "Secure Boot is enabled",
         ),
         (|fake| fake.write("/sys/firmware/efi/efivars/SecureBoot-8be4", [6, 0, 0, 0, 0]), "grub-efi-amd64"),
         (
             |fake| {
-                installed(&fake.machine(), &["grub-pc"]);
+                mark_installed(&fake.machine(), &["grub-pc"]);
                 fake.write("/boot/grub/i386-pc/core.img", "");
-                says(fake, "debconf-show", 0, "* grub-pc/install_devices: /dev/disk/by-id/gone\n");
+                stub_command(fake, "debconf-show", 0, "* grub-pc/install_devices: /dev/disk/by-id/gone\n");
             },
             "does not know the disks",
         ),
         (
             |fake| {
-                installed(&fake.machine(), &["grub-efi-amd64"]);
+                mark_installed(&fake.machine(), &["grub-efi-amd64"]);
                 fake.write("/sys/firmware/efi/fw_platform_size", "64");
                 fake.write("/boot/grub/x86_64-efi/core.efi", "grub_mod_init");
                 fake.write("/boot/efi2/EFI/debian/grubx64.efi", "grub_mod_init");
-                let twin = r#"{"blockdevices": [{"path": "/dev/nvme1n1p1", "parttype": "0xef", "fstype": "vfat", "mountpoints": ["/boot/efi2"]}]}"#;
-                says(fake, "lsblk", 0, twin);
+                let second_esp = r#"{"blockdevices": [{"path": "/dev/nvme1n1p1", "parttype": "0xef", "fstype": "vfat", "mountpoints": ["/boot/efi2"]}]}"#;
+                stub_command(fake, "lsblk", 0, second_esp);
             },
             "debian-efi] nothing updates the GRUB in /boot/efi2/EFI/debian/grubx64.efi",
         ),
-        (|fake| says(fake, "findmnt", 0, "/dev/md1 ext3"), "debian-fallback]"),
-        (|fake| fake.write("/var/lib/dkms/zfs/source", ""), "DKMS has built zfs"),
+        (|fake| stub_command(fake, "findmnt", 0, "/dev/md1 ext3"), "debian-fallback]"),
+        (|fake| fake.write("/var/lib/dkms/zfs/source", ""), "kernel module zfs was built by DKMS"),
         (
-            |fake| says(fake, "--output=avail", 0, "A\n4000 /\n4000 /\n4000 /\n"),
-            "4000 MiB are free on /, and 4296 are needed",
+            |fake| stub_command(fake, "--output=avail", 0, "A\n4000 /\n4000 /\n4000 /\n"),
+            "4000 MiB are free on /, but 4296 MiB are required",
         ),
         (
-            |fake| says(fake, "--listening", 0, "tcp LISTEN 0 1 *:3128 *:* users:((\"squid\",pid=7))"),
-            "squid has port 3128",
+            |fake| stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 *:3128 *:* users:((\"squid\",pid=7))"),
+            "squid is listening on port 3128",
         ),
         (
-            |fake| says(fake, "--listening", 0, "tcp LISTEN 0 1 [::]:80 *:* users:((\"nginx\",pid=7))"),
-            "serves nginx (80)",
+            |fake| stub_command(fake, "--listening", 0, "tcp LISTEN 0 1 [::]:80 *:* users:((\"nginx\",pid=7))"),
+            "has ports opened by nginx (80)",
         ),
-        (|fake| says(fake, "apt-helper", 100, "E: Hash Sum mismatch"), "its checksum: Hash Sum mismatch"),
+        (|fake| stub_command(fake, "apt-helper", 100, "E: Hash Sum mismatch"), "its checksum: Hash Sum mismatch"),
         (
-            |fake| says(fake, "--simulate", 0, "Remv qemu-system-x86 [1]\n"),
+            |fake| stub_command(fake, "--simulate", 0, "Remv qemu-system-x86 [1]\n"),
             "apt would remove qemu-system-x86",
         ),
     ];
-    for (spoil, reason) in cases {
-        let fake = debian();
-        spoil(&fake);
+    for (set_up, reason) in cases {
+        let fake = debian_host();
+        set_up(&fake);
         let before = state(&fake);
         let result = call(&fake);
         assert!(
@@ -366,30 +366,30 @@ fn what_can_t_end_well_is_refused_before_the_first_change() {
 }
 
 #[test]
-fn a_machine_that_has_become_a_node_meanwhile_is_not_rebooted() {
+fn host_that_has_since_joined_a_cluster_or_has_guests_is_not_rebooted() {
     let guest = r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
     let member = [("/etc/corosync/corosync.conf", ""), ("/etc/corosync/authkey", "")];
     for (files, reason) in
         [(&member[..], "is a member of a cluster"), (&[("/etc/pve/.vmlist", guest)], "has guests")]
     {
-        let fake = debian();
+        let fake = debian_host();
         fake.write("/var/lib/sddc-pve/debian.json", r#"{"version": 1, "stage": "packages"}"#);
-        installed(&fake.machine(), &["pve-manager"]);
+        mark_installed(&fake.machine(), &["pve-manager"]);
         files.iter().for_each(|(path, text)| fake.write(path, text));
         let result = call(&fake);
         assert!(result.contains_key("failed") && result["msg"].to_string().contains(reason), "{result:?}");
         assert!(!fake.calls().iter().any(|line| line.contains("apt-get")));
     }
-    let fake = debian();
+    let fake = debian_host();
     member.iter().for_each(|(path, text)| fake.write(path, text));
     fake.write(STATUS, "Package: pve-manager\nStatus: install ok half-configured\nVersion: 9.1\n");
     assert_eq!(call(&fake)["msg"], "Proxmox VE is installed");
 }
 
 #[test]
-fn a_url_with_a_login_is_refused_and_not_shown() {
+fn url_with_credentials_is_refused_and_not_shown() {
     let refusal = |option: &str, url: &str| {
-        let fake = debian();
+        let fake = debian_host();
         let arguments =
             invocation(&MODULE, json!({"cluster_name": "oracle", "name": "pve1.example.com", option: url}));
         let message = fields(run_module(run, &fake.node(), &with_check_mode(arguments, false)))["msg"].to_string();
@@ -403,7 +403,7 @@ fn a_url_with_a_login_is_refused_and_not_shown() {
 }
 
 #[test]
-fn a_node_that_has_proxmox_ve_is_left_alone() {
+fn node_that_already_has_proxmox_ve_is_not_changed() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let result = call(&fake);
     assert_eq!((&result["changed"], &result["is_from_debian"]), (&json!(false), &json!(false)));

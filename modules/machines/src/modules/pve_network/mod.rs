@@ -1,4 +1,4 @@
-//! `pve_network`: gives a node its bonds, VLANs, bridges, addresses and routes.
+//! `pve_network`: configures a node's bonds, VLANs, bridges, addresses and routes.
 
 pub mod spec;
 
@@ -10,48 +10,48 @@ use module_support::steps::Steps;
 use module_support::shared_spec::SIDE_EFFECTS;
 use tools::names;
 
-use crate::network::trial::{self, Standing};
+use crate::network::trial::{self, TrialStatus};
 use crate::network::{self, Change};
 use spec::Args;
 pub(crate) use spec::INTERFACE;
 
-/// The module.
+/// The specification and entry point of `pve_network`.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = configure(node, is_check, &args, &mut steps);
-    steps.finish(node, ended)
+    let result = configure(node, is_check, &args, &mut steps);
+    steps.finish(node, result)
 }
 
 fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    let look = || network::look(node, &args.interfaces, args.first_bridge.as_deref());
+    let plan_change = || network::prepare(node, &args.interfaces, args.first_bridge.as_deref());
     if is_check {
-        let change = look()?;
-        let is_due = !change.touched.is_empty() || trial::is_open(node)?;
-        return Ok(outcome(&change, "it would get", change.edited.clone()).with("is_due", is_due));
+        let change = plan_change()?;
+        let is_due = !change.touched.is_empty() || trial::is_pending(node)?;
+        return Ok(outcome(&change, "would configure", change.edited.clone()).with("is_due", is_due));
     }
     let _lock = trial::lock(node)?;
-    let is_confirmed = match trial::settle(node, &args.attempt)? {
-        Standing::OnTrial => return Ok(on_trial(Outcome::unchanged("a change is on trial"), args)),
-        Standing::Undone(reason) => {
-            steps.warnings.push(format!("after an earlier change, {reason}"));
+    let is_confirmed = match trial::resolve_pending(node, &args.attempt)? {
+        TrialStatus::OnTrial => return Ok(on_trial(Outcome::unchanged("a network change is awaiting confirmation"), args)),
+        TrialStatus::RolledBack(reason) => {
+            steps.warnings.push(format!("an earlier network change failed: {reason}"));
             false
         }
-        standing => standing == Standing::Confirmed,
+        status => status == TrialStatus::Confirmed,
     };
-    let change = look()?;
+    let change = plan_change()?;
     if change.touched.is_empty() {
         return Ok(match is_confirmed {
-            true => Outcome::changed("a new connection got in, so the new network stays").with("on_trial", 0),
+            true => Outcome::changed("a new connection confirmed the network change").with("on_trial", 0),
             false => outcome(&change, "", String::new()),
         });
     }
     args.audit.ensure_writable(node)?;
-    let done =
+    let applied =
         steps.attempt(node, "set up the networks", || change.apply(node, &args.attempt, args.undo_after));
     let entry = Entry {
         cluster: args.cluster_name.clone(),
@@ -61,29 +61,30 @@ fn configure(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
         duration: steps.elapsed(node),
         ..Entry::default()
     };
-    let is_on_trial = args.audit.record_result(node, entry, done, &mut steps.warnings)?;
-    let outcome = outcome(&change, "it got", node.read(FILE)?.unwrap_or_default());
+    let is_on_trial = args.audit.record_result(node, entry, applied, &mut steps.warnings)?;
+    let outcome = outcome(&change, "configured", node.read(FILE)?.unwrap_or_default());
     Ok(if is_on_trial { on_trial(outcome, args) } else { outcome })
 }
 
 fn outcome(change: &Change, verb: &str, after: String) -> Outcome {
     let outcome = match change.touched.is_empty() {
-        true => Outcome::unchanged("the node has all networks"),
+        true => Outcome::unchanged("the network configuration is up to date"),
         false => Outcome::changed(format!("{verb} {}", change.subjects().join(", ")))
             .diff(Diff::text(FILE, &change.text, after))
-            .diff(Diff::text(SIDE_EFFECTS, "", network::effects())),
+            .diff(Diff::text(SIDE_EFFECTS, "", network::side_effects())),
     };
     outcome.with("on_trial", 0)
 }
 
-/// The collection's action gives an attempt, and connects again by itself.
+/// Marks the outcome as on trial. Adds a warning unless an attempt ID is given, which means that the collection's
+/// action plugin reconnects automatically.
 fn on_trial(outcome: Outcome, args: &Args) -> Outcome {
     let outcome = outcome.with("on_trial", args.undo_after);
     if !args.attempt.is_empty() {
         return outcome;
     }
     outcome.warn(format!(
-        "the node undoes this change within {} s, unless this task runs again over a new connection",
+        "the node will roll back this change within {} s unless this task runs again over a new connection",
         args.undo_after
     ))
 }

@@ -1,6 +1,6 @@
-//! The table of `pve_network`.
+//! The options, return values and documentation of `pve_network`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented by the option descriptions")]
 
 use ansible_module::{Kind, Opt, Options, Ret, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
@@ -8,86 +8,93 @@ use module_support::limits;
 use module_support::shared_spec::{AUDIT, AUTHOR, CLUSTER_NAME, ELAPSED, MSG, REQUIRES_ROOT, STEPS};
 use serde::Deserialize;
 
-use crate::network::Wanted;
+use crate::network::DesiredInterface;
 
-/// Checked arguments.
+/// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// Interfaces that the node should have. What you leave out stays as it is.
+    /// The interfaces to configure. Interfaces and settings that you omit are left unchanged.
     #[option(options = INTERFACE, most = limits::INTERFACES)]
-    pub interfaces: Vec<Wanted>,
-    /// A node that would have no bridge gets one of this name, over the interface with its gateway.
+    pub interfaces: Vec<DesiredInterface>,
+    /// If the node would otherwise have no bridge, a bridge of this name is created on the interface that has the
+    /// default gateway.
     pub first_bridge: Option<String>,
-    /// Seconds in which ifupdown2 must load the change, and a new connection get in.
+    /// The number of seconds within which ifupdown2 must apply the change and a new connection must reach the node.
+    /// Otherwise the change is rolled back.
     #[option(default = 45, range = 20..=3600)]
     pub undo_after: u64,
-    /// Set by the collection, so that a change that was undone is not tried again.
+    /// An ID that the collection sets so that a change is not retried after it has been rolled back.
     #[option(default = "")]
     pub attempt: String,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const ROUTE: &[Opt] = &[
-    Opt::new("to", Kind::Str, &["A network, as in V(10.20.0.0/16), or an address."]).required(),
-    Opt::new("via", Kind::Str, &["The next hop. Without it, the destination is on the link."]),
+    Opt::new("to", Kind::Str, &["The destination network, such as V(10.20.0.0/16), or a single address."]).required(),
+    Opt::new("via", Kind::Str, &["The next hop. If omitted, the destination is directly reachable on the link."]),
 ];
 
-/// Options of an interface.
+/// The suboptions of an interface.
 pub(crate) const INTERFACE: &[Opt] = &[
     Opt::new(
         "name",
         Kind::Str,
-        &["That of a network card, a bridge such as V(vmbr1), a bond such as V(bond0), or a VLAN such as V(bond0.20)."],
+        &["The name of a NIC, a bridge such as V(vmbr1), a bond such as V(bond0), or a VLAN such as V(bond0.20)."],
     )
     .required(),
-    Opt::new("state", Kind::Str, &["V(absent) removes it. A network card loses its settings."])
+    Opt::new("state", Kind::Str, &["V(absent) removes the interface. For a NIC, it removes only the settings."])
         .default_text("present")
         .choices(&["present", "absent"]),
-    Opt::new("ports", Kind::List, &["Cards, bonds or VLANs of a bridge. An empty list makes a bridge without any."])
+    Opt::new("ports", Kind::List, &["The NICs, bonds or VLANs that are ports of the bridge. An empty list creates a bridge without ports."])
         .elements(Kind::Str),
-    Opt::new("vlan_aware", Kind::Bool, &["Whether the bridge passes on VLANs. A new one does not."]),
-    Opt::new("vlans", Kind::List, &["VLANs that the bridge passes on, as in V([20, 100-200]). A new one has all."])
+    Opt::new("vlan_aware", Kind::Bool, &["Whether the bridge is VLAN-aware. A new bridge is not VLAN-aware by default."]),
+    Opt::new("vlans", Kind::List, &["The VLANs that the bridge forwards, such as V([20, 100-200]). A new VLAN-aware bridge forwards all VLANs by \
+         default."])
         .elements(Kind::Str),
-    Opt::new("slaves", Kind::List, &["Network cards of a bond."]).elements(Kind::Str),
+    Opt::new("slaves", Kind::List, &["The NICs that make up the bond."]).elements(Kind::Str),
     Opt::new(
         "mode",
         Kind::Str,
-        &["Mode of a bond. A new one has V(active-backup), which needs nothing of the switch. V(lacp) is V(802.3ad), \
-           and gets the fast rate that corosync needs."],
+        &["The bonding mode. A new bond defaults to V(active-backup), which needs no switch configuration. V(lacp) \
+             is an alias for V(802.3ad), which is configured with the fast LACP rate that corosync requires."],
     )
     .choices(&[
         "active-backup", "lacp", "802.3ad", "balance-rr", "balance-xor", "broadcast", "balance-tlb", "balance-alb",
     ]),
-    Opt::new("primary", Kind::Str, &["The slave that V(active-backup) prefers."]),
-    Opt::new("hash_policy", Kind::Str, &["How V(lacp) and V(balance-xor) choose a slave."])
+    Opt::new("primary", Kind::Str, &["The preferred slave in V(active-backup) mode."]),
+    Opt::new("hash_policy", Kind::Str, &["The policy for selecting a slave in the V(lacp) and V(balance-xor) modes."])
         .choices(&["layer2", "layer2+3", "layer3+4"]),
-    Opt::new("parent", Kind::Str, &["The interface below a VLAN whose name has no dot, such as V(vlan20)."]),
-    Opt::new("vlan_id", Kind::Int, &["The id of a VLAN whose name does not have it."]).range(1..=4094),
+    Opt::new("parent", Kind::Str, &["The parent interface of a VLAN whose name contains no dot, such as V(vlan20)."]),
+    Opt::new("vlan_id", Kind::Int, &["The VLAN ID, if it is not part of the name."]).range(1..=4094),
     Opt::new(
         "address",
         Kind::Str,
-        &["Its one address of IPv4 or of IPv6, as in V(10.10.2.21/24). Those of the other family stay."],
+        &["The interface's only IPv4 or only IPv6 address, such as V(10.10.2.21/24). Addresses of the other family \
+             are kept."],
     ),
-    Opt::new("addresses", Kind::List, &["All of its addresses, of both families. An empty list removes them."])
+    Opt::new("addresses", Kind::List, &["All IPv4 and IPv6 addresses of the interface. An empty list removes all addresses."])
         .elements(Kind::Str),
-    Opt::new("gateway", Kind::Str, &["The default gateway over it. An empty text removes it. Those of other interfaces stay."]),
-    Opt::new("gateway6", Kind::Str, &["The same for IPv6."]),
-    Opt::new("routes", Kind::List, &["All further routes over it. Their lines in the file end with C(# sddc.pve); lines of your own stay."])
+    Opt::new("gateway", Kind::Str, &["The default gateway on this interface. An empty string removes it. The gateways of other interfaces are \
+         kept."]),
+    Opt::new("gateway6", Kind::Str, &["The IPv6 default gateway on this interface. An empty string removes it."]),
+    Opt::new("routes", Kind::List, &["All additional routes on this interface. Their lines in the file end with C(# sddc.pve). Route lines that \
+         you added yourself are kept."])
         .elements(Kind::Dict)
         .options(ROUTE),
-    Opt::new("mtu", Kind::Int, &["Longest packet in bytes. What it is built on is raised to that. A new bridge or bond has that of its cards."]).range(576..=65520),
+    Opt::new("mtu", Kind::Int, &["The maximum packet size in bytes. The MTUs of the underlying interfaces are raised to match. A new bridge \
+         or bond inherits the MTU of its NICs by default."]).range(576..=65520),
 ];
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says which interfaces would change, and shows the file."],
+    check_mode_details: &["Reports which interfaces would change and shows the resulting file."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: &[
@@ -95,30 +102,36 @@ const TABLE: Spec = Spec {
         Ret::new(
             "on_trial",
             Kind::Int,
-            &["Seconds within which the node undoes the change; 0 once it stays."],
+            &["The number of seconds within which the node rolls back the change unless it is confirmed. 0 once \
+                 the change is permanent."],
         ),
         Ret::new(
             "is_due",
             Kind::Bool,
-            &["Whether a real run has work: a change, or the end of an earlier one's trial."],
+            &["Whether a normal run would have work to do, either applying a change or resolving an earlier one \
+                 that is awaiting confirmation."],
         )
         .returned("in check mode"),
         STEPS,
         ELAPSED,
     ],
     notes: &[
-        "A card that becomes a port or a slave gives its addresses, gateways and routes to the interface on top. An \
-         address that moves to another interface on the same cards takes them along too. Several interfaces may have one address.",
-        "Only the lines that differ change. The former file is kept as C(/etc/network/interfaces.before-sddc-pve).",
-        "The node undoes a change that does not come up, that lets no new connection in, or that costs corosync a link. \
-         It needs no controller for that. With the module in a role's C(library), reset the connection and run the task again.",
-        "Refused is a change that removes the address of this connection, of the node's name, of corosync or of a monitor \
-         of Ceph; the network of OSDs, of migrations or of a mounted storage; a bridge with guests; what a line of your own \
-         needs; and corosync's interfaces while high availability is active on the node.",
+        "When a NIC becomes a port or slave, its addresses, gateways and routes move to the topmost interface. When \
+         an address moves to another interface on the same NICs, the gateways and routes move with it. Several \
+         interfaces may share an address.",
+        "Only the lines that differ are changed. The previous file is kept as \
+         C(/etc/network/interfaces.before-sddc-pve).",
+        "The node rolls back a change if an interface does not come up, if no new connection can be made, or if \
+         corosync loses a link. The rollback does not depend on the controller. If you run the module from a role's \
+         C(library), reset the connection and run the task again to confirm the change.",
+        "The module refuses to remove an address that is used by the current connection, the node's name, corosync \
+         or a Ceph monitor, or to leave a network that is used by OSDs, migrations or a mounted storage. It also \
+         refuses to remove a bridge that has guests or anything that a custom line in the file depends on, and to \
+         change corosync's interfaces while HA is active on the node.",
     ],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_preflight",
-        "Checks that bridges are up, and that bonds suit corosync.",
+        "Checks that bridges are up and that bonds are suitable for corosync.",
     )],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
@@ -126,12 +139,13 @@ const TABLE: Spec = Spec {
         "pve_network",
         "Manage bonds, VLANs, bridges, addresses and routes of a Proxmox VE node",
         &[
-            "Changes the interfaces that are named in C(/etc/network/interfaces), and applies the file by Proxmox VE's API.",
+            "Changes the specified interfaces in C(/etc/network/interfaces) and applies the file through the Proxmox \
+             VE API.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Add a second bridge for guests, and corosync's second network
+const EXAMPLES: &str = r#"- name: Add a second bridge for guests and a second corosync network
   sddc.pve.pve_network:
     cluster_name: sddc-cluster
     interfaces:

@@ -1,0 +1,104 @@
+//! Checks that a change does not break what the remaining interfaces depend on. Performs no I/O.
+
+use anyhow::{bail, ensure};
+use formats::interfaces::{Masters, Interface, Interfaces, Kind, vlan_parent_from_name};
+
+/// Fragments of commands that only work on an interface that has an address.
+const ROUTING_FRAGMENTS: [&str; 9] = [
+    "iptables",
+    "ip6tables",
+    "nft ",
+    "route ",
+    "neigh ",
+    "proxy_arp",
+    "proxy_ndp",
+    "forwarding",
+    "rp_filter",
+];
+
+/// Refuses a change that would break a user-defined line, add a conflicting gateway, or leave a VLAN on a bond slave.
+pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Result<()> {
+    for name in before.differing(after) {
+        check_custom_lines(before, after, &name)?;
+        check_gateways(before, after, &name)?;
+    }
+    // A bond receives all packets of its slaves, so a VLAN on a slave receives none.
+    let (holders, old_holders) = (after.masters(), before.masters());
+    let slave_parent_and_bond = |file: &Interfaces, holders: &Masters, name: &str| {
+        let parent = file.all.get(name).and_then(|iface| iface.parent(name)).or(vlan_parent_from_name(name))?;
+        let bond = holders.first(parent).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond)?;
+        Some((parent.to_owned(), bond.to_owned()))
+    };
+    for name in after.all.iter().flat_map(|(name, iface)| iface.members().into_iter().chain([name.as_str()])) {
+        let is_old = (before.all.contains_key(name) || old_holders.first(name).is_some())
+            && slave_parent_and_bond(before, &old_holders, name).is_some();
+        if let Some((parent, bond)) = slave_parent_and_bond(after, &holders, name).filter(|_| !is_old) {
+            bail!(
+                "VLAN {name} would receive no packets because {parent} is a slave of {bond}: put the VLAN on {bond}"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Returns the metric of an interface's default route, or 0 if none is set.
+pub(super) fn metric(iface: &Interface) -> u32 {
+    iface.option("metric").and_then(|metric| metric.parse().ok()).unwrap_or(0)
+}
+
+/// Refuses to remove an interface, or all of its addresses, if a user-defined line depends on it.
+fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
+    let has_addressing = |iface: &Interface| iface.methods != [None, None] || !iface.addresses.concat().is_empty();
+    let (effect, is_removed) = match (before.all.get(name), after.all.get(name)) {
+        (Some(_), None) => ("be removed", true),
+        (Some(old), Some(new)) if has_addressing(old) && !has_addressing(new) => ("have no address", false),
+        _ => return Ok(()),
+    };
+    for (user, iface) in &after.all {
+        let refers_to_interface = |line: &&String| mentions(line, name) || user == name && mentions(line, "IFACE");
+        let would_break = |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|part| line.contains(part));
+        if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break) {
+            bail!("{name} would {effect}, but the line {line:?} of {user} depends on it: change or remove that line \
+                 first");
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether `line` refers to the interface, as a word or as part of a path or sysctl name. `eno1.20` does not
+/// count as a reference to `eno1`.
+fn mentions(line: &str, name: &str) -> bool {
+    let is_name_char = |letter: char| letter.is_ascii_alphanumeric() || "_-".contains(letter);
+    line.match_indices(name).any(|(at, _)| {
+        let rest = &line[at + name.len()..];
+        let is_longer = rest
+            .strip_prefix(['.', ':'])
+            .is_some_and(|id| id.starts_with(|digit: char| digit.is_ascii_digit()));
+        !line[..at].ends_with(is_name_char) && !rest.starts_with(is_name_char) && !is_longer
+    })
+}
+
+/// Refuses a second default gateway with the same metric in the same routing table, because one route would replace the
+/// other.
+fn check_gateways(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
+    let Some(new) = after.all.get(name) else { return Ok(()) };
+    for (family, option) in ["gateway", "gateway6"].into_iter().enumerate() {
+        if new.gateways[family].is_none() {
+            continue;
+        }
+        let conflicts = |iface: &Interface| {
+            iface.gateways[family].is_some()
+                && (metric(iface), iface.option("vrf")) == (metric(new), new.option("vrf"))
+        };
+        let [old_count, new_count] = [before, after].map(|file| file.all.values().filter(|iface| conflicts(iface)).count());
+        let conflicting = after.all.iter().find(|(other_name, iface)| *other_name != name && conflicts(iface));
+        let is_added = new_count > old_count && !before.all.get(name).is_some_and(conflicts);
+        let conflicting = conflicting.map_or("", |(conflicting, _)| conflicting);
+        ensure!(
+            !is_added || conflicting.is_empty(),
+            "{name} would add a second default gateway in addition to that of {conflicting}: use routes instead, or list \
+             {conflicting} with '{option}: \"\"' to move the gateway"
+        );
+    }
+    Ok(())
+}

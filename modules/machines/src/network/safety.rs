@@ -1,0 +1,249 @@
+//! Safety checks for a network change: whether it removes something that the node depends on, and whether it may break
+//! the connection to the node.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use formats::interfaces::{self, Interface, Interfaces, STAGED};
+use host::Node;
+use ipnet::IpNet;
+use observe::gather::is_ha_active;
+use operation::audit;
+use tools::links::{self, Link};
+use tools::{cfgtool, guests, names, packages};
+
+use super::addressing::is_without_ports;
+use super::{Change, files, load, dependencies, plan};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Refuses a change that would be overwritten later or would break something on the node.
+pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyhow::Result<()> {
+    ensure!(
+        !node.exists(STAGED),
+        "{STAGED} contains pending network changes that would overwrite this change at the next boot: apply or \
+         revert them first in the Proxmox VE web interface (select the node, then System, Network)"
+    );
+    ensure!(
+        !packages::versions(node, &["ifupdown2"])?.is_empty(),
+        "Proxmox VE requires the ifupdown2 package to change a running network: install it first"
+    );
+    for (path, file) in files::sourced(node, &Interfaces::parse(&change.text)?)? {
+        let is_configured =
+            |name: &&String| file.all.get(*name).is_some_and(|iface| *iface != Interface::default());
+        if let Some(name) = change.touched.iter().find(is_configured) {
+            bail!(
+                "{name} is configured in {path}, which Proxmox VE does not read: move it to the main file first"
+            );
+        }
+    }
+    let node_name = names::own_name(node)?;
+    for name in change.touched.iter().filter(|name| !change.after.all.contains_key(*name)) {
+        let is_guest = |link: &&Link| {
+            link.master.as_ref() == Some(name) && !change.before.all_lower(name).contains(&&*link.name)
+        };
+        if let Some(guest) = links.iter().find(is_guest) {
+            bail!("{name} is in use by guest port {}: move that guest to another bridge first", guest.name);
+        }
+        if let Some(guest) = guest_using_bridge(node, &node_name, name)? {
+            bail!(
+                "{guest} has a NIC on {name} and would no longer start: move it to another bridge first"
+            );
+        }
+    }
+    for name in &change.touched {
+        for member in plan::new_members(&change.after, &change.before, name) {
+            let master =
+                links.iter().find(|link| link.is_named(&member)).and_then(|link| link.master.as_ref());
+            if let Some(master) =
+                master.filter(|master| *master != name && change.before.master(&member).is_none())
+            {
+                bail!(
+                    "{member} belongs to {master}, although the interfaces file does not list it there: choose \
+                     another NIC for {name}"
+                );
+            }
+        }
+    }
+    ensure_addresses_kept(node, &node_name, change)?;
+    ensure_default_routes_kept(node, change)?;
+    ensure_networks_kept(node, change)
+}
+
+/// Refuses a new gateway that would displace an existing default route. ifupdown2 replaces a default route with the
+/// same metric, even one that comes from DHCP or a user-defined line.
+fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
+    let Change { before, after, touched, .. } = change;
+    // Each address family is paired with the kernel's default metric for it.
+    for (family, default_metric) in [(0, 0), (1, 1024)] {
+        let has_gateway = |file: &Interfaces, name: &str| {
+            file.all.get(name).is_some_and(|iface| iface.gateways[family].is_some())
+        };
+        let count = |file: &Interfaces| file.all.keys().filter(|name| has_gateway(file, name)).count();
+        let keeps_route = |link: &String| {
+            !touched.contains(link)
+                || after
+                    .all
+                    .get(link)
+                    .is_some_and(|iface| iface.methods[family].is_some() || !iface.addresses[family].is_empty())
+        };
+        for name in touched.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
+            let (new, metric) = (&after.all[name], u64::from(dependencies::metric(&after.all[name])));
+            let is_replaced = |route: &links::Route| {
+                route.to.prefix_len() == 0
+                    && interfaces::family(route.to.addr()) == family
+                    && route.metric == if metric == 0 { default_metric } else { metric }
+                    && route.link != *name
+                    && !has_gateway(before, &route.link)
+                    && keeps_route(&route.link)
+            };
+            if let Some(route) =
+                links::routes(node)?.into_iter().find(is_replaced).filter(|_| new.option("vrf").is_none())
+            {
+                bail!(
+                    "the gateway of {name} would replace the default route on {}: configure routes on {name} instead",
+                    route.link
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns a guest on this node that uses the bridge, whether or not it is running.
+fn guest_using_bridge(node: &Node, node_name: &str, bridge: &str) -> anyhow::Result<Option<String>> {
+    for kind in [guests::Kind::Qemu, guests::Kind::Lxc] {
+        let files = node.pmxcfs().list(&format!("/etc/pve/nodes/{node_name}/{}", kind.directory()))?;
+        for vmid in files.iter().filter_map(|file| file.strip_suffix(".conf")?.parse().ok()) {
+            if guests::config(node, node_name, kind, vmid)?.bridges.iter().any(|used| used == bridge) {
+                return Ok(Some(format!("{} {vmid}", kind.label())));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Refuses to leave a network that the node needs for migration, replication, Ceph OSDs or a mounted storage.
+fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
+    let networks = |path: &str, keys: &[&str]| {
+        let text = node.pmxcfs().read(path)?.unwrap_or_default();
+        let lines =
+            text.lines().filter(|line| keys.iter().any(|key| line.trim().replace(' ', "_").starts_with(key)));
+        let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
+        anyhow::Ok(words.filter_map(|word| word.parse().ok()).collect::<Vec<IpNet>>())
+    };
+    let addresses = |file: &Interfaces| {
+        let all =
+            file.all.iter().flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
+        all.collect::<Vec<IpNet>>()
+    };
+    let (old_addresses, new_addresses) = (addresses(&change.before), addresses(&change.after));
+    let mut needed =
+        vec![("is used for guest migration", networks("/etc/pve/datacenter.cfg", &["migration:", "replication:"])?)];
+    if !node.list("/var/lib/ceph/osd")?.is_empty() {
+        needed
+            .push(("its OSDs use", networks("/etc/pve/ceph.conf", &["public_network", "cluster_network"])?));
+    }
+    for (why, networks) in needed {
+        for network in networks {
+            let is_in = |all: &[IpNet]| all.iter().any(|net| network.contains(&net.addr()));
+            ensure!(
+                !is_in(&old_addresses) || is_in(&new_addresses),
+                "the node would have no address in {network}, which {why}: keep an address in that network on any \
+                 interface"
+            );
+        }
+    }
+    let mounts = node.read("/proc/mounts")?.unwrap_or_default();
+    let routes =
+        change.after.all.iter().flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
+    let reached: Vec<IpNet> = routes.map(|route| route.to).chain(new_addresses).collect();
+    for mount in mounts.lines() {
+        let server =
+            mount.split([' ', ',']).find_map(|word| word.strip_prefix("addr=")?.parse::<IpAddr>().ok());
+        let Some(server) = server else { continue };
+        let reaches = |all: &[IpNet]| all.iter().any(|network| network.contains(&server));
+        ensure!(
+            !reaches(&old_addresses) || reaches(&reached),
+            "the node would leave the network of {server}, from which {} is mounted: keep an address in that \
+             network, or add a route to it",
+            mount.split(' ').nth(1).unwrap_or_default()
+        );
+    }
+    Ok(())
+}
+
+fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyhow::Result<()> {
+    let corosync_addresses =
+        cfgtool::query(node, TIMEOUT)?.unwrap_or_default().links.into_iter().map(|link| link.address);
+    let corosync_addresses: Vec<String> = corosync_addresses.collect();
+    let ceph = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
+    let monitor_addresses = ceph.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
+    let needed = [
+        ("this connection uses", connection_addresses(node).map(|(_, server)| server.to_string()).into_iter().collect()),
+        ("the node's name resolves to", names::resolve(node, node_name, TIMEOUT)?),
+        ("corosync uses", corosync_addresses.clone()),
+        ("a Ceph monitor uses", monitor_addresses.map(|address| address.trim().to_owned()).collect()),
+    ];
+    for (why, addresses) in needed {
+        for address in addresses.iter().filter_map(|text| text.parse::<IpAddr>().ok()) {
+            // A bridge without ports that duplicates a NIC's address is no substitute for that NIC.
+            let [old_owner, new_owner] = [&change.before, &change.after].map(|file| {
+                file.owners(address).into_iter().map(|name| (!is_without_ports(file, name), name)).max()
+            });
+            let Some((was_connected, owner)) = old_owner else { continue };
+            ensure!(
+                new_owner.is_some_and(|(is_connected, _)| is_connected || !was_connected)
+                    || change.after.owners(address).contains(&owner),
+                "{owner} would lose {address}, which {why}: keep that address on this or another interface"
+            );
+        }
+    }
+    let owners =
+        corosync_addresses.iter().filter_map(|text| text.parse().ok()).flat_map(|ip| change.before.owners(ip));
+    let mut corosync_interfaces = owners.flat_map(|owner| change.before.all_lower(owner).into_iter().chain([owner]));
+    if let Some(name) = corosync_interfaces.find(|name| change.touched.iter().any(|touched| touched == name)) {
+        ensure!(
+            !is_ha_active(node, node_name)?,
+            "{name} carries corosync traffic, and HA would reset {node_name} if that traffic is interrupted: disarm HA \
+             with the pve_ha_disarm module first"
+        );
+    }
+    Ok(())
+}
+
+/// Returns the client and server addresses of the SSH connection that requested the change.
+fn connection_addresses(node: &Node) -> Option<(IpAddr, IpAddr)> {
+    let connection = audit::ssh_connection(node)?;
+    let mut addresses = connection.split(' ').step_by(2).map(|word| word.split('%').next()?.parse().ok());
+    addresses.next()?.zip(addresses.next()?)
+}
+
+/// Returns whether the change may break the SSH connection. Only additions that do not affect the path to the client
+/// are known to be safe.
+pub(super) fn may_break_connection(node: &Node, change: &Change) -> anyhow::Result<bool> {
+    let Some((client, _)) = connection_addresses(node) else { return Ok(false) };
+    let Some((link, hop)) = links::next_hop_to(node, client)? else { return Ok(true) };
+    // Reloading the file also applies any earlier edits that were never loaded.
+    if !load::mismatches(node, &Interfaces::parse(&change.text)?)?.is_empty() {
+        return Ok(true);
+    }
+    let is_risky = |name: &String| {
+        let (old, Some(new)) = (change.before.all.get(name), change.after.all.get(name)) else { return true };
+        let was_used =
+            old.is_some_and(|old| *old != Interface::default()) || change.before.master(name).is_some();
+        let routes = new.routes.iter().flatten().map(|route| &route.to);
+        let mut networks = new.addresses.iter().flatten().chain(routes);
+        was_used
+            || *name == link
+            || change
+                .after
+                .all_lower(name)
+                .iter()
+                .any(|lower| change.before.master(lower).is_some() || *lower == link)
+            || new.gateways.iter().any(Option::is_some)
+            || networks.any(|network| network.contains(&client) || hop.is_some_and(|hop| network.contains(&hop)))
+    };
+    Ok(change.touched.iter().any(is_risky))
+}
