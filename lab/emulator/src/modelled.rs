@@ -3,7 +3,7 @@
 
 use std::io::Write;
 
-use crate::api::sections::NEXT;
+use crate::api::sections::LIST_SEPARATOR;
 use crate::api::{ApiError, Params};
 use crate::host::Host;
 
@@ -81,7 +81,7 @@ impl Row {
             None => Some(format!("the parameter {key}")),
             Some((_, "")) => None,
             Some((_, values)) => value
-                .split(NEXT)
+                .split(LIST_SEPARATOR)
                 .find(|one| !values.split('/').any(|known| known == *one))
                 .map(|one| format!("{key}={one}")),
         }

@@ -1,9 +1,9 @@
-//! `/access/ticket`: logins.
+//! `/access/ticket`: user authentication.
 
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, optional, required};
-use super::{Answer, ApiError, Request};
+use super::{ApiResult, ApiError, Request};
 use crate::{auth, corosync};
 
 const TICKET_SCHEMA: [Param; 6] = [
@@ -15,8 +15,8 @@ const TICKET_SCHEMA: [Param; 6] = [
     optional("tfa-challenge", Kind::Text),
 ];
 
-/// `POST /access/ticket`: user and password, or a ticket in its place.
-pub fn login(request: &Request<'_>) -> Answer {
+/// `POST /access/ticket`: authenticates a user with a password, or with a ticket in place of the password.
+pub fn login(request: &Request<'_>) -> ApiResult {
     schema::verify(&TICKET_SCHEMA, &request.params)?;
     let mut user = request.params["username"].clone();
     if let Some(realm) = request.params.get("realm") {
@@ -28,27 +28,27 @@ pub fn login(request: &Request<'_>) -> Answer {
     }
     let failed = |error: String| ApiError::die(format!("{error}\n"));
     if auth::needs_second_factor(request.host, &user, password) {
-        // Half a ticket: good for nothing but the second step, which nobody takes here.
+        // A partial ticket is valid only for the second authentication step, which no client in the lab performs.
         let ticket = auth::issue_ticket(request.host, "!tfa!%7B%22totp%22%3Atrue%7D").map_err(failed)?;
         let csrf = auth::csrf_token(request.host, &user).map_err(failed)?;
-        let half = json!({ "username": user, "ticket": ticket, "CSRFPreventionToken": csrf, "NeedTFA": 1 });
-        return Ok(half.into());
+        let partial = json!({ "username": user, "ticket": ticket, "CSRFPreventionToken": csrf, "NeedTFA": 1 });
+        return Ok(partial.into());
     }
     let ticket = auth::issue_ticket(request.host, &user).map_err(failed)?;
     let csrf = auth::csrf_token(request.host, &user).map_err(failed)?;
-    let mut answer = json!({
+    let mut response = json!({
         "username": user,
         "ticket": ticket,
         "CSRFPreventionToken": csrf,
         "cap": capabilities(),
     });
     if let Some(state) = corosync::cluster_state(request.host) {
-        answer["clustername"] = state.name.into();
+        response["clustername"] = state.name.into();
     }
-    Ok(answer.into())
+    Ok(response.into())
 }
 
-/// What root may do, as the answer to a login lists it.
+/// Returns root's capabilities as they are listed in the login response.
 fn capabilities() -> Value {
     let set = |names: &[&str]| -> Value {
         names

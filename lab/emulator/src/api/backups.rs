@@ -1,18 +1,18 @@
-//! Backup jobs, and the backups and disks in a directory storage. No job ever runs.
+//! Backup jobs, and the listing of backups and disks in a directory storage. Jobs are stored but never run.
 
 use std::fs;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::{Answer, ApiError, Request, lock, sections};
+use super::{ApiResult, ApiError, Request, lock, sections};
 use crate::ceph;
 use crate::host::Host;
 
 const JOBS: &str = "/etc/pve/jobs.cfg";
 
-/// Makes, changes or removes a job.
-pub fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
+/// Creates, updates or deletes a backup job.
+pub fn change(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     request.caller.require(host, "/", "Sys.Modify")?;
     let id = id.or(params.get("id").map(String::as_str)).unwrap_or_default();
@@ -26,15 +26,15 @@ pub fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     })
 }
 
-/// `GET /nodes/NODE/storage/ID/content`, as far as it has backups.
-pub fn stored(host: &Host, id: &str) -> Answer {
+/// `GET /nodes/NODE/storage/ID/content`, limited to backups.
+pub fn list_backups(host: &Host, id: &str) -> ApiResult {
     Ok(Value::from(backups(host, id)?).into())
 }
 
-/// The same with the files below `images/VMID` (PVE/Storage/Plugin.pm, `list_images`).
-pub fn stored_with_disks(host: &Host, id: &str) -> Answer {
+/// Lists a storage's backups and the disk images under `images/VMID` (PVE/Storage/Plugin.pm, `list_images`).
+pub fn list_backups_and_disks(host: &Host, id: &str) -> ApiResult {
     let mut all = backups(host, id)?;
-    for owner in fs::read_dir(folder(host, id, "images")?).into_iter().flatten().flatten() {
+    for owner in fs::read_dir(content_directory(host, id, "images")?).into_iter().flatten().flatten() {
         let Some(vmid) = owner.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
             continue;
         };
@@ -46,16 +46,16 @@ pub fn stored_with_disks(host: &Host, id: &str) -> Answer {
     Ok(Value::from(all).into())
 }
 
-fn folder(host: &Host, id: &str, name: &str) -> Result<PathBuf, ApiError> {
+fn content_directory(host: &Host, id: &str, name: &str) -> Result<PathBuf, ApiError> {
     let storage = ceph::storages(host).into_iter().find(|storage| storage.name == id);
     let storage = storage.ok_or_else(|| ApiError::die(format!("storage '{id}' does not exist\n")))?;
     Ok(host.path(&format!("{}/{name}", storage.setting("path").unwrap_or_default())))
 }
 
 fn backups(host: &Host, id: &str) -> Result<Vec<Value>, ApiError> {
-    let folder = folder(host, id, "dump")?;
+    let directory = content_directory(host, id, "dump")?;
     let backup = |file: fs::DirEntry| {
-        // vzdump-lxc-101-2026_12_25-02_00_01.tar.zst
+        // Example: vzdump-lxc-101-2026_12_25-02_00_01.tar.zst
         let name = file.file_name().into_string().ok()?;
         let ["vzdump", kind, vmid, day, time] = name.split('.').next()?.split('-').collect::<Vec<_>>()[..]
         else {
@@ -68,5 +68,5 @@ fn backups(host: &Host, id: &str) -> Result<Vec<Value>, ApiError> {
             json!({"content": "backup", "ctime": ctime, "subtype": kind, "vmid": vmid, "volid": format!("{id}:backup/{name}")}),
         )
     };
-    Ok(fs::read_dir(folder).into_iter().flatten().flatten().filter_map(backup).collect())
+    Ok(fs::read_dir(directory).into_iter().flatten().flatten().filter_map(backup).collect())
 }

@@ -1,4 +1,4 @@
-//! `/cluster/config` and what is below it, as far as it only reads.
+//! The read-only endpoints under `/cluster/config`.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -7,25 +7,25 @@ use ring::digest;
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, optional};
-use super::{Answer, ApiError, Params};
+use super::{ApiResult, ApiError, Params};
 use crate::certificates;
 use crate::corosync::{self, CLUSTER_CONF};
 use crate::corosync_conf::{CorosyncConf, node_name, text_map};
 use crate::host::Host;
 
-/// Nodes come out of a Perl hash: in another order each time.
-pub fn any_order<T>(mut list: Vec<T>) -> Vec<T> {
+/// Shuffles a list. PVE reads the nodes from a Perl hash, so their order differs from call to call.
+pub fn shuffled<T>(mut list: Vec<T>) -> Vec<T> {
     let random = RandomState::new();
-    let mut keys: Vec<u64> = (0..list.len()).map(|at| random.hash_one(at)).collect();
-    for at in 0..list.len() {
-        let least = (at..list.len()).min_by_key(|other| keys[*other]).unwrap_or(at);
-        list.swap(at, least);
-        keys.swap(at, least);
+    let mut keys: Vec<u64> = (0..list.len()).map(|index| random.hash_one(index)).collect();
+    for index in 0..list.len() {
+        let smallest = (index..list.len()).min_by_key(|other| keys[*other]).unwrap_or(index);
+        list.swap(index, smallest);
+        keys.swap(index, smallest);
     }
     list
 }
 
-pub fn index() -> Answer {
+pub fn index() -> ApiResult {
     let names = ["nodes", "totem", "join", "qdevice", "apiversion"];
     Ok(Value::from(names.map(|name| json!({"name": name})).to_vec()).into())
 }
@@ -37,7 +37,7 @@ fn config(host: &Host) -> Result<Option<CorosyncConf>, ApiError> {
     corosync::config(host).map(Some).map_err(|error| ApiError::die(format!("{error}\n")))
 }
 
-pub fn nodes(host: &Host) -> Answer {
+pub fn nodes(host: &Host) -> ApiResult {
     let list: Vec<Value> = config(host)?
         .iter()
         .flat_map(CorosyncConf::nodes)
@@ -47,14 +47,14 @@ pub fn nodes(host: &Host) -> Answer {
             Value::Object(map)
         })
         .collect();
-    Ok(Value::from(any_order(list)).into())
+    Ok(Value::from(shuffled(list)).into())
 }
 
-pub fn totem(host: &Host) -> Answer {
+pub fn totem(host: &Host) -> ApiResult {
     Ok(config(host)?.map_or(Value::Null, |conf| conf.totem_json()).into())
 }
 
-/// What corosync-qdevice of this node says at its socket; nothing where it does not run.
+/// Returns the status that the local corosync-qdevice reports on its socket, or an empty object if it is not running.
 pub fn qdevice(host: &Host) -> Value {
     match host.exists("/var/run/corosync-qdevice/corosync-qdevice.sock") {
         true => json!({"Model": "Net", "State": "Connected"}),
@@ -62,8 +62,9 @@ pub fn qdevice(host: &Host) -> Value {
     }
 }
 
-/// What a node needs to know to join: 424 standalone, an error while a listed node has no certificate.
-pub fn join_info(host: &Host, params: &Params) -> Answer {
+/// Returns the information that a node needs to join. Fails with 424 on a standalone node, and also fails while a
+/// configured node has no certificate.
+pub fn join_info(host: &Host, params: &Params) -> ApiResult {
     schema::verify(&[optional("node", Kind::NodeName)], params)?;
     let Some(conf) = config(host)? else {
         return Err(ApiError {
@@ -89,7 +90,7 @@ pub fn join_info(host: &Host, params: &Params) -> Answer {
     let preferred = params.get("node").cloned().unwrap_or_else(|| host.nodename());
     Ok(json!({
         "config_digest": config_digest,
-        "nodelist": any_order(nodes),
+        "nodelist": shuffled(nodes),
         "preferred_node": preferred,
         "totem": conf.totem_json(),
     })

@@ -1,4 +1,4 @@
-//! Creation of a cluster: `POST /cluster/config` and `pvecm create`.
+//! Cluster creation: `POST /cluster/config` and `pvecm create`.
 
 use super::schema::{self, Kind, Param, optional, required};
 use super::{ApiError, Params, updatecerts};
@@ -17,7 +17,7 @@ pub const SCHEMA: [Param; 5] = [
     optional("votes", Kind::Integer(1)),
 ];
 
-/// What is checked before the task starts.
+/// Runs the checks that precede the creation task.
 pub fn check(host: &Host, params: &Params) -> Result<(), ApiError> {
     schema::verify(&SCHEMA, params)?;
     if host.exists(CLUSTER_CONF) {
@@ -26,30 +26,31 @@ pub fn check(host: &Host, params: &Params) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The task: key, configuration, restart. An address that is not local is accepted, as PVE does.
+/// Runs the creation task: generates the key, writes the configuration and restarts the services. Like PVE, it accepts
+/// a link address that is not local.
 pub fn run(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
-    let text = |error: std::io::Error| error.to_string();
-    ssh_keys::permit_root_login(host).map_err(text)?;
-    ssh_keys::ensure_root_key(host).map_err(text)?;
-    ssh_keys::link_authorized_keys(host).map_err(text)?;
+    let to_message = |error: std::io::Error| error.to_string();
+    ssh_keys::permit_root_login(host).map_err(to_message)?;
+    ssh_keys::ensure_root_key(host).map_err(to_message)?;
+    ssh_keys::link_authorized_keys(host).map_err(to_message)?;
     task.line("Corosync Cluster Engine Authentication key generator.");
     task.line("Gathering 2048 bits for key from /dev/urandom.");
     task.line(&format!("Writing corosync key to {AUTHKEY}."));
-    host.create_dir("/etc/corosync", 0o755).map_err(text)?;
-    host.write(AUTHKEY, &random_key()?, 0o400).map_err(text)?;
+    host.create_dir("/etc/corosync", 0o755).map_err(to_message)?;
+    host.write(AUTHKEY, &random_key()?, 0o400).map_err(to_message)?;
     let address =
         host.own_address().ok_or_else(|| format!("unable to resolve own node name '{}'", host.nodename()))?;
     let conf = configuration(host, params, &address);
     task.line(&format!("Writing corosync config to {CLUSTER_CONF}"));
-    host.write(CLUSTER_CONF, conf.to_string().as_bytes(), 0o640).map_err(text)?;
-    ssh_keys::merge_authorized_keys(host).map_err(text)?;
-    updatecerts::node_files(host, false).map_err(text)?;
-    ssh_keys::merge_known_hosts(host, &address).map_err(text)?;
+    host.write(CLUSTER_CONF, conf.to_string().as_bytes(), 0o640).map_err(to_message)?;
+    ssh_keys::merge_authorized_keys(host).map_err(to_message)?;
+    updatecerts::node_files(host, false).map_err(to_message)?;
+    ssh_keys::merge_known_hosts(host, &address).map_err(to_message)?;
     task.line("Restart corosync and cluster filesystem");
     host.delays.take(Step::CreateCluster);
     let restarted = host.run(&["systemctl", "restart", "corosync", "pve-cluster"]);
     if !restarted.succeeded() {
-        // As on PVE the outcome is not looked at any further: the task ends well.
+        // Like PVE, the emulator does not act on a failed restart, so the task still succeeds.
         task.record(&restarted.stderr);
     }
     Ok(())
@@ -58,7 +59,7 @@ pub fn run(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
 fn random_key() -> Result<Vec<u8>, String> {
     use ring::rand::SecureRandom;
     let mut key = vec![0; 256];
-    ring::rand::SystemRandom::new().fill(&mut key).map_err(|_| "no random numbers".to_owned())?;
+    ring::rand::SystemRandom::new().fill(&mut key).map_err(|_| "cannot generate random numbers".to_owned())?;
     Ok(key)
 }
 

@@ -1,12 +1,12 @@
-//! `/cluster/ha`: resources, rules, status, and the groups that there are no more.
+//! `/cluster/ha`: resources, rules and status, and the errors for HA groups, which rules have replaced.
 
 use serde_json::Value;
 
 use super::schema::{self, Kind, Param, optional, required};
-use super::{Answer, ApiError, Request};
+use super::{ApiResult, ApiError, Request};
 use crate::ha::{self, config, rules, status};
 
-/// Settings of a resource.
+/// The states that can be requested for a resource.
 const STATES: &[&str] = &["started", "stopped", "enabled", "disabled", "ignored"];
 pub const RESOURCE: [Param; 8] = [
     required("sid", Kind::Text),
@@ -18,7 +18,7 @@ pub const RESOURCE: [Param; 8] = [
     optional("state", Kind::OneOf(STATES)),
     optional("type", Kind::OneOf(&["ct", "vm"])),
 ];
-/// Settings of a rule.
+/// The parameters of a rule.
 pub const RULE: [Param; 9] = [
     required("type", Kind::OneOf(&["node-affinity", "resource-affinity"])),
     required("rule", Kind::Text),
@@ -30,10 +30,10 @@ pub const RULE: [Param; 9] = [
     optional("strict", Kind::Boolean),
     optional("digest", Kind::Text),
 ];
-/// What a change may have besides.
+/// The additional parameters that an update accepts.
 pub const CHANGE: [Param; 2] = [optional("delete", Kind::Text), optional("digest", Kind::Text)];
 
-pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
+pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     let privilege = if request.method == "GET" { "Sys.Audit" } else { "Sys.Console" };
     request.caller.require(host, "/", privilege)?;
@@ -48,8 +48,8 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         ("POST", ["status", "arm-ha"]) => done(ha::command(host, "arm-ha")),
         ("GET", ["resources"]) => {
             let all = config::resources(host);
-            let asked = all.iter().filter(|one| params.get("type").is_none_or(|kind| *kind == one.kind));
-            Ok(asked.map(|section| config::reported(host, section)).collect::<Value>().into())
+            let matching = all.iter().filter(|resource| params.get("type").is_none_or(|kind| *kind == resource.kind));
+            Ok(matching.map(|section| config::reported(host, section)).collect::<Value>().into())
         }
         ("POST", ["resources"]) => {
             schema::verify(&RESOURCE, params)?;
@@ -58,8 +58,8 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         ("GET", ["resources", sid]) => {
             let sid = config::parse_sid(host, sid)?;
             let all = config::resources(host);
-            let known = all.iter().find(|section| section.sid() == sid);
-            let section = known.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
+            let found = all.iter().find(|section| section.sid() == sid);
+            let section = found.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
             Ok(config::reported(host, section).into())
         }
         ("PUT", ["resources", sid]) => {
@@ -78,7 +78,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         }
         ("PUT", ["rules", name]) => done(rules::set(host, name, params)),
         ("DELETE", ["rules", name]) => done(rules::remove(host, name)),
-        // Perl's last error was that there is no file of them.
+        // The exit code is 2 because Perl's last errno comes from the missing groups file.
         ("GET", ["groups", ..]) => {
             Err(ApiError::errno("cannot index groups: ha groups have been migrated to rules\n", 2))
         }

@@ -1,5 +1,5 @@
-//! /etc/network/interfaces as Proxmox VE reads, checks and writes it, losses included: of several addresses the last stays. Open vSwitch
-//! and VXLAN are not modelled.
+//! Parses, validates and writes /etc/network/interfaces as Proxmox VE does, including its loss of data: if an interface
+//! has several addresses, only the last is kept. Open vSwitch and VXLAN are not modelled.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -17,8 +17,8 @@ const HEADER: &str = "\
 # the PVE managed interfaces into external files!
 
 ";
-/// Options of the file, and the API's names for them.
-const KNOWN: [(&str, &str); 13] = [
+/// The recognised options of the file, each with its name in the API.
+const KNOWN_OPTIONS: [(&str, &str); 13] = [
     ("bridge-ports", "bridge_ports"),
     ("bridge-stp", "bridge_stp"),
     ("bridge-fd", "bridge_fd"),
@@ -34,25 +34,25 @@ const KNOWN: [(&str, &str); 13] = [
     ("vlan-raw-device", "vlan-raw-device"),
 ];
 
-/// One interface.
+/// The configuration of one network interface.
 #[derive(Clone, Default)]
 pub struct Interface {
-    /// By the API's names.
+    /// The settings, keyed by their names in the API.
     pub fields: BTreeMap<String, String>,
-    /// What the fields of each of its stanzas end with: nothing, or `6`.
+    /// The address family of each stanza, as the suffix of its field names: empty for IPv4, `6` for IPv6.
     pub families: Vec<&'static str>,
-    /// Its place in the file; none for a new one.
+    /// The position in the file, or `None` for a new interface.
     pub priority: Option<usize>,
-    /// Lines that are not understood, by family.
+    /// Unrecognised option lines, by address family.
     lines: BTreeMap<&'static str, Vec<String>>,
     comments: Vec<String>,
 }
 
-/// The whole file.
+/// The parsed interfaces file.
 #[derive(Default)]
 pub struct Config {
     pub interfaces: BTreeMap<String, Interface>,
-    others: Vec<(usize, String)>,
+    other_lines: Vec<(usize, String)>,
 }
 
 impl Interface {
@@ -71,7 +71,7 @@ impl Interface {
     fn read_option(&mut self, family: &'static str, line: &str) {
         let Some((key, value)) = line.split_once(char::is_whitespace) else { return };
         let value = value.trim();
-        let known = KNOWN.iter().find(|(own, field)| *own == key || *field == key).map(|(_, field)| *field);
+        let known = KNOWN_OPTIONS.iter().find(|(option, field)| *option == key || *field == key).map(|(_, field)| *field);
         match (key, known) {
             ("address", _) => self.set(&format!("cidr{family}"), value),
             ("netmask", _) => {
@@ -92,23 +92,23 @@ impl Interface {
         }
     }
 
-    /// The value that is written for a field, which may be a default.
-    fn written(&self, name: &str, field: &str) -> Option<&str> {
-        let own = Some(self.get(field)).filter(|value| !value.is_empty());
-        let (is_aware, mode) = (self.fields.contains_key("bridge_vlan_aware"), self.get("bond_mode"));
+    /// Returns the value to write for a field, which may be a default.
+    fn value_to_write(&self, name: &str, field: &str) -> Option<&str> {
+        let configured = Some(self.get(field)).filter(|value| !value.is_empty());
+        let (is_vlan_aware, mode) = (self.fields.contains_key("bridge_vlan_aware"), self.get("bond_mode"));
         match (self.get("type"), field) {
-            ("bridge", "bridge_ports") | ("bond", "slaves") => own.or(Some("none")),
-            ("bridge", "bridge_stp") => own.or(Some("off")),
-            ("bridge", "bridge_fd") => own.or(Some("0")),
-            ("bridge", "bridge_vlan_aware") => is_aware.then_some("yes"),
-            ("bridge", "bridge_vids") => own.or(Some("2-4094")).filter(|_| is_aware),
-            ("bond", "bond_miimon") => own.or(Some("100")),
-            ("bond", "bond_mode") => own.or(Some("balance-rr")),
-            ("bond", "bond_xmit_hash_policy") => own.filter(|_| ["balance-xor", "802.3ad"].contains(&mode)),
-            ("bond", "bond-primary") => own.filter(|_| mode == "active-backup"),
-            ("vlan", "vlan-id") => own.filter(|_| !name.contains('.') && numbered(name, "vlan").is_none()),
-            ("vlan", "vlan-raw-device") => own.filter(|_| !name.contains('.')),
-            _ => own,
+            ("bridge", "bridge_ports") | ("bond", "slaves") => configured.or(Some("none")),
+            ("bridge", "bridge_stp") => configured.or(Some("off")),
+            ("bridge", "bridge_fd") => configured.or(Some("0")),
+            ("bridge", "bridge_vlan_aware") => is_vlan_aware.then_some("yes"),
+            ("bridge", "bridge_vids") => configured.or(Some("2-4094")).filter(|_| is_vlan_aware),
+            ("bond", "bond_miimon") => configured.or(Some("100")),
+            ("bond", "bond_mode") => configured.or(Some("balance-rr")),
+            ("bond", "bond_xmit_hash_policy") => configured.filter(|_| ["balance-xor", "802.3ad"].contains(&mode)),
+            ("bond", "bond-primary") => configured.filter(|_| mode == "active-backup"),
+            ("vlan", "vlan-id") => configured.filter(|_| !name.contains('.') && numeric_suffix(name, "vlan").is_none()),
+            ("vlan", "vlan-raw-device") => configured.filter(|_| !name.contains('.')),
+            _ => configured,
         }
     }
 
@@ -124,8 +124,8 @@ impl Interface {
                     .iter()
                     .try_for_each(|value| writeln!(text, "\t{option} {value}"))?;
             }
-            for (option, field) in KNOWN.iter().filter(|_| index == 0) {
-                self.written(name, field)
+            for (option, field) in KNOWN_OPTIONS.iter().filter(|_| index == 0) {
+                self.value_to_write(name, field)
                     .iter()
                     .try_for_each(|value| writeln!(text, "\t{option} {value}"))?;
             }
@@ -137,24 +137,24 @@ impl Interface {
     }
 }
 
-fn numbered(name: &str, start: &str) -> Option<u32> {
-    name.strip_prefix(start)?.parse().ok()
+fn numeric_suffix(name: &str, prefix: &str) -> Option<u32> {
+    name.strip_prefix(prefix)?.parse().ok()
 }
 
 fn kind(name: &str, interface: &Interface) -> &'static str {
     match name {
         _ if interface.fields.contains_key("bridge_ports") => "bridge",
-        _ if numbered(name, "bond").is_some() => "bond",
+        _ if numeric_suffix(name, "bond").is_some() => "bond",
         _ if name.contains('.') || interface.fields.contains_key("vlan-raw-device") => "vlan",
-        _ if ["en", "eth", "ib", "nic", "if"].iter().any(|start| name.starts_with(start)) => "eth",
+        _ if ["en", "eth", "ib", "nic", "if"].iter().any(|prefix| name.starts_with(prefix)) => "eth",
         "lo" => "loopback",
         _ => "unknown",
     }
 }
 
 impl Config {
-    /// `cards` are those of hardware: they are there without a stanza.
-    pub fn parse(text: &str, cards: &[String]) -> Config {
+    /// Parses the file. `nics` lists the physical NICs, which are included even if they have no stanza.
+    pub fn parse(text: &str, nics: &[String]) -> Config {
         let (mut config, mut priority) = (Config::default(), 2..);
         let mut open: Option<(&str, &'static str)> = None;
         for line in text.lines().map(str::trim) {
@@ -180,13 +180,13 @@ impl Config {
                     config.entry(name).read_option(family, line);
                 }
                 _ => {
-                    config.others.extend(priority.next().map(|place| (place, line.to_owned())));
+                    config.other_lines.extend(priority.next().map(|position| (position, line.to_owned())));
                     open = None;
                 }
             }
         }
-        for card in cards {
-            config.entry(card);
+        for nic in nics {
+            config.entry(nic);
         }
         for (name, interface) in &mut config.interfaces {
             interface.set("type", kind(name, interface));
@@ -204,7 +204,7 @@ impl Config {
         self.interfaces.entry(name.to_owned()).or_default()
     }
 
-    /// The text, or why Proxmox VE refuses to write it.
+    /// Renders the file, or returns the error with which Proxmox VE refuses to write it.
     pub fn write(mut self) -> Result<String, String> {
         self.interfaces.iter().try_for_each(|(name, interface)| self.check(name, interface))?;
         let slaves =
@@ -220,10 +220,10 @@ impl Config {
                 .position(|kind| *kind == root.get("type"));
             (rank, name.matches('.').count() + interface.priority.unwrap_or(50000))
         });
-        let (mut text, mut others) = (HEADER.to_owned(), &self.others[..]);
+        let (mut text, mut others) = (HEADER.to_owned(), &self.other_lines[..]);
         for (name, interface) in ordered {
             let (earlier, later) =
-                others.split_at(others.partition_point(|(place, _)| Some(*place) < interface.priority));
+                others.split_at(others.partition_point(|(position, _)| Some(*position) < interface.priority));
             earlier.iter().for_each(|(_, line)| text.extend([line, "\n"]));
             text.push_str(if earlier.is_empty() { "" } else { "\n" });
             others = later;
@@ -243,12 +243,12 @@ impl Config {
             return self.check_mtu(parent, name);
         }
         for port in interface.ports() {
-            // A VLAN needs no stanza to be a port.
-            let own = port
+            // A VLAN can be a port without having a stanza of its own.
+            let device = port
                 .rsplit_once('.')
                 .filter(|_| !self.interfaces.contains_key(port))
                 .map_or(port, |(parent, _)| parent);
-            let Some(lower) = self.interfaces.get(own) else {
+            let Some(lower) = self.interfaces.get(device) else {
                 return Err(match kind {
                     "bond" => format!(
                         "bond '{name}' - wrong interface type on slave '{port}' ('' != 'eth or bond')"
@@ -258,13 +258,13 @@ impl Config {
             };
             if kind == "bond" {
                 self.check_mtu(name, port)?;
-            } else if own == port && ["method", "method6"].iter().any(|method| lower.get(method) == "static")
+            } else if device == port && ["method", "method6"].iter().any(|method| lower.get(method) == "static")
             {
                 return Err(format!(
                     "iface {port} - ip address can't be set on interface if bridged in {name}"
                 ));
             } else {
-                self.check_mtu(own, name)?;
+                self.check_mtu(device, name)?;
             }
         }
         match interface.get("bond-primary") {
@@ -283,8 +283,8 @@ impl Config {
         let mtu = |name: &str| self.interfaces[name].get("mtu").parse::<u32>().ok();
         let is_bond = self.interfaces[parent].get("type") == "bond";
         match (mtu(parent).or((!is_bond).then_some(1500)), mtu(child)) {
-            (Some(own), Some(needed)) if own < needed => {
-                Err(format!("interface '{parent}' - mtu {own} is lower than '{child}' - mtu {needed}"))
+            (Some(parent_mtu), Some(child_mtu)) if parent_mtu < child_mtu => {
+                Err(format!("interface '{parent}' - mtu {parent_mtu} is lower than '{child}' - mtu {child_mtu}"))
             }
             _ => Ok(()),
         }

@@ -1,5 +1,5 @@
-//! Joining a cluster: `POST /cluster/config/join` and `pvecm add`. Everything that PVE does to the joining node
-//! happens here, in its order, and a failure leaves behind what it leaves behind on PVE.
+//! Joining a cluster: `POST /cluster/config/join` and `pvecm add`. Makes the same changes to the joining node as PVE,
+//! in the same order, so a failure leaves the same state behind as on PVE.
 
 use std::io;
 use std::net::IpAddr;
@@ -19,32 +19,32 @@ use crate::tasks::{Task, epoch};
 pub const SCHEMA: [Param; 7] = [
     required("hostname", Kind::Text),
     required("fingerprint", Kind::Fingerprint),
-    required("password", Kind::Short(128)),
+    required("password", Kind::MaxLength(128)),
     optional("force", Kind::Boolean),
     optional("link[n]", Kind::Links),
     optional("nodeid", Kind::Integer(1)),
     optional("votes", Kind::Integer(0)),
 ];
 
-/// The person at the terminal of `pvecm add`.
+/// The terminal on which `pvecm add` prompts the user.
 pub trait Terminal {
-    /// Shows the question, gives the answer's line; None at the end of the input.
+    /// Shows the question and returns the line that was entered, or `None` at the end of the input.
     fn ask(&self, question: &str) -> Option<String>;
 }
 
-struct Nobody;
+struct NoTerminal;
 
-impl Terminal for Nobody {
+impl Terminal for NoTerminal {
     fn ask(&self, _: &str) -> Option<String> {
         None
     }
 }
 
 pub fn run(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
-    join(host, task, params, &Nobody)
+    join(host, task, params, &NoTerminal)
 }
 
-/// What `pvecm add` and the API have in common, from the checks on.
+/// Runs the part of a join that `pvecm add` and the API share, starting with the checks.
 pub fn join(host: &Host, task: &Task, params: &Params, terminal: &dyn Terminal) -> Result<(), String> {
     prepare(host)?;
     assert_joinable(host, task, params)?;
@@ -67,24 +67,24 @@ pub fn join(host: &Host, task: &Task, params: &Params, terminal: &dyn Terminal) 
     let request = addition_request(host, task, params)?;
     task.line("Request addition of this node");
     let path = format!("/cluster/config/nodes/{}", host.nodename());
-    let material = match client.post(&path, &request) {
-        Ok(material) => material,
-        Err(error) => return Err(refused(task, &error)),
+    let join_data = match client.post(&path, &request) {
+        Ok(join_data) => join_data,
+        Err(error) => return Err(report_refusal(task, &error)),
     };
     task.line("Join request OK, finishing setup locally");
-    finish(host, task, &material)
+    finish(host, task, &join_data)
 }
 
-/// What happens to the node before anything is checked or asked.
+/// Sets up SSH on the joining node. PVE does this before it checks anything or contacts the cluster.
 pub fn prepare(host: &Host) -> Result<(), String> {
-    let text = |error: io::Error| error.to_string();
-    ssh_keys::permit_root_login(host).map_err(text)?;
-    ssh_keys::ensure_root_key(host).map_err(text)?;
-    ssh_keys::link_authorized_keys(host).map_err(text)?;
-    ssh_keys::unmerge_known_hosts(host).map_err(text)
+    let to_message = |error: io::Error| error.to_string();
+    ssh_keys::permit_root_login(host).map_err(to_message)?;
+    ssh_keys::ensure_root_key(host).map_err(to_message)?;
+    ssh_keys::link_authorized_keys(host).map_err(to_message)?;
+    ssh_keys::unmerge_known_hosts(host).map_err(to_message)
 }
 
-/// The checks that say why a node may not join.
+/// Checks that the node may join, and reports every reason why it may not.
 pub fn assert_joinable(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
     let mut problems: Vec<String> = Vec::new();
     if host.exists(AUTHKEY) {
@@ -100,13 +100,13 @@ pub fn assert_joinable(host: &Host, task: &Task, params: &Params) -> Result<(), 
     if corosync::is_running(host) {
         problems.push("corosync is already running, is this node already in a cluster?!".to_owned());
     }
-    let own = host.system.addresses();
+    let local_addresses = host.system.addresses();
     for (number, link) in schema::links(params) {
         let address: Option<IpAddr> =
             link.address.parse().ok().or_else(|| host.system.resolve(&link.address).ok());
         match address {
             None => problems.push(format!("link{number}: cannot resolve '{}'\n", link.address)),
-            Some(address) if !own.contains(&address) => problems
+            Some(address) if !local_addresses.contains(&address) => problems
                 .push(format!("link{number}: cannot use IP '{}', not found on local node!\n", link.address)),
             Some(_) => {}
         }
@@ -115,7 +115,7 @@ pub fn assert_joinable(host: &Host, task: &Task, params: &Params) -> Result<(), 
         return Ok(());
     }
     let list: String = problems.iter().map(|problem| format!("* {problem}\n")).collect();
-    let is_forced = params.get("force").and_then(|text| schema::truth(text)).unwrap_or(false);
+    let is_forced = params.get("force").and_then(|text| schema::parse_boolean(text)).unwrap_or(false);
     if is_forced {
         task.warn(&format!("warning: ignore the following errors:\n{}", list.trim_end_matches('\n')));
         return Ok(());
@@ -143,7 +143,7 @@ fn connect(task: &Task, peer: &str, pinned: Option<&str>, terminal: &dyn Termina
     Ok(Client::new(peer, presented))
 }
 
-/// The parameters that the member gets.
+/// Builds the parameters of the request that is sent to the member.
 fn addition_request(host: &Host, task: &Task, params: &Params) -> Result<Params, String> {
     let mut request = Params::from([("apiversion".to_owned(), "1".to_owned())]);
     for (name, value) in params {
@@ -151,15 +151,15 @@ fn addition_request(host: &Host, task: &Task, params: &Params) -> Result<Params,
             request.insert(name.clone(), value.clone());
         }
     }
-    let own = host.own_address().ok_or_else(|| format!("can't resolve '{}'", host.nodename()))?;
+    let local_address = host.own_address().ok_or_else(|| format!("can't resolve '{}'", host.nodename()))?;
     if !params.keys().any(|name| schema::link_number(name).is_some()) {
-        task.line(&format!("No cluster network links passed explicitly, fallback to local node IP '{own}'"));
+        task.line(&format!("No cluster network links passed explicitly, fallback to local node IP '{local_address}'"));
     }
-    request.insert("new_node_ip".to_owned(), own);
+    request.insert("new_node_ip".to_owned(), local_address);
     Ok(request)
 }
 
-fn refused(task: &Task, error: &ClientError) -> String {
+fn report_refusal(task: &Task, error: &ClientError) -> String {
     task.line(&format!("An error occurred on the cluster node: {}", error.message.trim_end()));
     for problem in error.errors.values() {
         task.line(&format!("! {}", problem.trim_end()));
@@ -167,37 +167,37 @@ fn refused(task: &Task, error: &ClientError) -> String {
     "Cluster join aborted!".to_owned()
 }
 
-/// The corosync key travels as a JSON string whose code points are the bytes.
+/// Decodes the corosync key, which is sent as a JSON string with one code point per byte.
 fn key_bytes(text: &str) -> Option<Vec<u8>> {
     text.chars().map(|c| u8::try_from(u32::from(c)).ok()).collect()
 }
 
-/// From the member's answer to a member.
-pub fn finish(host: &Host, task: &Task, material: &Value) -> Result<(), String> {
-    let text = |error: io::Error| error.to_string();
-    for warning in material["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+/// Turns the node into a member, using the join data from the existing member's response.
+pub fn finish(host: &Host, task: &Task, join_data: &Value) -> Result<(), String> {
+    let to_message = |error: io::Error| error.to_string();
+    for warning in join_data["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         task.warn(&format!("cluster: {warning}"));
     }
-    let conf = material["corosync_conf"].as_str().ok_or("no corosync config in answer")?;
-    let key = material["corosync_authkey"].as_str().and_then(key_bytes).ok_or("no corosync key in answer")?;
-    host.create_dir("/etc/corosync", 0o755).map_err(text)?;
-    // Readable by all: so a genuine join over the API leaves it, unlike create and a join over ssh.
-    host.write(AUTHKEY, &key, 0o644).map_err(text)?;
-    host.write("/etc/corosync/corosync.conf", conf.as_bytes(), 0o644).map_err(text)?;
+    let conf = join_data["corosync_conf"].as_str().ok_or("no corosync config in answer")?;
+    let key = join_data["corosync_authkey"].as_str().and_then(key_bytes).ok_or("no corosync key in answer")?;
+    host.create_dir("/etc/corosync", 0o755).map_err(to_message)?;
+    // A real join through the API leaves the key world-readable, unlike cluster creation and a join over SSH.
+    host.write(AUTHKEY, &key, 0o644).map_err(to_message)?;
+    host.write("/etc/corosync/corosync.conf", conf.as_bytes(), 0o644).map_err(to_message)?;
     finish_with_files(host, task)
 }
 
-/// The rest of a join, once key and configuration are in place.
+/// Completes a join once the key and the configuration are in place.
 pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
-    let text = |error: io::Error| error.to_string();
+    let to_message = |error: io::Error| error.to_string();
     task.line("stopping pve-cluster service");
     let stopped = host.run(&["systemctl", "stop", "pve-cluster"]);
     if !stopped.succeeded() {
         return Err(format!("can't stop pve-cluster service: {}", stopped.stderr.trim()));
     }
-    backup_database(host, task).map_err(text)?;
+    backup_database(host, task).map_err(to_message)?;
     for suffix in ["", "-wal", "-shm"] {
-        host.remove(&format!("{DATABASE}{suffix}")).map_err(text)?;
+        host.remove(&format!("{DATABASE}{suffix}")).map_err(to_message)?;
     }
     let started = host.run(&["systemctl", "start", "corosync", "pve-cluster"]);
     if !started.succeeded() {
@@ -211,7 +211,7 @@ pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
     task.print("waiting for quorum...");
     wait_for_quorum(host);
     task.line("OK");
-    updatecerts::run(host, true, &|line| task.line(line)).map_err(text)?;
+    updatecerts::run(host, true, &|line| task.line(line)).map_err(to_message)?;
     task.line("merge authorized SSH keys");
     if let Err(error) = updatecerts::finish(host) {
         lose_node_files(host);
@@ -223,14 +223,15 @@ pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
     Ok(())
 }
 
-/// What the one genuine join that failed so late had lost: its files were written and then not there.
+/// Deletes the files that were missing, despite having been written, after the only observed real join that failed this
+/// late.
 fn lose_node_files(host: &Host) {
     for file in ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"] {
         let _ = host.remove(&host.node_file(file));
     }
 }
 
-/// PVE waits here without a limit, and so does the emulator: a test that needs an end kills the process.
+/// Waits for quorum with no timeout, as PVE does. A test that needs the wait to end must kill the process.
 fn wait_for_quorum(host: &Host) {
     let is_quorate = || corosync::cluster_state(host).is_some_and(|state| state.is_quorate);
     while !is_quorate() {
@@ -247,6 +248,6 @@ fn backup_database(host: &Host, task: &Task) -> io::Result<()> {
     let plain = name.trim_end_matches(".gz");
     host.write(plain, dump.as_bytes(), 0o644)?;
     let path = host.path(plain).to_string_lossy().into_owned();
-    let packed = host.run(&["gzip", "-f", &path]);
-    if packed.succeeded() { Ok(()) } else { Err(io::Error::other(format!("gzip: {}", packed.stderr.trim()))) }
+    let compressed = host.run(&["gzip", "-f", &path]);
+    if compressed.succeeded() { Ok(()) } else { Err(io::Error::other(format!("gzip: {}", compressed.stderr.trim()))) }
 }

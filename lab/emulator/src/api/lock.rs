@@ -1,5 +1,5 @@
-//! PVE's two locks: the node's own over all changes of membership, and directories under /etc/pve/priv/lock, which
-//! only one node of the cluster can make.
+//! PVE's two kinds of lock: the local lock that serialises membership changes on a node, and cluster-wide locks, which
+//! are directories under /etc/pve/priv/lock that only one node can create.
 
 use std::fs;
 use std::time::{Duration, Instant, SystemTime};
@@ -13,7 +13,8 @@ use crate::host::Host;
 const ATTEMPTS: u32 = 10;
 const STALE_SECONDS: u64 = 120;
 
-/// Runs `work` under the lock `name`; without quorum nobody gets it, after ten tries.
+/// Runs `work` while holding the cluster-wide lock `name`. Without quorum the lock cannot be acquired, and the call
+/// fails after ten attempts.
 pub fn with_cluster_lock<T>(
     host: &Host,
     name: &str,
@@ -46,12 +47,12 @@ pub fn with_cluster_lock<T>(
 }
 
 const LOCAL_LOCK: &str = "/var/lock/pvecm.lock";
-const LOCAL_PATIENCE: Duration = Duration::from_secs(10);
+const LOCAL_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs `work` while no other change of membership runs on this node.
+/// Runs `work` while holding the lock that excludes other membership changes on this node.
 pub fn with_local_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
     let path = host.path(LOCAL_LOCK);
-    let deadline = Instant::now() + LOCAL_PATIENCE;
+    let deadline = Instant::now() + LOCAL_LOCK_TIMEOUT;
     loop {
         let file = fs::OpenOptions::new().write(true).create(true).truncate(false).open(&path)?;
         match Flock::lock(file, FlockArg::LockExclusiveNonblock) {

@@ -1,11 +1,11 @@
-//! Changes of the cluster's node list by a member: `POST` and `DELETE /cluster/config/nodes/X`.
+//! Changes that a member makes to the cluster's node list: `POST` and `DELETE /cluster/config/nodes/X`.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::schema::{self, Kind, Param, optional, required, truth};
+use super::schema::{self, Kind, Param, optional, required, parse_boolean};
 use super::{ApiError, Params, Reply, lock};
 use crate::corosync::{self, AUTHKEY, CLUSTER_CONF};
 use crate::corosync_conf::{CorosyncConf, Link, Section, node_name};
@@ -23,10 +23,10 @@ pub const ADD_SCHEMA: [Param; 7] = [
     optional("votes", Kind::Integer(0)),
 ];
 
-/// Time in which the others notice that a killed corosync is gone.
-const GONE_LIMIT: Duration = Duration::from_secs(10);
+/// How long to wait for the remaining nodes to notice that a killed corosync has left.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-fn invalid(problem: &str, exit: u8) -> ApiError {
+fn invalid_config(problem: &str, exit: u8) -> ApiError {
     ApiError {
         errors: [("error0".to_owned(), problem.to_owned())].into(),
         exit,
@@ -34,14 +34,14 @@ fn invalid(problem: &str, exit: u8) -> ApiError {
     }
 }
 
-/// The configuration, or what PVE says standalone.
+/// Returns the corosync configuration, or the error that PVE reports on a standalone node.
 fn member_config(host: &Host) -> Result<CorosyncConf, ApiError> {
     if !host.exists(CLUSTER_CONF) {
-        return Err(invalid("no nodes found", 2));
+        return Err(invalid_config("no nodes found", 2));
     }
     let conf = corosync::config(host).map_err(|error| ApiError::die(format!("{error}\n")))?;
     if conf.nodes().is_empty() {
-        return Err(invalid("no nodes found", 255));
+        return Err(invalid_config("no nodes found", 255));
     }
     Ok(conf)
 }
@@ -53,12 +53,12 @@ fn write_config(host: &Host, conf: &mut CorosyncConf) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn locked<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
+fn with_config_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
     if !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
-    // A single node has nobody to contend with, and could not give the cluster's lock back once its second node is
-    // listed (PVE/API2/ClusterConfig.pm, config_change_lock).
+    // A single node has no contention, and could not release the cluster lock once a second node is in the node list
+    // (PVE/API2/ClusterConfig.pm, config_change_lock).
     let is_alone = corosync::config(host).is_ok_and(|conf| conf.nodes().len() <= 1);
     lock::with_local_lock(host, || match is_alone {
         true => work(),
@@ -66,24 +66,24 @@ fn locked<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<
     })
 }
 
-/// Admits a node: writes it into corosync.conf and hands out what it needs.
+/// Admits a node: adds it to corosync.conf and returns the data that it needs to join.
 pub fn add(host: &Host, params: &Params) -> Result<Reply, ApiError> {
     schema::verify(&ADD_SCHEMA, params)?;
     if host.exists(CLUSTER_CONF) && !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
-    locked(host, || add_locked(host, params))
+    with_config_lock(host, || add_locked(host, params))
 }
 
 fn add_locked(host: &Host, params: &Params) -> Result<Reply, ApiError> {
     let mut conf = member_config(host)?;
     let errors = conf.errors();
     if !errors.is_empty() {
-        let errors = errors.into_iter().enumerate().map(|(at, error)| (format!("error{at}"), error));
-        return Err(ApiError { errors: errors.collect(), ..invalid("", 255) });
+        let errors = errors.into_iter().enumerate().map(|(index, error)| (format!("error{index}"), error));
+        return Err(ApiError { errors: errors.collect(), ..invalid_config("", 255) });
     }
     let name = params["node"].as_str();
-    let is_forced = params.get("force").and_then(|text| truth(text)).unwrap_or(false);
+    let is_forced = params.get("force").and_then(|text| parse_boolean(text)).unwrap_or(false);
     let mut printed = String::new();
     let links = requested_links(&conf, params)?;
     let existing = conf.node(name).cloned();
@@ -144,7 +144,7 @@ fn requested_links(
     Ok(links)
 }
 
-/// Every node has the links that the cluster has, and no address twice on a link.
+/// Checks that the new node has exactly the cluster's links, and that no other node uses the same address on a link.
 fn check_links(
     conf: &CorosyncConf,
     links: &std::collections::BTreeMap<u8, Link>,
@@ -179,9 +179,9 @@ fn check_links(
     Ok(())
 }
 
-/// Removes a node from corosync.conf and makes corosync drop it. The node itself is not asked.
+/// Removes a node from corosync.conf and makes corosync drop it. The API of the removed node is not contacted.
 pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
-    // An address is no node name, although the search below would find it.
+    // An address is rejected as an invalid node name, even though the search below would match it.
     schema::verify(&[required("node", Kind::NodeName)], &[("node".to_owned(), name.to_owned())].into())?;
     if host.exists(CLUSTER_CONF) && !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
@@ -191,7 +191,7 @@ pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
     if !host.exists(CLUSTER_CONF) {
         return Err(unknown(2));
     }
-    locked(host, || {
+    with_config_lock(host, || {
         let mut conf = member_config(host)?;
         let found = conf
             .nodes()
@@ -208,7 +208,7 @@ pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
         let id = found.get("nodeid").unwrap_or_default().to_owned();
         let killed = host.run(&["corosync-cfgtool", "-k", &id]);
         if killed.stderr.trim().is_empty() {
-            wait_until_gone(host, &id);
+            wait_until_node_left(host, &id);
         } else {
             eprintln!("{}", killed.stderr.trim_end());
         }
@@ -219,12 +219,13 @@ pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
     })
 }
 
-/// A write right after the kill is delivered once the others have noticed, and no more to the killed one.
-fn wait_until_gone(host: &Host, id: &str) {
-    let deadline = Instant::now() + GONE_LIMIT;
+/// Waits until the killed node has left the membership. A write that follows the kill is delivered only after the
+/// remaining nodes have noticed, so it never reaches the killed node.
+fn wait_until_node_left(host: &Host, id: &str) {
+    let deadline = Instant::now() + LEAVE_TIMEOUT;
     let is_member = || {
-        let shown = corosync::quorumtool(host, &["-s"]);
-        QuorumView::from_quorumtool(&shown.stdout)
+        let output = corosync::quorumtool(host, &["-s"]);
+        QuorumView::from_quorumtool(&output.stdout)
             .is_some_and(|view| id.parse().is_ok_and(|id| view.members.contains(&id)))
     };
     while is_member() && Instant::now() < deadline {

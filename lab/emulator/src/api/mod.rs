@@ -1,4 +1,5 @@
-//! The API tree: one function answers for pvesh, pvecm and the HTTP server. Knows no HTTP and no command line.
+//! The API tree. A single entry point serves pvesh, pvecm and the HTTP server, so this module is independent of HTTP
+//! and of command lines.
 
 mod access;
 mod backups;
@@ -11,7 +12,7 @@ mod interfaces;
 mod join;
 mod join_ssh;
 mod lock;
-mod machines;
+mod qemu;
 mod membership;
 mod network;
 mod nodes;
@@ -19,7 +20,7 @@ mod notifications;
 pub mod passwords;
 mod pools;
 pub mod resources;
-mod rights;
+mod acl;
 mod roles;
 pub mod schema;
 pub mod sections;
@@ -49,13 +50,13 @@ pub type Params = BTreeMap<String, String>;
 
 pub const ROOT_USER: &str = "root@pam";
 
-/// Who asks, and from where.
+/// The user or token that makes a request, and how it is connected.
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub user: String,
-    /// A token is never root@pam itself, whatever its rights.
+    /// Whether the caller uses an API token. A token never counts as root@pam itself, whatever its privileges.
     pub is_token: bool,
-    /// At a shell tasks run in the foreground and print.
+    /// Whether the caller is a shell command. If so, tasks run in the foreground and print their output.
     pub is_interactive: bool,
 }
 
@@ -64,7 +65,8 @@ impl Caller {
         Caller { user: ROOT_USER.to_owned(), is_token: false, is_interactive: true }
     }
 
-    /// The right `privilege` on `path`: root has all, others what the rights in user.cfg give them.
+    /// Fails unless the caller has `privilege` on `path`. Root has every privilege; other users have those that the
+    /// ACLs in user.cfg grant.
     pub fn require(&self, host: &Host, path: &str, privilege: &str) -> Result<(), ApiError> {
         self.require_any(host, path, &[privilege])
     }
@@ -73,8 +75,8 @@ impl Caller {
         if self.user == ROOT_USER {
             return Ok(());
         }
-        let has = user_cfg::UserCfg::load(host).privileges(&self.user, path);
-        if privileges.iter().any(|privilege| has.contains_key(*privilege)) {
+        let granted = user_cfg::UserCfg::load(host).privileges(&self.user, path);
+        if privileges.iter().any(|privilege| granted.contains_key(*privilege)) {
             return Ok(());
         }
         Err(ApiError::status(403, format!("Permission check failed ({path}, {})\n", privileges.join("|"))))
@@ -95,14 +97,14 @@ impl Caller {
     }
 }
 
-/// An error as PVE raises it. A message that ends in a newline is a plain `die`.
+/// An error as PVE raises it. A message that ends in a newline corresponds to a plain Perl `die`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiError {
-    /// HTTP status; None for a plain `die`, which HTTP shows as 500.
+    /// The HTTP status, or `None` for a plain `die`, which is reported over HTTP as 500.
     pub status: Option<u16>,
     pub message: String,
     pub errors: BTreeMap<String, String>,
-    /// What a shell command exits with: Perl's `die` leaves the last errno there.
+    /// The exit code of a shell command that fails with this error. Perl's `die` exits with the last errno.
     pub exit: u8,
 }
 
@@ -111,7 +113,7 @@ impl ApiError {
         ApiError { message: message.into(), exit: 255, ..ApiError::default() }
     }
 
-    /// A `die` after a system call had failed.
+    /// Creates the error of a `die` that follows a failed system call.
     pub fn errno(message: impl Into<String>, exit: u8) -> ApiError {
         ApiError { exit, ..ApiError::die(message) }
     }
@@ -120,13 +122,13 @@ impl ApiError {
         ApiError { status: Some(status), ..ApiError::die(message) }
     }
 
-    /// One parameter is wrong.
-    pub fn parameter(name: &str, fault: &str) -> ApiError {
-        ApiError::parameters([(name.to_owned(), fault.to_owned())].into())
+    /// Creates the error for a single invalid parameter.
+    pub fn parameter(name: &str, problem: &str) -> ApiError {
+        ApiError::parameters([(name.to_owned(), problem.to_owned())].into())
     }
 
-    /// As it leaves a lock: a plain `die` gets a beginning.
-    fn prefixed(self, prefix: &str) -> ApiError {
+    /// Prepends `prefix` to the message of a plain `die`, as PVE does when the error leaves a locked section.
+    fn with_prefix(self, prefix: &str) -> ApiError {
         match self.status {
             None => ApiError { message: format!("{prefix}: {}", self.message), ..self },
             Some(_) => self,
@@ -145,7 +147,7 @@ impl From<std::io::Error> for ApiError {
     }
 }
 
-/// One request.
+/// A single API request.
 pub struct Request<'a> {
     pub host: &'a Host,
     pub method: &'a str,
@@ -155,8 +157,8 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Its parameters, with one that its path may have.
-    fn with(&self, name: &str, in_path: Option<&str>) -> Params {
+    /// Returns the request's parameters, plus the parameter `name` if the path supplies a value for it.
+    fn params_with(&self, name: &str, in_path: Option<&str>) -> Params {
         self.params
             .clone()
             .into_iter()
@@ -164,7 +166,7 @@ impl Request<'_> {
             .collect()
     }
 
-    /// What PVE's refusals call a change by this method.
+    /// Returns the verb that PVE's error messages use for a change made with this HTTP method.
     fn verb(&self) -> &'static str {
         match self.method {
             "POST" => "create",
@@ -174,28 +176,28 @@ impl Request<'_> {
     }
 }
 
-/// An object with its comment, if it has one.
-fn commented(mut object: Value, comment: String) -> Value {
+/// Adds `comment` to `object` unless the comment is empty.
+fn with_comment(mut object: Value, comment: String) -> Value {
     if !comment.is_empty() {
         object["comment"] = comment.into();
     }
     object
 }
 
-/// What PVE distinguishes versions of a file by.
+/// Returns the digest that PVE uses to tell versions of a file apart.
 fn digest(text: &str) -> String {
     let hash = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes());
     hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub type Answer = Result<Reply, ApiError>;
+pub type ApiResult = Result<Reply, ApiError>;
 
-/// A result, with what stands beside it in the JSON.
+/// The result of an API call, with the fields that accompany it in the JSON response.
 #[derive(Clone, Debug, Default)]
 pub struct Reply {
     pub data: Value,
     pub total: Option<usize>,
-    /// What the call prints at a shell before its result.
+    /// The text that the call prints before its result when it is run from a shell.
     pub printed: String,
 }
 
@@ -205,7 +207,7 @@ impl From<Value> for Reply {
     }
 }
 
-/// The refusal of a call that has no answer here.
+/// Returns the error for a call that the emulator does not implement.
 pub fn not_modelled(request: &Request<'_>) -> ApiError {
     modelled::refusal(request.host, &format!("{} /{}", request.method, request.path.trim_matches('/')))
 }

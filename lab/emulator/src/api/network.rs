@@ -1,4 +1,4 @@
-//! `/nodes/X/network`: changes are staged in a second file, and a task has ifupdown2 load it.
+//! `/nodes/X/network`: changes are staged in a second file, which a task then applies with ifupdown2.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::interfaces::{Config, Interface};
 use super::schema::{self, Kind, Param, optional, required};
-use super::{Answer, ApiError, Params, Request, start_task};
+use super::{ApiResult, ApiError, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
@@ -21,7 +21,7 @@ const SCHEMA: [Param; 19] = [
     optional("cidr6", Kind::Network),
     optional("gateway", Kind::Text),
     optional("gateway6", Kind::Text),
-    optional("mtu", Kind::Within(1280, 65520)),
+    optional("mtu", Kind::Range(1280, 65520)),
     optional("bridge_ports", Kind::Text),
     optional("bridge_vlan_aware", Kind::Boolean),
     optional("bridge_vids", Kind::Text),
@@ -29,12 +29,12 @@ const SCHEMA: [Param; 19] = [
     optional("bond_mode", Kind::Text),
     optional("bond-primary", Kind::Text),
     optional("bond_xmit_hash_policy", Kind::OneOf(&["layer2", "layer2+3", "layer3+4"])),
-    optional("vlan-id", Kind::Within(1, 4094)),
+    optional("vlan-id", Kind::Range(1, 4094)),
     optional("vlan-raw-device", Kind::Text),
     optional("node", Kind::Address),
 ];
 
-pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> Answer {
+pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> ApiResult {
     let host = request.host;
     if request.method != "GET" {
         request.caller.require(host, &format!("/nodes/{node}"), "Sys.Modify")?;
@@ -47,7 +47,7 @@ pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> Answer {
         ("PUT", [name]) => change(host, Some(name), request.params.clone())?,
         ("DELETE", [name]) => {
             let mut config = read(host);
-            config.interfaces.remove(*name).ok_or_else(|| wrong("iface", "interface does not exist"))?;
+            config.interfaces.remove(*name).ok_or_else(|| parameter_error("iface", "interface does not exist"))?;
             stage(host, config)?;
         }
         _ => return Err(super::not_modelled(request)),
@@ -57,23 +57,23 @@ pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> Answer {
 
 const SDN: &str = "/etc/network/interfaces.d/sdn";
 
-/// The task. The former file is kept nowhere.
+/// Runs the task that applies the staged file. No copy of the previous file is kept.
 pub fn reload(host: &Host, task: &Task) -> Result<(), ApiError> {
     if host.exists(STAGED) {
         fs::rename(host.path(STAGED), host.path(FILE))?;
     }
-    // There are no networks of SDN.
+    // The lab has no SDN networks, so this file is empty.
     if !host.exists(SDN) {
         host.create_dir("/etc/network/interfaces.d", 0o755)?;
         host.write(SDN, b"", 0o644)?;
     }
     let output = host.run(&["ifreload", "-a"]);
     for line in output.stderr.lines() {
-        let about = line
+        let interface_message = line
             .strip_prefix("error: ")
             .or(line.strip_prefix("warning: "))
             .and_then(|rest| rest.split_once(": "));
-        about
+        interface_message
             .filter(|(name, _)| !name.contains(' '))
             .iter()
             .for_each(|(name, _)| task.line(&format!("{name} : {line} ")));
@@ -84,7 +84,7 @@ pub fn reload(host: &Host, task: &Task) -> Result<(), ApiError> {
     }
 }
 
-fn wrong(parameter: &str, text: &str) -> ApiError {
+fn parameter_error(parameter: &str, text: &str) -> ApiError {
     ApiError::parameters([(parameter.to_owned(), text.to_owned())].into())
 }
 
@@ -92,7 +92,7 @@ fn read(host: &Host) -> Config {
     let text = host.read_text(STAGED).or_else(|_| host.read_text(FILE)).unwrap_or_default();
     let links = fs::read_dir(host.path("/sys/class/net")).into_iter().flatten().flatten();
     let names = links.filter(|link| link.path().join("device").exists()).map(|link| link.file_name());
-    // A container may see the cards of its machine there, which are not its own.
+    // In a container, /sys/class/net may also show the host's NICs, which do not belong to the node.
     let is_own = |name: &String| host.run(&["ip", "link", "show", "dev", name]).succeeded();
     Config::parse(&text, &names.filter_map(|name| name.into_string().ok()).filter(is_own).collect::<Vec<_>>())
 }
@@ -102,35 +102,35 @@ fn stage(host: &Host, config: Config) -> Result<(), ApiError> {
     Ok(host.write(STAGED, text.as_bytes(), 0o644)?)
 }
 
-/// Adds an interface, or changes the one that is named.
-fn change(host: &Host, named: Option<&str>, mut params: Params) -> Result<(), ApiError> {
-    params.extend(named.map(|name| ("iface".to_owned(), name.to_owned())));
+/// Updates the interface `existing_name`, or adds a new interface if no name is given.
+fn change(host: &Host, existing_name: Option<&str>, mut params: Params) -> Result<(), ApiError> {
+    params.extend(existing_name.map(|name| ("iface".to_owned(), name.to_owned())));
     schema::verify(&SCHEMA, &params)?;
     let name = params.remove("iface").unwrap_or_default();
     let mut config = read(host);
-    let mut interface = match (config.interfaces.remove(&name), named) {
-        (Some(_), None) => return Err(wrong("iface", "interface already exists")),
-        (None, Some(_)) => return Err(wrong("iface", "interface does not exist")),
+    let mut interface = match (config.interfaces.remove(&name), existing_name) {
+        (Some(_), None) => return Err(parameter_error("iface", "interface already exists")),
+        (None, Some(_)) => return Err(parameter_error("iface", "interface does not exist")),
         (found, _) => found.unwrap_or_default(),
     };
-    for (other, there) in &config.interfaces {
-        for (key, what) in [("gateway", "Default gateway"), ("gateway6", "Default ipv6 gateway")] {
-            if params.contains_key(key) && there.fields.contains_key(key) {
-                return Err(wrong(key, &format!("{what} already exists on interface '{other}'.")));
+    for (other, other_interface) in &config.interfaces {
+        for (key, label) in [("gateway", "Default gateway"), ("gateway6", "Default ipv6 gateway")] {
+            if params.contains_key(key) && other_interface.fields.contains_key(key) {
+                return Err(parameter_error(key, &format!("{label} already exists on interface '{other}'.")));
             }
         }
         for (key, ports) in
             params.iter().filter(|(key, _)| ["bridge_ports", "slaves"].contains(&key.as_str()))
         {
-            if let Some(port) = ports.split(' ').find(|port| there.ports().contains(port)) {
-                return Err(wrong(key, &format!("{port} is already used on interface '{other}'.")));
+            if let Some(port) = ports.split(' ').find(|port| other_interface.ports().contains(port)) {
+                return Err(parameter_error(key, &format!("{port} is already used on interface '{other}'.")));
             }
         }
     }
     for key in params.remove("delete").unwrap_or_default().split(',') {
         interface.fields.remove(key);
     }
-    // A family whose address is not repeated is gone.
+    // An address family is dropped unless the request repeats its address.
     interface.families =
         ["", "6"].into_iter().filter(|family| params.contains_key(&format!("cidr{family}"))).collect();
     for family in ["", "6"] {
@@ -146,7 +146,7 @@ fn change(host: &Host, named: Option<&str>, mut params: Params) -> Result<(), Ap
 }
 
 fn list(config: &Config) -> Value {
-    let listed = |(name, interface): (&String, &Interface)| {
+    let to_json = |(name, interface): (&String, &Interface)| {
         let mut map: Map<String, Value> =
             interface.fields.iter().map(|(key, value)| (key.clone(), json!(value))).collect();
         for family in &interface.families {
@@ -160,9 +160,9 @@ fn list(config: &Config) -> Value {
         }
         map.entry("autostart").and_modify(|value| *value = json!(1));
         let families: Vec<String> = interface.families.iter().map(|family| format!("inet{family}")).collect();
-        let more = json!({"iface": name, "active": 1, "priority": interface.priority, "families": families});
-        map.extend(more.as_object().cloned().unwrap_or_default());
+        let extra = json!({"iface": name, "active": 1, "priority": interface.priority, "families": families});
+        map.extend(extra.as_object().cloned().unwrap_or_default());
         Value::Object(map)
     };
-    config.interfaces.iter().filter(|(name, _)| *name != "lo").map(listed).collect()
+    config.interfaces.iter().filter(|(name, _)| *name != "lo").map(to_json).collect()
 }

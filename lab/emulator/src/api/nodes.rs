@@ -1,17 +1,17 @@
-//! What is below a node: status, tasks, version.
+//! The endpoints under `/nodes/X`: status, tasks and version.
 
 use serde_json::{Value, json};
 
-use super::{Answer, ApiError, Reply, Request, cluster, network, settings};
+use super::{ApiResult, ApiError, Reply, Request, cluster, network, settings};
 use crate::ceph;
 use crate::host::Host;
 use crate::tasks::{self, Upid};
 
-/// Used and all bytes of the disk that the recorded nodes had.
+/// The used and total size in bytes of the root disk of the nodes on which the transcripts were recorded.
 pub(super) const ROOT_DISK: (u64, u64) = (22_583_631_872, 270_553_174_016);
 
-/// What is below `/nodes/X`.
-pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> Answer {
+/// Dispatches a request for a path under `/nodes/X`.
+pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> ApiResult {
     let host = request.host;
     let audit = || request.caller.require(host, &format!("/nodes/{node}"), "Sys.Audit");
     match (method, rest) {
@@ -31,7 +31,7 @@ pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> A
     }
 }
 
-/// Load, memory and versions of this node.
+/// Returns this node's load, memory usage and versions.
 pub(super) fn status(host: &Host) -> Value {
     let read = |path: &str| host.read_text(path).unwrap_or_default();
     let first_word = |text: String| text.split([' ', '.']).next().and_then(|word| word.parse::<u64>().ok());
@@ -83,8 +83,8 @@ pub(super) fn status(host: &Host) -> Value {
     })
 }
 
-/// Finished tasks, newest first, with PVE's filters.
-fn task_list(request: &Request<'_>) -> Answer {
+/// Lists finished tasks, newest first, and applies PVE's filters.
+fn task_list(request: &Request<'_>) -> ApiResult {
     let param = |name: &str| request.params.get(name);
     let errors_only = param("errors").is_some_and(|text| text == "1");
     let list: Vec<Value> = tasks::finished(request.host)
@@ -102,16 +102,16 @@ fn task_list(request: &Request<'_>) -> Answer {
 
 fn upid(text: &str) -> Result<Upid, ApiError> {
     Upid::parse(text).ok_or_else(|| {
-        let wrong = ("upid".to_owned(), format!("unable to parse worker upid '{text}'\n"));
-        ApiError::parameters([wrong].into())
+        let problem = ("upid".to_owned(), format!("unable to parse worker upid '{text}'\n"));
+        ApiError::parameters([problem].into())
     })
 }
 
-fn task_status(host: &Host, text: &str) -> Answer {
+fn task_status(host: &Host, text: &str) -> ApiResult {
     Ok(Value::Object(tasks::status(host, &upid(text)?)).into())
 }
 
-fn task_log(request: &Request<'_>, text: &str) -> Answer {
+fn task_log(request: &Request<'_>, text: &str) -> ApiResult {
     let upid = upid(text)?;
     let log = request.host.read_text(&upid.log_file()).map_err(|_| ApiError::die("no such task\n"))?;
     let number = |name: &str, default: usize| {

@@ -1,5 +1,5 @@
-//! `/cluster/notifications`: mail targets, matchers, and the test message. That goes in clear text and without a login; no event sends
-//! anything.
+//! `/cluster/notifications`: SMTP targets, matchers and the test message. The test message is sent without encryption
+//! or authentication. Events never trigger a notification.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::sections::{self, NEXT};
-use super::{Answer, ApiError, Params, Request, lock};
+use super::sections::{self, LIST_SEPARATOR};
+use super::{ApiResult, ApiError, Params, Request, lock};
 
 const TARGETS: &str = "/etc/pve/notifications.cfg";
 const PASSWORDS: &str = "/etc/pve/priv/notifications.cfg";
 
-pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
+pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let (host, method) = (request.host, request.method);
     request.caller.require(host, "/mapping/notifications", "Mapping.Modify")?;
-    let named = request.params.get("name").map_or("", String::as_str);
+    let name_param = request.params.get("name").map_or("", String::as_str);
     let (kind, name) = match (method, rest) {
         ("POST", ["targets", name, "test"]) => return test(request, name),
-        ("POST", ["endpoints", "smtp"]) => ("smtp", named),
-        ("POST", ["matchers"]) => ("matcher", named),
+        ("POST", ["endpoints", "smtp"]) => ("smtp", name_param),
+        ("POST", ["matchers"]) => ("matcher", name_param),
         ("PUT" | "DELETE", ["endpoints", "smtp", name]) => ("smtp", *name),
         ("PUT" | "DELETE", ["matchers", name]) => ("matcher", *name),
         _ => return Err(super::not_modelled(request)),
@@ -36,19 +36,19 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
         ),
     };
     lock::with_cluster_lock(host, "file-notifications_cfg", || {
-        let (head, mut public) = (format!("{kind}: {name}"), request.params.clone());
+        let (header, mut public) = (format!("{kind}: {name}"), request.params.clone());
         let mut private = Params::from_iter(public.remove_entry("password"));
         private.extend(public.get("delete").map(|keys| ("delete".to_owned(), keys.clone())));
-        let answer = sections::change(host, TARGETS, &head, method, public, refusal())?;
+        let reply = sections::change(host, TARGETS, &header, method, public, refusal())?;
         if kind == "smtp" {
-            sections::change(host, PASSWORDS, &head, method, private, refusal())
+            sections::change(host, PASSWORDS, &header, method, private, refusal())
         } else {
-            Ok(answer)
+            Ok(reply)
         }
     })
 }
 
-fn test(request: &Request<'_>, name: &str) -> Answer {
+fn test(request: &Request<'_>, name: &str) -> ApiResult {
     let target = sections::read(request.host, TARGETS).remove(&format!("smtp: {name}"));
     let target =
         target.ok_or_else(|| ApiError::status(404, format!("endpoint '{name}' does not exist\n")))?;
@@ -63,18 +63,18 @@ fn send(target: &Params, name: &str, node: &str) -> std::io::Result<()> {
     let port: u16 = value("port").parse().unwrap_or(25);
     let mut stream = TcpStream::connect((value("server"), port))?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let mut answers = BufReader::new(stream.try_clone()?).lines();
+    let mut replies = BufReader::new(stream.try_clone()?).lines();
     let mut lines = vec![format!("HELO {node}"), format!("MAIL FROM:<{}>", value("from-address"))];
-    lines.extend(value("mailto").split(NEXT).map(|to| format!("RCPT TO:<{to}>")));
+    lines.extend(value("mailto").split(LIST_SEPARATOR).map(|to| format!("RCPT TO:<{to}>")));
     let message = format!(
         "From: \"Proxmox VE\" <{}>\r\nTo: {}\r\nSubject: Test notification\r\n\r\nThis is a test of the notification target '{name}'.\r\n.",
         value("from-address"),
-        value("mailto").replace(NEXT, ", ")
+        value("mailto").replace(LIST_SEPARATOR, ", ")
     );
     for line in lines.into_iter().chain(["DATA".to_owned(), message, "QUIT".to_owned()]) {
-        let answer = answers.next().transpose()?.unwrap_or_default();
-        if !answer.starts_with(['2', '3']) {
-            return Err(std::io::Error::other(answer));
+        let reply = replies.next().transpose()?.unwrap_or_default();
+        if !reply.starts_with(['2', '3']) {
+            return Err(std::io::Error::other(reply));
         }
         write!(stream, "{line}\r\n")?;
     }

@@ -1,35 +1,36 @@
-//! Passwords of users: priv/shadow.cfg, and the node's own accounts.
+//! User passwords, stored in priv/shadow.cfg or in the node's system accounts.
 
 use serde_json::Value;
 
 use super::schema::{self, Kind, required};
 use super::user_cfg::UserCfg;
-use super::{Answer, ApiError, Request};
+use super::{ApiResult, ApiError, Request};
 use crate::host::Host;
 
 pub(super) const SHADOW_CFG: &str = "/etc/pve/priv/shadow.cfg";
 
-pub(super) fn name_of(user: &str) -> &str {
+pub(super) fn name_without_realm(user: &str) -> &str {
     user.rsplit_once('@').map_or(user, |(name, _)| name)
 }
 
-/// `PUT /access/password`: users of the realm `pve` in shadow.cfg, of `pam` on this node alone.
-pub fn change_password(request: &Request<'_>) -> Answer {
+/// `PUT /access/password`: updates shadow.cfg for a user of the `pve` realm, or the account on this node only for a
+/// user of the `pam` realm.
+pub fn change_password(request: &Request<'_>) -> ApiResult {
     let params = &request.params;
     schema::verify(&[required("userid", Kind::Text), required("password", Kind::Password)], params)?;
     request.caller.require_root()?;
-    UserCfg::load(request.host).known("user", &params["userid"])?;
+    UserCfg::load(request.host).existing("user", &params["userid"])?;
     set_password(request.host, &params["userid"], &params["password"])?;
     Ok(Value::Null.into())
 }
 
 pub(super) fn set_password(host: &Host, user: &str, password: &str) -> Result<(), ApiError> {
-    let name = name_of(user);
+    let name = name_without_realm(user);
     if user.ends_with("@pam") {
-        let set = host.system.run(&["chpasswd"], Some(format!("{name}:{password}\n").as_bytes()));
-        return match set.succeeded() {
+        let output = host.system.run(&["chpasswd"], Some(format!("{name}:{password}\n").as_bytes()));
+        return match output.succeeded() {
             true => Ok(()),
-            false => Err(ApiError::die(format!("change password failed: {}\n", set.stderr.trim()))),
+            false => Err(ApiError::die(format!("change password failed: {}\n", output.stderr.trim()))),
         };
     }
     let hash = host.system.run(&["openssl", "passwd", "-5", "-stdin"], Some(password.as_bytes()));
@@ -37,16 +38,16 @@ pub(super) fn set_password(host: &Host, user: &str, password: &str) -> Result<()
     edit_lines(host, SHADOW_CFG, |line| !line.starts_with(&format!("{name}:")), Some(&line))
 }
 
-/// Compares with shadow.cfg.
+/// Returns whether `password` matches the user's hash in shadow.cfg.
 pub fn check_pve_password(host: &Host, name: &str, password: &str) -> bool {
     let shadow = host.read_text(SHADOW_CFG).unwrap_or_default();
     let hash = shadow.lines().find_map(|line| line.strip_prefix(&format!("{name}:"))?.split(':').next());
     let Some((hash, salt)) = hash.and_then(|hash| Some((hash, hash.split('$').nth(2)?))) else {
         return false;
     };
-    let made =
+    let computed =
         host.system.run(&["openssl", "passwd", "-5", "-salt", salt, "-stdin"], Some(password.as_bytes()));
-    made.succeeded() && made.stdout.trim() == hash
+    computed.succeeded() && computed.stdout.trim() == hash
 }
 
 pub(super) fn edit_lines(

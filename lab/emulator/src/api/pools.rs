@@ -1,14 +1,14 @@
-//! `/pools`: guests and storages that share their rights.
+//! `/pools`: groups of guests and storages that share permissions.
 
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{Line, UserCfg, encoded, field, list};
-use super::{Answer, ApiError, Params, Request, commented, resources};
+use super::user_cfg::{Line, UserCfg, encode_field, field, list};
+use super::{ApiResult, ApiError, Params, Request, with_comment, resources};
 use crate::modelled;
 
 const SCHEMA: [Param; 6] = [
-    required("poolid", Kind::Format(wrong_name)),
+    required("poolid", Kind::Format(name_error)),
     optional("comment", Kind::Text),
     optional("vms", Kind::Text),
     optional("storage", Kind::Text),
@@ -16,30 +16,30 @@ const SCHEMA: [Param; 6] = [
     optional("delete", Kind::Boolean),
 ];
 
-pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
-    let (host, params) = (request.host, request.with("poolid", in_path));
+pub fn call(request: &Request<'_>, in_path: Option<&str>) -> ApiResult {
+    let (host, params) = (request.host, request.params_with("poolid", in_path));
     let require = |id: &str, privilege: &str| request.caller.require(host, &format!("/pool/{id}"), privilege);
-    let shown =
-        |pool: &Line| commented(json!({"poolid": pool.get(field::ID)}), pool.text(field::POOL_COMMENT));
+    let to_json =
+        |pool: &Line| with_comment(json!({"poolid": pool.get(field::ID)}), pool.text(field::POOL_COMMENT));
     let mut cfg = UserCfg::load(host);
     if request.method == "GET" && !params.contains_key("poolid") {
         return Ok(Value::from_iter(
-            cfg.all("pool").filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok()).map(shown),
+            cfg.all("pool").filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok()).map(to_json),
         )
         .into());
     }
     if params.get("poolid").is_some_and(|id| id.contains('/')) {
         return Err(modelled::refusal(
             host,
-            &format!("{} /pools with a pool inside of a pool", request.method),
+            &format!("{} /pools with a nested pool", request.method),
         ));
     }
     schema::verify(&SCHEMA, &params)?;
     let id = params["poolid"].as_str();
     if request.method == "GET" {
         require(id, "Pool.Audit")?;
-        let pool = cfg.known("pool", id)?;
-        let mut found = shown(pool);
+        let pool = cfg.existing("pool", id)?;
+        let mut found = to_json(pool);
         found["members"] = members(request, pool).into();
         return Ok(if in_path.is_some() { found } else { json!([found]) }.into());
     }
@@ -50,11 +50,11 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
         format!("{} pool failed", request.verb())
     };
     UserCfg::change(host, &prefix, |cfg| {
-        let pool = if request.method == "POST" { cfg.add(&["pool", id])? } else { cfg.known("pool", id)? };
+        let pool = if request.method == "POST" { cfg.add(&["pool", id])? } else { cfg.existing("pool", id)? };
         params
             .get("comment")
             .into_iter()
-            .for_each(|comment| pool.set(field::POOL_COMMENT, &encoded(comment)));
+            .for_each(|comment| pool.set(field::POOL_COMMENT, &encode_field(comment)));
         if request.method != "DELETE" {
             return change_members(request, cfg, &params);
         }
@@ -70,10 +70,10 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> Answer {
     })
 }
 
-/// PVE takes guests and storages that don't exist.
-fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> Answer {
-    let (id, is_wanted) = (params["poolid"].as_str(), !is_set(params, "delete"));
-    for (key, at, word, privilege) in [
+/// Adds or removes pool members. Like PVE, it accepts guests and storages that do not exist.
+fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> ApiResult {
+    let (id, is_adding) = (params["poolid"].as_str(), !is_set(params, "delete"));
+    for (key, column, label, privilege) in [
         ("vms", field::POOL_GUESTS, "VM", "VM.Allocate"),
         ("storage", field::POOL_STORAGES, "Storage", "Datastore.Allocate"),
     ] {
@@ -83,9 +83,9 @@ fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> 
                 &format!("/{key}/{name}"),
                 &["Permissions.Modify", privilege],
             )?;
-            let is_member = cfg.known("pool", id)?.list(at).contains(name);
-            let other = cfg.all("pool").find(|pool| key == "vms" && pool.list(at).contains(name));
-            let refusal = match (is_wanted, is_member, other) {
+            let is_member = cfg.existing("pool", id)?.list(column).contains(name);
+            let other = cfg.all("pool").find(|pool| key == "vms" && pool.list(column).contains(name));
+            let refusal = match (is_adding, is_member, other) {
                 (true, true, _) => "is already a pool member".to_owned(),
                 (false, false, _) => "is not a pool member".to_owned(),
                 (true, _, Some(other)) if !is_set(params, "allow-move") => {
@@ -94,12 +94,12 @@ fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> 
                 _ => {
                     cfg.all_mut("pool")
                         .filter(|_| key == "vms")
-                        .for_each(|pool| pool.set_listed(at, name, false));
-                    cfg.known("pool", id)?.set_listed(at, name, is_wanted);
+                        .for_each(|pool| pool.set_listed(column, name, false));
+                    cfg.existing("pool", id)?.set_listed(column, name, is_adding);
                     continue;
                 }
             };
-            return Err(ApiError::die(format!("{word} {name} {refusal}\n")));
+            return Err(ApiError::die(format!("{label} {name} {refusal}\n")));
         }
     }
     Ok(Value::Null.into())
@@ -112,13 +112,13 @@ fn members(request: &Request<'_>, pool: &Line) -> Vec<Value> {
         guest.retain(|key, _| key != "tags" && key != "pool");
     }
     let storages = resources::storages(request.host);
-    let stored = pool
+    let pool_storages = pool
         .list(field::POOL_STORAGES)
         .into_iter()
         .filter_map(|name| storages.iter().find(|storage| storage["storage"] == name).cloned());
-    guests.into_iter().chain(stored).collect()
+    guests.into_iter().chain(pool_storages).collect()
 }
 
-fn wrong_name(text: &str) -> Option<String> {
+fn name_error(text: &str) -> Option<String> {
     (!schema::is_id(text)).then(|| format!("pool name '{text}' contains invalid characters"))
 }

@@ -1,27 +1,27 @@
-//! `/access/roles`: those that every node has, and one's own.
+//! `/access/roles`: built-in and custom roles.
 
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{UserCfg, built_in_roles, field, list};
-use super::{Answer, ApiError, Request};
+use super::{ApiResult, ApiError, Request};
 
 const SCHEMA: [Param; 3] = [
-    required("roleid", Kind::Format(wrong_name)),
-    optional("privs", Kind::Format(wrong_privileges)),
+    required("roleid", Kind::Format(name_error)),
+    optional("privs", Kind::Format(privileges_error)),
     optional("append", Kind::Boolean),
 ];
 
-pub fn call(request: &Request<'_>, id: Option<&str>) -> Answer {
+pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let cfg = UserCfg::load(request.host);
     match (request.method, id) {
         ("GET", None) => {
-            let own = cfg.all("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
+            let custom = cfg.all("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
             let all = built_in_roles()
                 .map(|(name, privileges)| (name, privileges, 1))
                 .collect::<Vec<_>>()
                 .into_iter()
-                .chain(own);
+                .chain(custom);
             Ok(Value::from_iter(
                 all.map(|(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special})),
             )
@@ -37,9 +37,9 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> Answer {
     }
 }
 
-fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
+fn change(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     request.caller.require(request.host, "/access", "Sys.Modify")?;
-    let params = request.with("roleid", id);
+    let params = request.params_with("roleid", id);
     schema::verify(&SCHEMA, &params)?;
     let id = params["roleid"].as_str();
     match (request.method, built_in_roles().any(|(name, _)| name == id)) {
@@ -59,7 +59,7 @@ fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
         _ => {}
     }
     UserCfg::change(request.host, &format!("{} role failed", request.verb()), |cfg| {
-        let line = if request.method == "POST" { cfg.add(&["role", id])? } else { cfg.known("role", id)? };
+        let line = if request.method == "POST" { cfg.add(&["role", id])? } else { cfg.existing("role", id)? };
         if !is_set(&params, "append") {
             line.set(field::ROLE_PRIVILEGES, "");
         }
@@ -75,11 +75,11 @@ fn change(request: &Request<'_>, id: Option<&str>) -> Answer {
     })
 }
 
-fn wrong_name(text: &str) -> Option<String> {
+fn name_error(text: &str) -> Option<String> {
     (!schema::is_id(text)).then(|| format!("role name '{text}' contains invalid characters"))
 }
 
-fn wrong_privileges(text: &str) -> Option<String> {
+fn privileges_error(text: &str) -> Option<String> {
     let is_known = |name: &&str| built_in_roles().any(|(_, privileges)| list(privileges).contains(name));
     list(text).into_iter().find(|name| !is_known(name)).map(|name| format!("invalid privilege '{name}'"))
 }

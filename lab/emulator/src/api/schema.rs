@@ -1,28 +1,28 @@
-//! Parameter schemas and their verification, in the words of PVE's JSON schema check.
+//! Parameter schemas and their validation, with the same error messages as PVE's JSON schema check.
 
 use std::collections::BTreeMap;
 
 use super::{ApiError, Params};
 use crate::corosync_conf::Link;
 
-/// What a parameter may be.
+/// The type and constraints of a parameter.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     Text,
-    /// Text, and what is wrong with it.
+    /// Text that is validated by a function, which returns the error message for an invalid value.
     Format(fn(&str) -> Option<String>),
     Password,
-    /// Text of at most so many characters.
-    Short(usize),
+    /// Text with the given maximum number of characters.
+    MaxLength(usize),
     Boolean,
-    /// Least value; there is no greatest.
+    /// An integer with the given minimum and no maximum.
     Integer(i64),
-    /// Least and greatest value.
-    Within(i64, i64),
-    /// A number with or without a fraction, and its least value.
+    /// An integer with the given minimum and maximum.
+    Range(i64, i64),
+    /// An integer or decimal number with the given minimum.
     Number(i32),
     OneOf(&'static [&'static str]),
-    /// An address with the length of its network's part.
+    /// An address with a prefix length (CIDR notation).
     Network,
     NodeName,
     /// A node name of at most 15 characters.
@@ -30,11 +30,11 @@ pub enum Kind {
     Fingerprint,
     /// `link0` … `link7`.
     Links,
-    /// Taken from the path or the command line's first words, else as text.
+    /// A value taken from the path or from the positional arguments of the command line, and otherwise treated as text.
     Address,
 }
 
-/// One parameter.
+/// The definition of one parameter.
 #[derive(Clone, Copy, Debug)]
 pub struct Param {
     pub name: &'static str,
@@ -58,20 +58,20 @@ pub fn link_number(name: &str) -> Option<u8> {
 }
 
 pub fn is_node_name(text: &str) -> bool {
-    let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
-    edge(text.chars().next())
-        && edge(text.chars().last())
+    let is_alphanumeric = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
+    is_alphanumeric(text.chars().next())
+        && is_alphanumeric(text.chars().last())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }
 
 pub fn is_network(text: &str) -> bool {
     let Some((address, length)) = text.split_once('/') else { return false };
-    let most = match address.parse::<std::net::IpAddr>() {
+    let max = match address.parse::<std::net::IpAddr>() {
         Ok(std::net::IpAddr::V4(_)) => 32,
         Ok(std::net::IpAddr::V6(_)) => 128,
         Err(_) => return false,
     };
-    length.parse::<u8>().is_ok_and(|length| (8..=most).contains(&length))
+    length.parse::<u8>().is_ok_and(|length| (8..=max).contains(&length))
 }
 
 fn is_fingerprint(text: &str) -> bool {
@@ -80,7 +80,7 @@ fn is_fingerprint(text: &str) -> bool {
         && parts.iter().all(|part| part.len() == 2 && part.bytes().all(|b| b.is_ascii_hexdigit()))
 }
 
-pub fn truth(text: &str) -> Option<bool> {
+pub fn parse_boolean(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "1" | "on" | "yes" | "true" => Some(true),
         "0" | "off" | "no" | "false" => Some(false),
@@ -88,17 +88,17 @@ pub fn truth(text: &str) -> Option<bool> {
     }
 }
 
-/// Whether a parameter is there and true.
+/// Returns whether a boolean parameter is present and true.
 pub fn is_set(params: &Params, name: &str) -> bool {
-    params.get(name).and_then(|text| truth(text)) == Some(true)
+    params.get(name).and_then(|text| parse_boolean(text)) == Some(true)
 }
 
-/// Whether it can name a group, a role or a pool.
+/// Returns whether `text` is a valid ID for a group, role or pool.
 pub fn is_id(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c))
 }
 
-/// Checks all parameters; the error names every one that is wrong.
+/// Validates all parameters. The error lists every invalid one.
 pub fn verify(schema: &[Param], params: &Params) -> Result<(), ApiError> {
     let mut errors = BTreeMap::new();
     for param in schema {
@@ -111,47 +111,47 @@ pub fn verify(schema: &[Param], params: &Params) -> Result<(), ApiError> {
             Kind::Links => link_number(name).is_some(),
             _ => param.name == name,
         });
-        let wrong = match known {
+        let problem = match known {
             None => Some(UNKNOWN.to_owned()),
-            Some(param) => wrong_value(name, param.kind, value),
+            Some(param) => value_error(name, param.kind, value),
         };
-        if let Some(wrong) = wrong {
-            errors.insert(name.clone(), wrong);
+        if let Some(problem) = problem {
+            errors.insert(name.clone(), problem);
         }
     }
     if errors.is_empty() { Ok(()) } else { Err(ApiError::parameters(errors)) }
 }
 
-fn wrong_value(name: &str, kind: Kind, value: &str) -> Option<String> {
+fn value_error(name: &str, kind: Kind, value: &str) -> Option<String> {
     match kind {
         Kind::Text | Kind::Address => None,
-        Kind::Format(wrong) => wrong(value).map(|fault| format!("invalid format - {fault}\n")),
+        Kind::Format(validate) => validate(value).map(|reason| format!("invalid format - {reason}\n")),
         Kind::Password => (value.len() < 8).then(|| "value must be at least 8 characters long".to_owned()),
-        Kind::Short(most) if value.chars().count() > most => {
-            Some(format!("value may only be {most} characters long"))
+        Kind::MaxLength(max) if value.chars().count() > max => {
+            Some(format!("value may only be {max} characters long"))
         }
-        Kind::Short(_) => None,
+        Kind::MaxLength(_) => None,
         Kind::Boolean => {
-            truth(value).is_none().then(|| format!("type check ('boolean') failed - got '{value}'"))
+            parse_boolean(value).is_none().then(|| format!("type check ('boolean') failed - got '{value}'"))
         }
-        Kind::Integer(least) => match value.parse::<i64>() {
+        Kind::Integer(min) => match value.parse::<i64>() {
             Err(_) => Some(format!("type check ('integer') failed - got '{value}'")),
-            Ok(number) if number < least => Some(format!("value must have a minimum value of {least}")),
+            Ok(number) if number < min => Some(format!("value must have a minimum value of {min}")),
             Ok(_) => None,
         },
-        Kind::Within(least, most) => match value.parse::<i64>() {
-            Ok(number) if number > most => Some(format!("value must have a maximum value of {most}")),
-            _ => wrong_value(name, Kind::Integer(least), value),
+        Kind::Range(min, max) => match value.parse::<i64>() {
+            Ok(number) if number > max => Some(format!("value must have a maximum value of {max}")),
+            _ => value_error(name, Kind::Integer(min), value),
         },
-        Kind::Number(least) => match value.parse::<f64>() {
+        Kind::Number(min) => match value.parse::<f64>() {
             Err(_) => Some(format!("type check ('number') failed - got '{value}'")),
-            Ok(number) if number < f64::from(least) => {
-                Some(format!("value must have a minimum value of {least}"))
+            Ok(number) if number < f64::from(min) => {
+                Some(format!("value must have a minimum value of {min}"))
             }
             Ok(_) => None,
         },
-        Kind::OneOf(words) if !words.contains(&value) => {
-            Some(format!("value '{value}' does not have a value in the enumeration '{}'", words.join(", ")))
+        Kind::OneOf(choices) if !choices.contains(&value) => {
+            Some(format!("value '{value}' does not have a value in the enumeration '{}'", choices.join(", ")))
         }
         Kind::OneOf(_) => None,
         Kind::Network if !is_network(value) => {
@@ -174,7 +174,7 @@ fn wrong_value(name: &str, kind: Kind, value: &str) -> Option<String> {
     }
 }
 
-/// Reads `[address=]<IP>[,priority=<0-255>]`.
+/// Parses `[address=]<IP>[,priority=<0-255>]`.
 pub fn parse_link(text: &str) -> Result<Link, BTreeMap<String, String>> {
     let mut link = Link { address: String::new(), priority: None };
     let mut problems = BTreeMap::new();
@@ -213,7 +213,7 @@ pub fn parse_link(text: &str) -> Result<Link, BTreeMap<String, String>> {
     if problems.is_empty() { Ok(link) } else { Err(problems) }
 }
 
-/// The links among verified parameters.
+/// Extracts the links from parameters that have been validated.
 pub fn links(params: &Params) -> BTreeMap<u8, Link> {
     params.iter().filter_map(|(name, value)| Some((link_number(name)?, parse_link(value).ok()?))).collect()
 }
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_names_are_letters_digits_and_inner_dashes() {
+    fn node_names_consist_of_letters_digits_and_inner_hyphens() {
         for good in ["a", "pve1", "a-b", "9x"] {
             assert!(is_node_name(good), "{good}");
         }
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_names_every_fault() {
+    fn parsing_a_link_reports_every_problem() {
         assert_eq!(
             parse_link("10.0.0.1,priority=20"),
             Ok(Link { address: "10.0.0.1".to_owned(), priority: Some(20) })

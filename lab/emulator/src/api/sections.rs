@@ -1,57 +1,59 @@
-//! Files of sections that the API makes, changes and removes one by one (PVE/SectionConfig.pm).
+//! Section configuration files, in which the API creates, updates and deletes one section at a time
+//! (PVE/SectionConfig.pm).
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Answer, ApiError, Params};
+use super::{ApiResult, ApiError, Params};
 use crate::host::Host;
 
-/// Between the values of a parameter that is a list, each of which gets a line.
-pub const NEXT: char = '\0';
+/// Separates the values of a list parameter. Each value is written on its own line.
+pub const LIST_SEPARATOR: char = '\0';
 
-/// The settings of each section, by its head, as in `vzdump: nightly`.
+/// Returns the settings of each section, keyed by its header, such as `vzdump: nightly`.
 pub fn read(host: &Host, path: &str) -> BTreeMap<String, Params> {
     let text = host.read_text(path).unwrap_or_default();
     let section = |part: &str| {
         let mut lines = part.lines().filter(|line| !line.is_empty());
-        let (head, mut settings) = (lines.next()?.to_owned(), Params::new());
+        let (header, mut settings) = (lines.next()?.to_owned(), Params::new());
         for (key, value) in lines.filter_map(|line| line.trim().split_once(' ')) {
-            let list = settings.remove(key).map(|list| format!("{list}{NEXT}"));
+            let list = settings.remove(key).map(|list| format!("{list}{LIST_SEPARATOR}"));
             settings.insert(key.to_owned(), list.unwrap_or_default() + value);
         }
-        Some((head, settings))
+        Some((header, settings))
     };
     text.split("\n\n").filter_map(section).collect()
 }
 
-/// Applies a request to one section; `refusal` is what is said where it exists and must not, or the other way round.
+/// Applies a request to one section. Returns `refusal` if the section to create already exists, or if the section to
+/// update or delete does not.
 pub fn change(
     host: &Host,
     path: &str,
-    head: &str,
+    header: &str,
     method: &str,
     mut params: Params,
     refusal: ApiError,
-) -> Answer {
+) -> ApiResult {
     let mut all = read(host, path);
-    let there = all.remove(head);
-    if there.is_some() == (method == "POST") {
+    let existing = all.remove(header);
+    if existing.is_some() == (method == "POST") {
         return Err(refusal);
     }
-    let mut settings = there.unwrap_or_default();
-    for key in params.remove("delete").unwrap_or_default().split([NEXT, ',']) {
+    let mut settings = existing.unwrap_or_default();
+    for key in params.remove("delete").unwrap_or_default().split([LIST_SEPARATOR, ',']) {
         settings.remove(key);
     }
     settings.extend(params.into_iter().filter(|(key, _)| key != "id" && key != "name"));
     if method != "DELETE" {
-        all.insert(head.to_owned(), settings);
+        all.insert(header.to_owned(), settings);
     }
-    let section = |(head, settings): (&String, &Params)| {
+    let section = |(header, settings): (&String, &Params)| {
         let lines = settings
             .iter()
-            .flat_map(|(key, list)| list.split(NEXT).map(move |value| format!("\t{key} {value}\n")));
-        format!("{head}\n{}\n", lines.collect::<String>())
+            .flat_map(|(key, list)| list.split(LIST_SEPARATOR).map(move |value| format!("\t{key} {value}\n")));
+        format!("{header}\n{}\n", lines.collect::<String>())
     };
     let mode = if path.contains("/priv/") { 0o600 } else { 0o640 };
     host.write(path, all.iter().map(section).collect::<String>().as_bytes(), mode)?;

@@ -1,15 +1,15 @@
-//! What the API reports and sets of a node and the datacenter beside the cluster: DNS, hosts, time,
-//! services, certificates, datacenter options.
+//! Node and datacenter settings that are unrelated to clustering: DNS, hosts, time, services, certificates and
+//! datacenter options.
 
 use serde_json::{Map, Value, json};
 
 use super::schema::{self, Kind, optional};
-use super::{Answer, ApiError, Request, lock};
+use super::{ApiResult, ApiError, Request, lock};
 use crate::certificates;
 use crate::host::Host;
 use crate::tasks::epoch;
 
-pub fn dns(host: &Host) -> Answer {
+pub fn dns(host: &Host) -> ApiResult {
     let text = host.read_text("/etc/resolv.conf").unwrap_or_default();
     let mut map = Map::new();
     let mut servers = 0;
@@ -28,13 +28,13 @@ pub fn dns(host: &Host) -> Answer {
     Ok(Value::Object(map).into())
 }
 
-pub fn hosts(host: &Host) -> Answer {
+pub fn hosts(host: &Host) -> ApiResult {
     let text = host.read_text("/etc/hosts")?;
     Ok(json!({"data": text, "digest": super::digest(&text)}).into())
 }
 
-/// The lab's nodes live in UTC.
-pub fn time(host: &Host) -> Answer {
+/// Returns the time and the time zone. Local time equals UTC on the lab's nodes.
+pub fn time(host: &Host) -> ApiResult {
     let zone = host.read_text("/etc/timezone").unwrap_or_default();
     let zone = Some(zone.trim()).filter(|zone| !zone.is_empty()).unwrap_or("Etc/UTC");
     Ok(json!({"localtime": epoch(), "time": epoch(), "timezone": zone}).into())
@@ -61,13 +61,13 @@ const SERVICES: [&str; 18] = [
     "sshd",
 ];
 
-/// Services as systemd knows them.
-pub fn services(host: &Host) -> Answer {
+/// Lists the services with the state that systemd reports.
+pub fn services(host: &Host) -> ApiResult {
     let list: Vec<Value> = SERVICES
         .iter()
         .map(|name| {
             let unit = format!("{name}.service");
-            let shown = host.run(&[
+            let output = host.run(&[
                 "systemctl",
                 "show",
                 &unit,
@@ -75,7 +75,7 @@ pub fn services(host: &Host) -> Answer {
             ]);
             let value = |key: &str| {
                 let prefix = format!("{key}=");
-                shown
+                output
                     .stdout
                     .lines()
                     .find_map(|line| line.strip_prefix(&prefix))
@@ -95,17 +95,17 @@ pub fn services(host: &Host) -> Answer {
     Ok(Value::from(list).into())
 }
 
-/// The certificates of a node, as openssl reads them.
-pub fn certificates(host: &Host, node: &str) -> Answer {
-    let own = format!("/etc/pve/nodes/{node}/");
+/// Lists a node's certificates with the details that openssl reports.
+pub fn certificates(host: &Host, node: &str) -> ApiResult {
+    let node_directory = format!("/etc/pve/nodes/{node}/");
     let files = [
         ("pve-root-ca.pem", "/etc/pve/".to_owned()),
-        ("pve-ssl.pem", own.clone()),
-        ("pveproxy-ssl.pem", own),
+        ("pve-ssl.pem", node_directory.clone()),
+        ("pveproxy-ssl.pem", node_directory),
     ];
     let list: Vec<Value> = files
         .iter()
-        .filter_map(|(name, folder)| certificate(host, name, &format!("{folder}{name}")))
+        .filter_map(|(name, directory)| certificate(host, name, &format!("{directory}{name}")))
         .collect();
     Ok(Value::from(list).into())
 }
@@ -146,7 +146,7 @@ fn certificate(host: &Host, name: &str, path: &str) -> Option<Value> {
     }))
 }
 
-/// PVE writes IPv6 addresses out in full.
+/// Expands an IPv6 address to its full form, as PVE does.
 fn full_address(text: &str) -> String {
     match text.parse::<std::net::Ipv6Addr>() {
         Ok(address) => address.segments().map(|part| format!("{part:04x}")).to_vec().join(":"),
@@ -162,7 +162,7 @@ const KEYBOARDS: &[&str] = &[
 const POLICIES: [&str; 4] = ["freeze", "failover", "conditional", "migrate"];
 
 /// `GET /cluster/options`.
-pub fn options(host: &Host) -> Answer {
+pub fn options(host: &Host) -> ApiResult {
     let guests = crate::guests::of_cluster(host);
     let tags = guests.iter().filter_map(|(_, guest)| guest.value("tags")).flat_map(super::user_cfg::list);
     let mut map = Map::new();
@@ -187,40 +187,40 @@ pub fn options(host: &Host) -> Answer {
 }
 
 /// `PUT /cluster/options`.
-pub fn change_options(request: &Request<'_>) -> Answer {
+pub fn change_options(request: &Request<'_>) -> ApiResult {
     let host = request.host;
     request.caller.require(host, "/", "Sys.Modify")?;
     let schema = [
         optional("ha", Kind::Text),
         optional("keyboard", Kind::OneOf(KEYBOARDS)),
-        optional("migration", Kind::Format(wrong_migration)),
+        optional("migration", Kind::Format(migration_error)),
     ];
     schema::verify(&schema, &request.params)?;
     if let Some(policy) = request.params.get("ha").map(|ha| ha.trim_start_matches("shutdown_policy="))
         && !POLICIES.contains(&policy)
     {
-        let fault = format!(
+        let problem = format!(
             "invalid format - format error\nha.shutdown_policy: value '{policy}' does not have a value in the enumeration '{}'\n",
             POLICIES.join(", ")
         );
-        return Err(ApiError::parameters([("ha".to_owned(), fault)].into()));
+        return Err(ApiError::parameters([("ha".to_owned(), problem)].into()));
     }
     lock::with_cluster_lock(host, "file-datacenter_cfg", || {
         let text = host.read_text(OPTIONS).unwrap_or_default();
         let mut options: std::collections::BTreeMap<&str, &str> =
             text.lines().filter_map(|line| line.split_once(": ")).collect();
         options.extend(request.params.iter().map(|(key, value)| (key.as_str(), value.as_str())));
-        // The description comes first, even an empty one.
+        // The file starts with the description, even if it is empty.
         let lines: String = options.iter().map(|(key, value)| format!("{key}: {value}\n")).collect();
         host.write(OPTIONS, format!("\n{lines}").as_bytes(), 0o640)?;
         Ok(Value::Null.into())
     })
 }
 
-fn wrong_migration(text: &str) -> Option<String> {
-    let is_right = |part: &str| match part.split_once('=').unwrap_or(("type", part)) {
+fn migration_error(text: &str) -> Option<String> {
+    let is_valid = |part: &str| match part.split_once('=').unwrap_or(("type", part)) {
         ("network", network) => schema::is_network(network),
         (key, kind) => key == "type" && ["secure", "insecure"].contains(&kind),
     };
-    (!text.split(',').all(is_right)).then(|| "format error".to_owned())
+    (!text.split(',').all(is_valid)).then(|| "format error".to_owned())
 }

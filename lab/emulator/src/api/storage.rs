@@ -1,19 +1,20 @@
-//! `/storage`: directories, and pools and file systems of the cluster's own Ceph. Nothing is mounted.
+//! `/storage`: directory storages, and pools and file systems of the cluster's own Ceph. The emulator never mounts
+//! them.
 
 use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::list;
-use super::{Answer, ApiError, Params, Request, digest};
+use super::{ApiResult, ApiError, Params, Request, digest};
 use crate::ceph::{self, Storage};
 use crate::host::Host;
 use crate::modelled;
 
 const SCHEMA: [Param; 13] = [
-    required("storage", Kind::Format(wrong_name)),
+    required("storage", Kind::Format(name_error)),
     optional("type", Kind::Text),
-    optional("path", Kind::Format(wrong_path)),
-    optional("content", Kind::Format(wrong_content)),
+    optional("path", Kind::Format(path_error)),
+    optional("content", Kind::Format(content_error)),
     optional("nodes", Kind::Text),
     optional("shared", Kind::Boolean),
     optional("disable", Kind::Boolean),
@@ -25,8 +26,8 @@ const SCHEMA: [Param; 13] = [
     optional("delete", Kind::Text),
 ];
 const FLAGS: [&str; 3] = ["disable", "shared", "krbd"];
-/// Each kind of content, and its folder in a directory.
-const FOLDERS: [(&str, &str); 8] = [
+/// Each content type with its subdirectory in a directory storage.
+const CONTENT_DIRECTORIES: [(&str, &str); 8] = [
     ("backup", "dump"),
     ("images", "images"),
     ("import", "import"),
@@ -37,67 +38,67 @@ const FOLDERS: [(&str, &str); 8] = [
     ("vztmpl", "template/cache"),
 ];
 
-pub fn call(request: &Request<'_>, id: Option<&str>) -> Answer {
+pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let (host, caller) = (request.host, &request.caller);
     let all = ceph::storages(host);
     if let ("GET", None) = (request.method, id) {
-        let any = ["Datastore.Audit", "Datastore.AllocateSpace"];
-        let seen = all
+        let privileges = ["Datastore.Audit", "Datastore.AllocateSpace"];
+        let visible = all
             .iter()
-            .filter(|one| caller.require_any(host, &format!("/storage/{}", one.name), &any).is_ok());
-        let asked = seen.filter(|one| request.params.get("type").is_none_or(|kind| *kind == one.kind));
-        return Ok(Value::from_iter(asked.map(|one| shown(host, one))).into());
+            .filter(|storage| caller.require_any(host, &format!("/storage/{}", storage.name), &privileges).is_ok());
+        let matching = visible.filter(|storage| request.params.get("type").is_none_or(|kind| *kind == storage.kind));
+        return Ok(Value::from_iter(matching.map(|storage| to_json(host, storage))).into());
     }
     let path = id
         .filter(|_| request.method == "GET")
         .map_or_else(|| "/storage".to_owned(), |id| format!("/storage/{id}"));
     caller.require(host, &path, "Datastore.Allocate")?;
-    let mut params = request.with("storage", id);
+    let mut params = request.params_with("storage", id);
     schema::verify(&SCHEMA, &params)?;
     let id = params.remove("storage").unwrap_or_default();
     let prefix = format!("{} storage failed", request.verb());
     let missing = || ApiError::die(format!("storage '{id}' does not exist\n"));
-    let kind = match (request.method, all.iter().find(|one| one.name == id)) {
+    let kind = match (request.method, all.iter().find(|storage| storage.name == id)) {
         ("POST", _) => add(host, &id, params)?,
-        ("GET", found) => return Ok(shown(host, found.ok_or_else(missing)?).into()),
-        (_, None) => return Err(missing().prefixed(&prefix)),
+        ("GET", found) => return Ok(to_json(host, found.ok_or_else(missing)?).into()),
+        (_, None) => return Err(missing().with_prefix(&prefix)),
         ("PUT", Some(found)) => {
-            let gone = params.remove("delete").unwrap_or_default();
+            let deleted = params.remove("delete").unwrap_or_default();
             let mut settings = found.settings();
-            settings.retain(|key, _| !list(&gone).contains(key.as_str()));
+            settings.retain(|key, _| !list(&deleted).contains(key.as_str()));
             settings.extend(params);
-            ceph::set_storage(host, &id, &lines(&settings)).map_err(|error| error.prefixed(&prefix))?;
+            ceph::set_storage(host, &id, &lines(&settings)).map_err(|error| error.with_prefix(&prefix))?;
             found.kind.clone()
         }
         _ => {
             return ceph::remove_storage(host, &id)
                 .map(|()| Value::Null.into())
-                .map_err(|error| error.prefixed(&prefix));
+                .map_err(|error| error.with_prefix(&prefix));
         }
     };
     Ok(json!({"storage": id, "type": kind}).into())
 }
 
-/// Returns its type.
+/// Adds a storage and returns its type.
 fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> {
     let kind = settings
         .remove("type")
         .ok_or_else(|| ApiError::parameter("type", "property is missing and it is not optional"))?;
-    let (usual, foreign): (_, &[&str]) = match kind.as_str() {
+    let (default_content, unsupported): (_, &[&str]) = match kind.as_str() {
         "dir" => ("images,rootdir", &["pool", "krbd", "fs-name"]),
         _ if !host.exists("/etc/pve/ceph.conf") => {
             return Err(modelled::refusal(
                 host,
-                &format!("POST /storage with type={kind} and no Ceph of the cluster's own"),
+                &format!("POST /storage with type={kind} on a cluster without its own Ceph"),
             ));
         }
         "rbd" => ("images", &["path", "shared", "fs-name", "is_mountpoint"]),
         _ => ("backup", &["pool", "krbd", "shared", "is_mountpoint"]),
     };
-    if let Some(key) = foreign.iter().find(|key| settings.contains_key(**key)) {
+    if let Some(key) = unsupported.iter().find(|key| settings.contains_key(**key)) {
         return Err(ApiError::die(format!("unexpected property '{key}'\n")));
     }
-    settings.entry("content".to_owned()).or_insert_with(|| usual.to_owned());
+    settings.entry("content".to_owned()).or_insert_with(|| default_content.to_owned());
     let activate = || match settings.get("path") {
         Some(path) if is_set(&settings, "is_mountpoint") && !host.run(&["mountpoint", path]).succeeded() => {
             Err(ApiError::die(format!(
@@ -105,9 +106,9 @@ fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> 
             )))
         }
         Some(path) if !is_set(&settings, "disable") => {
-            let folders = FOLDERS.iter().filter(|(content, _)| list(&settings["content"]).contains(content));
-            Ok(folders
-                .map(|(_, folder)| host.path(path).join(folder))
+            let directories = CONTENT_DIRECTORIES.iter().filter(|(content, _)| list(&settings["content"]).contains(content));
+            Ok(directories
+                .map(|(_, directory)| host.path(path).join(directory))
                 .try_for_each(std::fs::create_dir_all)?)
         }
         _ => Ok(()),
@@ -119,11 +120,11 @@ fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> 
     let add = || {
         ceph::add_storage(host, &format!("{kind}: {id}"), &Vec::from_iter(lines.iter().map(String::as_str)))
     };
-    activate().and_then(|()| add()).map_err(|error| error.prefixed("create storage failed"))?;
+    activate().and_then(|()| add()).map_err(|error| error.with_prefix("create storage failed"))?;
     Ok(kind)
 }
 
-/// Settings as the file has them.
+/// Formats the settings as lines of storage.cfg.
 fn lines(settings: &Params) -> Vec<String> {
     let line = |(key, value): (&String, &String)| match key.as_str() {
         "disable" => is_set(settings, key).then(|| key.clone()),
@@ -134,19 +135,19 @@ fn lines(settings: &Params) -> Vec<String> {
     settings.iter().filter_map(line).collect()
 }
 
-fn shown(host: &Host, storage: &Storage) -> Value {
+fn to_json(host: &Host, storage: &Storage) -> Value {
     let settings = storage.settings();
-    let mut shown = json!(settings);
+    let mut entry = json!(settings);
     FLAGS
         .into_iter()
         .filter(|key| settings.contains_key(*key))
-        .for_each(|key| shown[key] = u8::from(is_set(&settings, key)).into());
-    shown["digest"] = digest(&host.read_text("/etc/pve/storage.cfg").unwrap_or_default()).into();
-    (shown["storage"], shown["type"]) = (storage.name.as_str().into(), storage.kind.as_str().into());
-    shown
+        .for_each(|key| entry[key] = u8::from(is_set(&settings, key)).into());
+    entry["digest"] = digest(&host.read_text("/etc/pve/storage.cfg").unwrap_or_default()).into();
+    (entry["storage"], entry["type"]) = (storage.name.as_str().into(), storage.kind.as_str().into());
+    entry
 }
 
-fn wrong_name(text: &str) -> Option<String> {
+fn name_error(text: &str) -> Option<String> {
     if text.len() < 2 {
         return Some(format!("storage ID '{text}' cannot be shorter than 2 characters"));
     }
@@ -155,13 +156,13 @@ fn wrong_name(text: &str) -> Option<String> {
     (!is_name).then(|| format!("storage ID '{text}' contains illegal characters"))
 }
 
-fn wrong_path(text: &str) -> Option<String> {
+fn path_error(text: &str) -> Option<String> {
     let is_path =
         text.starts_with('/') && text.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.@".contains(c));
     (!is_path).then(|| "value does not look like a valid absolute path".to_owned())
 }
 
-fn wrong_content(text: &str) -> Option<String> {
-    let unknown = list(text).into_iter().find(|one| !FOLDERS.iter().any(|(content, _)| content == one));
-    unknown.map(|one| format!("invalid content type '{one}'"))
+fn content_error(text: &str) -> Option<String> {
+    let unknown = list(text).into_iter().find(|name| !CONTENT_DIRECTORIES.iter().any(|(content, _)| content == name));
+    unknown.map(|name| format!("invalid content type '{name}'"))
 }

@@ -1,11 +1,11 @@
-//! `/access/users/USER/token`, and the secrets in priv/token.cfg.
+//! `/access/users/USER/token`, and the token secrets in priv/token.cfg.
 
 use serde_json::{Value, json};
 
 use super::passwords::edit_lines;
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{Line, UserCfg, encoded, field};
-use super::{Answer, ApiError, Request};
+use super::user_cfg::{Line, UserCfg, encode_field, field};
+use super::{ApiResult, ApiError, Request};
 use crate::host::Host;
 
 const SECRETS: &str = "/etc/pve/priv/token.cfg";
@@ -17,13 +17,13 @@ const SCHEMA: [Param; 5] = [
     optional("privsep", Kind::Boolean),
 ];
 
-pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> Answer {
+pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult {
     let host = request.host;
     request.caller.require_self_or(host, user, "User.Modify")?;
     let mut cfg = UserCfg::load(host);
-    cfg.known("user", user)?;
-    let Some(name) = name else { return Ok(Value::from(listed(&cfg, user)).into()) };
-    let params = request.with("tokenid", Some(name));
+    cfg.existing("user", user)?;
+    let Some(name) = name else { return Ok(Value::from(list(&cfg, user)).into()) };
+    let params = request.params_with("tokenid", Some(name));
     schema::verify(&SCHEMA, &params)?;
     if name.len() < 2 || !name.starts_with(char::is_alphabetic) || !schema::is_id(name) {
         return Err(ApiError::parameter("tokenid", "value does not match the regex pattern"));
@@ -34,18 +34,18 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> Answer {
             return Err(ApiError::parameter("tokenid", "Token already exists."));
         }
         "POST" => "generating token",
-        "PUT" => cfg.known("token", &id).and(Ok("updating token info"))?,
-        _ => cfg.known("token", &id).and(Ok("deleting token"))?,
+        "PUT" => cfg.existing("token", &id).and(Ok("updating token info"))?,
+        _ => cfg.existing("token", &id).and(Ok("deleting token"))?,
     };
     UserCfg::change(host, &format!("{verb} failed"), |cfg| {
         let line = match request.method {
             "POST" => cfg.add(&["token", &id, "0", "1"])?,
-            "PUT" => cfg.known("token", &id)?,
+            "PUT" => cfg.existing("token", &id)?,
             _ => return remove(host, cfg, &id).map(|()| Value::Null.into()),
         };
-        // What was given comes back as text.
+        // The values that the request supplied are returned as strings.
         let mut info = if request.method == "PUT" { info(line) } else { json!({"privsep": 1}) };
-        for (at, key) in [
+        for (column, key) in [
             (field::TOKEN_EXPIRE, "expire"),
             (field::TOKEN_PRIVSEP, "privsep"),
             (field::TOKEN_COMMENT, "comment"),
@@ -53,7 +53,7 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> Answer {
             let Some(value) = params.get(key) else { continue };
             let value =
                 if key == "privsep" { u8::from(is_set(&params, key)).to_string() } else { value.clone() };
-            line.set(at, &encoded(&value));
+            line.set(column, &encode_field(&value));
             info[key] = value.into();
         }
         if request.method == "PUT" {
@@ -65,7 +65,7 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> Answer {
     })
 }
 
-/// `user!token=secret` of an Authorization header: the token's name when the secret is right.
+/// Checks the `user!token=secret` value of an Authorization header, and returns the token ID if the secret is correct.
 pub fn check(host: &Host, text: &str) -> Option<String> {
     let (id, secret) = text.split_once('=')?;
     let line = format!("{id} {secret}");
@@ -73,19 +73,19 @@ pub fn check(host: &Host, text: &str) -> Option<String> {
     (is_known && UserCfg::load(host).is_valid(id)).then(|| id.to_owned())
 }
 
-/// The tokens of a user, by their names.
-pub(super) fn of(cfg: &UserCfg, user: &str) -> impl Iterator<Item = (String, Value)> {
+/// Returns the name and details of each of a user's tokens.
+pub(super) fn of_user(cfg: &UserCfg, user: &str) -> impl Iterator<Item = (String, Value)> {
     cfg.all("token").filter_map(move |line| {
         Some((line.get(field::ID).strip_prefix(user)?.strip_prefix('!')?.to_owned(), info(line)))
     })
 }
 
-pub(super) fn listed(cfg: &UserCfg, user: &str) -> Vec<Value> {
-    let named = |(name, mut info): (String, Value)| {
+pub(super) fn list(cfg: &UserCfg, user: &str) -> Vec<Value> {
+    let with_name = |(name, mut info): (String, Value)| {
         info["tokenid"] = name.into();
         info
     };
-    of(cfg, user).map(named).collect()
+    of_user(cfg, user).map(with_name).collect()
 }
 
 pub(super) fn remove(host: &Host, cfg: &mut UserCfg, id: &str) -> Result<(), ApiError> {
@@ -94,8 +94,8 @@ pub(super) fn remove(host: &Host, cfg: &mut UserCfg, id: &str) -> Result<(), Api
 }
 
 fn info(line: &Line) -> Value {
-    let number = |at: usize| line.get(at).parse().unwrap_or(0u64);
-    super::commented(
+    let number = |column: usize| line.get(column).parse().unwrap_or(0u64);
+    super::with_comment(
         json!({"expire": number(field::TOKEN_EXPIRE), "privsep": number(field::TOKEN_PRIVSEP)}),
         line.text(field::TOKEN_COMMENT),
     )

@@ -1,4 +1,4 @@
-//! The tree itself: which method of which path does what, who may call it, and what `pvesh ls` lists.
+//! Routing: maps each method and path to its handler, checks who may call it, and defines what `pvesh ls` lists.
 
 use serde_json::{Value, json};
 
@@ -9,16 +9,16 @@ use super::not_modelled;
 use super::schema::{self};
 use super::worker::{self, Work};
 use super::{
-    Answer, Params, Reply, Request, access, backups, cluster, cluster_config, create, groups,
-    high_availability, join, machines, membership, nodes, notifications, passwords, pools, resources, rights,
+    ApiResult, Params, Reply, Request, access, backups, cluster, cluster_config, create, groups,
+    high_availability, join, qemu, membership, nodes, notifications, passwords, pools, resources, acl,
     roles, settings, storage, users,
 };
 
-/// A path's directory listing: name, is it a directory, may one create below.
+/// An entry in the listing of a path: its name, whether it is a directory, and whether it supports `create`.
 pub type Child = (&'static str, bool, bool);
 
-/// Answers one request. Requests for another node are not known here: the HTTP side forwards them.
-pub fn call(request: &Request<'_>) -> Answer {
+/// Handles one request. Requests for other nodes are not handled here, because the HTTP layer forwards them.
+pub fn call(request: &Request<'_>) -> ApiResult {
     let host = request.host;
     if let Some(what) = modelled::lacking_of_call(request.method, request.path, &request.params) {
         return Err(modelled::refusal(host, &what));
@@ -32,9 +32,9 @@ pub fn call(request: &Request<'_>) -> Answer {
         (_, ["access", "groups", id @ ..]) => groups::call(request, id.first().copied()),
         (_, ["access", "roles", id @ ..]) => roles::call(request, id.first().copied()),
         ("GET", ["access", "domains"]) => users::realms(),
-        ("GET", ["access", "acl"]) => rights::listed(request),
-        ("PUT", ["access", "acl"]) => rights::change(request),
-        ("GET", ["access", "permissions"]) => rights::permissions(request),
+        ("GET", ["access", "acl"]) => acl::list_entries(request),
+        ("PUT", ["access", "acl"]) => acl::change(request),
+        ("GET", ["access", "permissions"]) => acl::permissions(request),
         ("PUT", ["access", "password"]) => passwords::change_password(request),
         (_, ["pools", id @ ..]) => pools::call(request, id.first().copied()),
         (_, ["storage", id @ ..]) => storage::call(request, id.first().copied()),
@@ -47,12 +47,12 @@ pub fn call(request: &Request<'_>) -> Answer {
         ("POST", ["cluster", "backup"]) => backups::change(request, None),
         ("PUT" | "DELETE", ["cluster", "backup", id]) => backups::change(request, Some(id)),
         ("GET", ["nodes", _, "storage", id, "content"]) => match request.params.contains_key("content") {
-            true => backups::stored(host, id),
-            false => backups::stored_with_disks(host, id),
+            true => backups::list_backups(host, id),
+            false => backups::list_backups_and_disks(host, id),
         },
         ("GET", ["nodes", _, kind @ ("qemu" | "lxc")]) => resources::list_guests(request, *kind == "lxc"),
-        (_, ["nodes", _, "qemu", rest @ ..]) => machines::call(request, rest),
-        ("GET", ["cluster", "nextid"]) => machines::next_id(host),
+        (_, ["nodes", _, "qemu", rest @ ..]) => qemu::call(request, rest),
+        ("GET", ["cluster", "nextid"]) => qemu::next_id(host),
         ("GET", ["cluster", "resources"]) => resources::list(request),
         ("GET", ["cluster", "options"]) => settings::options(host),
         ("PUT", ["cluster", "options"]) => settings::change_options(request),
@@ -93,7 +93,7 @@ pub fn call(request: &Request<'_>) -> Answer {
     }
 }
 
-/// The node that the path names, when it is not this one.
+/// Returns the node that the path refers to, unless it is the local node.
 pub fn other_node(host: &Host, path: &str) -> Option<String> {
     let mut parts = path.split('/').filter(|part| !part.is_empty());
     let node = parts.next().filter(|first| *first == "nodes").and(parts.next())?;
@@ -101,9 +101,9 @@ pub fn other_node(host: &Host, path: &str) -> Option<String> {
     (node != "localhost" && node != host.nodename()).then(|| node.to_owned())
 }
 
-fn read_config(request: &Request<'_>, below: &[&str]) -> Answer {
+fn read_config(request: &Request<'_>, subpath: &[&str]) -> ApiResult {
     let host = request.host;
-    match below {
+    match subpath {
         [] => cluster_config::index(),
         ["apiversion"] => Ok(Value::from("1").into()),
         ["qdevice"] => Ok(cluster_config::qdevice(host).into()),
@@ -114,17 +114,17 @@ fn read_config(request: &Request<'_>, below: &[&str]) -> Answer {
     }
 }
 
-fn start(request: &Request<'_>, kind: &str, id: &str) -> Answer {
+fn start(request: &Request<'_>, kind: &str, id: &str) -> ApiResult {
     start_task(request, kind, id, request.params.clone())
 }
 
-/// Starts a task of a kind that `worker` knows; the answer is its UPID.
-pub fn start_task(request: &Request<'_>, kind: &str, id: &str, params: Params) -> Answer {
+/// Starts a task of a kind that `worker` implements, and returns its UPID.
+pub fn start_task(request: &Request<'_>, kind: &str, id: &str, params: Params) -> ApiResult {
     let work = Work { kind: kind.to_owned(), id: id.to_owned(), user: request.caller.user.clone(), params };
     Ok(Value::from(worker::start(request.host, &request.caller, work)?).into())
 }
 
-/// What is below a path, for `pvesh ls`.
+/// Returns the entries under a path, for `pvesh ls`.
 pub fn children(path: &[&str]) -> Option<Vec<Child>> {
     Some(match path {
         [] => vec![

@@ -1,4 +1,4 @@
-//! `pvecm updatecerts`: the directories, keys and certificates that every node needs.
+//! `pvecm updatecerts`: creates the directories, keys and certificates that every node needs.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use crate::ssh_keys;
 
 const VZDUMP_CRON: &str = "# cluster wide vzdump cron schedule\n# Automatically generated file - do not edit\n\nPATH=\"/usr/sbin:/usr/bin:/sbin:/bin\"\n";
 
-/// The node's directories and files. True when the node has a new certificate.
+/// Creates the node's directories and files. Returns true if the node received a new certificate.
 pub fn node_files(host: &Host, force: bool) -> io::Result<bool> {
     let node = host.nodename();
     host.create_dir("/etc/pve/priv", 0o700)?;
@@ -26,7 +26,8 @@ pub fn node_files(host: &Host, force: bool) -> io::Result<bool> {
 
 fn cluster_files(host: &Host) -> io::Result<()> {
     ssh_keys::publish_host_key(host)?;
-    // The local resource manager of HA writes this some seconds after it starts; none runs here, so it stays idle.
+    // On PVE, the HA local resource manager writes this file a few seconds after it starts. None runs here, so the
+    // status stays idle.
     let status = host.node_file("lrm_status");
     if !host.exists(&status) {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -52,26 +53,29 @@ fn cluster_files(host: &Host) -> io::Result<()> {
     Ok(())
 }
 
-/// All of it, reporting to `say` what is done. True when the node has a new certificate.
-pub fn run(host: &Host, force: bool, say: &dyn Fn(&str)) -> io::Result<bool> {
+/// Sets up root's SSH key and the node's files, and passes progress messages to `report`. Returns true if the node
+/// received a new certificate.
+pub fn run(host: &Host, force: bool, report: &dyn Fn(&str)) -> io::Result<bool> {
     ssh_keys::ensure_root_key(host)?;
     host.create_dir("/etc/pve/priv", 0o700)?;
-    // Before the certificate: one that can't be made leaves the link behind.
+    // The link is created first, so it remains even if the certificate cannot be generated.
     ssh_keys::link_authorized_keys(host)?;
-    say("(re)generate node files");
+    report("(re)generate node files");
     if force {
-        say("generate new node certificate");
+        report("generate new node certificate");
     }
     node_files(host, force)
 }
 
-/// The end of it: root's key among the cluster's, the files that all nodes have.
+/// Runs the final steps: merges root's key into the cluster's authorised keys and creates the files that all nodes
+/// have.
 pub fn finish(host: &Host) -> io::Result<()> {
     ssh_keys::merge_authorized_keys(host)?;
     cluster_files(host)
 }
 
-/// Waits for a quorate, writable cluster file system as long as `updatecerts` does; false when it gave up.
+/// Waits until the cluster file system is quorate and writable, for as long as `updatecerts` does. Returns false on
+/// timeout.
 pub fn wait_for_quorum(host: &Host) -> bool {
     let deadline = std::time::Instant::now() + host.delays.length(Step::UpdatecertsWait);
     while !corosync::has_quorum(host) {

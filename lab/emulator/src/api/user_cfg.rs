@@ -1,17 +1,18 @@
-//! user.cfg: users, tokens, groups, pools, roles and rights, and who may do what by them (PVE/AccessControl.pm, PVE/RPCEnvironment.pm).
+//! user.cfg: users, tokens, groups, pools, roles and ACLs, and the permissions that result from them
+//! (PVE/AccessControl.pm, PVE/RPCEnvironment.pm).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Answer, ApiError, ROOT_USER, lock};
+use super::{ApiResult, ApiError, ROOT_USER, lock};
 use crate::host::Host;
 use crate::http::message::percent_decode;
 use crate::tasks::epoch;
 
 const PATH: &str = "/etc/pve/user.cfg";
-/// The roles that every node has, each with its privileges.
+/// The built-in roles, each with its privileges.
 const BUILT_IN: &str = include_str!("roles.txt");
 
-/// Where a line of each kind has its fields.
+/// The field indices for each kind of line.
 pub(super) mod field {
     pub const KIND: usize = 0;
     pub const ID: usize = 1;
@@ -36,16 +37,16 @@ pub(super) mod field {
     pub const ACL_ROLE: usize = 4;
 }
 
-/// Roles or privileges, each with whether the paths below inherit it.
+/// Roles or privileges, each with a flag for whether it propagates to subpaths.
 type Grants = BTreeMap<String, bool>;
 
-/// The file. A right is one line for one user, group or token and one role.
+/// The parsed file. ACL entries are split so that each line has one user, group or token and one role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserCfg {
     pub(super) lines: Vec<Line>,
 }
 
-/// The fields of a line: its kind, its name, and what follows.
+/// The fields of a line: its kind, its ID and its remaining values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line(Vec<String>);
 
@@ -54,43 +55,43 @@ impl Line {
         Line(fields.iter().map(|field| (*field).to_owned()).collect())
     }
 
-    pub(super) fn get(&self, at: usize) -> &str {
-        self.0.get(at).map_or("", String::as_str)
+    pub(super) fn get(&self, index: usize) -> &str {
+        self.0.get(index).map_or("", String::as_str)
     }
 
-    pub(super) fn set(&mut self, at: usize, value: &str) {
-        self.0.resize(self.0.len().max(at + 1), String::new());
-        value.clone_into(&mut self.0[at]);
+    pub(super) fn set(&mut self, index: usize, value: &str) {
+        self.0.resize(self.0.len().max(index + 1), String::new());
+        value.clone_into(&mut self.0[index]);
     }
 
-    /// A field that people have written.
-    pub(super) fn text(&self, at: usize) -> String {
-        percent_decode(self.get(at), false)
+    /// Returns a free-text field, percent-decoded.
+    pub(super) fn text(&self, index: usize) -> String {
+        percent_decode(self.get(index), false)
     }
 
-    pub(super) fn list(&self, at: usize) -> BTreeSet<&str> {
-        list(self.get(at))
+    pub(super) fn list(&self, index: usize) -> BTreeSet<&str> {
+        list(self.get(index))
     }
 
-    /// Puts a name into the list of a field, or takes it out.
-    pub(super) fn set_listed(&mut self, at: usize, name: &str, is_wanted: bool) {
-        let mut names = self.list(at);
-        if is_wanted {
+    /// Adds a name to a list field, or removes it.
+    pub(super) fn set_listed(&mut self, index: usize, name: &str, is_member: bool) {
+        let mut names = self.list(index);
+        if is_member {
             names.insert(name)
         } else {
             names.remove(name)
         };
-        self.set(at, &Vec::from_iter(names).join(","));
+        self.set(index, &Vec::from_iter(names).join(","));
     }
 }
 
-/// A parameter or field that is a list.
+/// Splits a parameter or field that holds a list.
 pub(super) fn list(text: &str) -> BTreeSet<&str> {
-    text.split([',', ';', ' ', super::sections::NEXT]).filter(|name| !name.is_empty()).collect()
+    text.split([',', ';', ' ', super::sections::LIST_SEPARATOR]).filter(|name| !name.is_empty()).collect()
 }
 
-/// Text as PVE keeps it in one field.
-pub(super) fn encoded(text: &str) -> String {
+/// Percent-encodes text as PVE does to store it in a single field.
+pub(super) fn encode_field(text: &str) -> String {
     let is_plain = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b':' && byte != b'%';
     text.bytes()
         .map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
@@ -108,7 +109,7 @@ impl UserCfg {
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             let line = Line::new(&Vec::from_iter(line.split(':')));
             match line.get(field::KIND) {
-                "acl" => lines.extend(line.list(field::ACL_SUBJECT).into_iter().flat_map(|who| {
+                "acl" => lines.extend(line.list(field::ACL_SUBJECT).into_iter().flat_map(|subject| {
                     line.list(field::ACL_ROLE)
                         .into_iter()
                         .map(|role| {
@@ -116,7 +117,7 @@ impl UserCfg {
                                 "acl",
                                 line.get(field::ACL_PROPAGATE),
                                 line.get(field::ACL_PATH),
-                                who,
+                                subject,
                                 role,
                             ])
                         })
@@ -128,25 +129,25 @@ impl UserCfg {
         UserCfg { lines }
     }
 
-    /// Changes the file under its lock. A refusal begins with `prefix`.
-    pub(super) fn change(host: &Host, prefix: &str, work: impl FnOnce(&mut UserCfg) -> Answer) -> Answer {
+    /// Modifies the file while holding its lock. Error messages are prefixed with `prefix`.
+    pub(super) fn change(host: &Host, prefix: &str, work: impl FnOnce(&mut UserCfg) -> ApiResult) -> ApiResult {
         let changed = lock::with_cluster_lock(host, "file-user_cfg", || {
             let mut cfg = UserCfg::load(host);
             let reply = work(&mut cfg)?;
             host.write(PATH, cfg.render().as_bytes(), 0o640)?;
             Ok(reply)
         });
-        changed.map_err(|error| error.prefixed(prefix))
+        changed.map_err(|error| error.with_prefix(prefix))
     }
 
-    /// Users and their tokens first, then groups, pools, roles, rights, a blank line between.
+    /// Renders users and their tokens first, then groups, pools, roles and ACLs, with an empty line between the blocks.
     fn render(&self) -> String {
         let kinds: [&[(&str, usize)]; 5] =
             [&[("user", 9), ("token", 5)], &[("group", 4)], &[("pool", 5)], &[("role", 3)], &[("acl", 5)]];
-        let of = |kinds: &[(&str, usize)]| {
+        let render_kinds = |kinds: &[(&str, usize)]| {
             let rendered = |line: &Line| {
                 let (_, count) = kinds.iter().find(|(kind, _)| *kind == line.get(field::KIND))?;
-                let text: String = (0..*count).map(|at| format!("{}:", line.get(at))).collect();
+                let text: String = (0..*count).map(|index| format!("{}:", line.get(index))).collect();
                 Some((line.get(field::ID).to_owned(), text + "\n"))
             };
             BTreeSet::from_iter(self.lines.iter().filter_map(rendered))
@@ -154,7 +155,7 @@ impl UserCfg {
                 .map(|(_, text)| text)
                 .collect::<String>()
         };
-        kinds.map(of).join("\n")
+        kinds.map(render_kinds).join("\n")
     }
 
     pub(super) fn all(&self, kind: &str) -> impl Iterator<Item = &Line> {
@@ -169,8 +170,8 @@ impl UserCfg {
         self.all(kind).find(|line| line.get(field::ID) == id)
     }
 
-    /// A line that must be there.
-    pub(super) fn known(&mut self, kind: &str, id: &str) -> Result<&mut Line, ApiError> {
+    /// Returns the line with this kind and ID, or fails if there is none.
+    pub(super) fn existing(&mut self, kind: &str, id: &str) -> Result<&mut Line, ApiError> {
         self.all_mut(kind).find(|line| line.get(field::ID) == id).ok_or_else(|| {
             match (kind, id.split_once('!')) {
                 ("token", Some((user, name))) => {
@@ -182,37 +183,37 @@ impl UserCfg {
         })
     }
 
-    /// A line that must not be there yet.
+    /// Adds a line, or fails if one with this kind and ID already exists.
     pub(super) fn add(&mut self, fields: &[&str]) -> Result<&mut Line, ApiError> {
         let (kind, id) = (fields[0], fields[1]);
         if self.find(kind, id).is_some() {
             return Err(ApiError::die(format!("{kind} '{id}' already exists\n")));
         }
         self.lines.push(Line::new(fields));
-        self.known(kind, id)
+        self.existing(kind, id)
     }
 
-    /// Removes a line, and the rights that name it in the field `at`, as `named`.
-    pub(super) fn remove(&mut self, kind: &str, id: &str, at: usize, named: &str) {
+    /// Removes a line, and every ACL entry whose field `index` equals `reference`.
+    pub(super) fn remove(&mut self, kind: &str, id: &str, index: usize, reference: &str) {
         self.lines.retain(|line| {
             (line.get(field::KIND), line.get(field::ID)) != (kind, id)
-                && (line.get(field::KIND), line.get(at)) != ("acl", named)
+                && (line.get(field::KIND), line.get(index)) != ("acl", reference)
         });
     }
 
-    /// Whether a user is there, but switched off or expired.
+    /// Returns whether a user exists but is disabled or has expired.
     pub fn is_blocked(&self, user: &str) -> bool {
         self.find("user", user).is_some() && !self.is_valid(user)
     }
 
-    /// Whether a user or token is there, switched on, and not expired.
-    pub fn is_valid(&self, who: &str) -> bool {
-        let is_in_time = |field: &str| field.parse::<u64>().is_ok_and(|end| end == 0 || end >= epoch());
-        let user = who.split('!').next().unwrap_or(who);
+    /// Returns whether a user or token exists, is enabled and has not expired.
+    pub fn is_valid(&self, subject: &str) -> bool {
+        let is_unexpired = |field: &str| field.parse::<u64>().is_ok_and(|expiry| expiry == 0 || expiry >= epoch());
+        let user = subject.split('!').next().unwrap_or(subject);
         self.find("user", user).is_some_and(|line| {
-            line.get(field::USER_ENABLE) == "1" && is_in_time(line.get(field::USER_EXPIRE))
-        }) && (user == who
-            || self.find("token", who).is_some_and(|line| is_in_time(line.get(field::TOKEN_EXPIRE))))
+            line.get(field::USER_ENABLE) == "1" && is_unexpired(line.get(field::USER_EXPIRE))
+        }) && (user == subject
+            || self.find("token", subject).is_some_and(|line| is_unexpired(line.get(field::TOKEN_EXPIRE))))
     }
 
     pub(super) fn groups_of(&self, user: &str) -> Vec<&str> {
@@ -228,29 +229,29 @@ impl UserCfg {
         built_in.or_else(|| self.find("role", role).map(|line| line.list(field::ROLE_PRIVILEGES)))
     }
 
-    /// What a user or token may do on a path. A token never has more than its user.
-    pub(super) fn privileges(&self, who: &str, path: &str) -> Grants {
-        let Some((user, _)) = who.split_once('!') else { return self.granted(who, path) };
-        let of_user = self.granted(user, path);
-        match self.find("token", who).map(|line| line.get(field::TOKEN_PRIVSEP)) {
-            Some("0") => of_user,
+    /// Returns the privileges of a user or token on a path. A token never has more privileges than its user.
+    pub(super) fn privileges(&self, subject: &str, path: &str) -> Grants {
+        let Some((user, _)) = subject.split_once('!') else { return self.granted(subject, path) };
+        let user_privileges = self.granted(user, path);
+        match self.find("token", subject).map(|line| line.get(field::TOKEN_PRIVSEP)) {
+            Some("0") => user_privileges,
             _ => {
                 let shared = |(name, propagates): (String, bool)| {
-                    Some((name.clone(), propagates & of_user.get(&name)?))
+                    Some((name.clone(), propagates & user_privileges.get(&name)?))
                 };
-                self.granted(who, path).into_iter().filter_map(shared).collect()
+                self.granted(subject, path).into_iter().filter_map(shared).collect()
             }
         }
     }
 
-    fn granted(&self, who: &str, path: &str) -> Grants {
-        let mut roles = self.roles(who, path);
-        for (at, below) in [(field::POOL_GUESTS, "/vms/"), (field::POOL_STORAGES, "/storage/")] {
-            let has_it = |pool: &&Line| path.strip_prefix(below).is_some_and(|id| pool.list(at).contains(id));
+    fn granted(&self, subject: &str, path: &str) -> Grants {
+        let mut roles = self.roles(subject, path);
+        for (index, prefix) in [(field::POOL_GUESTS, "/vms/"), (field::POOL_STORAGES, "/storage/")] {
+            let contains_path = |pool: &&Line| path.strip_prefix(prefix).is_some_and(|id| pool.list(index).contains(id));
             for role in self
                 .all("pool")
-                .filter(has_it)
-                .flat_map(|pool| self.roles(who, &format!("/pool/{}", pool.get(field::ID))).into_keys())
+                .filter(contains_path)
+                .flat_map(|pool| self.roles(subject, &format!("/pool/{}", pool.get(field::ID))).into_keys())
             {
                 roles.entry(role).or_insert(false);
             }
@@ -264,22 +265,23 @@ impl UserCfg {
         privileges
     }
 
-    /// The rights nearest to the path count, and there a user's own go before those of its groups.
-    fn roles(&self, who: &str, path: &str) -> Grants {
-        if who == ROOT_USER {
+    /// Returns the roles from the ACL entries closest to the path. At the same level, a user's own entries take
+    /// precedence over those of the user's groups.
+    fn roles(&self, subject: &str, path: &str) -> Grants {
+        if subject == ROOT_USER {
             return [("Administrator".to_owned(), true)].into();
         }
-        let groups: Vec<String> = self.groups_of(who).into_iter().map(|group| format!("@{group}")).collect();
-        let own = vec![who.to_owned()];
+        let groups: Vec<String> = self.groups_of(subject).into_iter().map(|group| format!("@{group}")).collect();
+        let own = vec![subject.to_owned()];
         let levels = std::path::Path::new(path).ancestors().filter_map(|level| level.to_str());
         let found = levels.flat_map(|level| [(level, &own), (level, &groups)]).map(|(level, names)| {
-            let counts = |line: &&Line| {
+            let applies = |line: &&Line| {
                 line.get(field::ACL_PATH) == level
                     && names.iter().any(|name| name == line.get(field::ACL_SUBJECT))
                     && (level == path || line.get(field::ACL_PROPAGATE) == "1")
             };
             self.all("acl")
-                .filter(counts)
+                .filter(applies)
                 .map(|line| (line.get(field::ACL_ROLE).to_owned(), line.get(field::ACL_PROPAGATE) == "1"))
                 .collect::<Grants>()
         });

@@ -1,17 +1,17 @@
-//! Tasks started by an API call: at a shell in the foreground, under the daemon in a process of their own, which
-//! outlives the daemon's restart.
+//! Runs the tasks that API calls start. From a shell, a task runs in the foreground. Under the daemon, it runs in a
+//! separate process that survives a restart of the daemon.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, ExitCode, Stdio};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ApiError, Caller, Params, create, join, lock, machines, network};
+use super::{ApiError, Caller, Params, create, join, lock, qemu, network};
 use crate::ceph;
 use crate::host::Host;
 use crate::tasks::Task;
 
-/// What a worker is to do. Passed on standard input, for it may hold a password.
+/// The task that a worker is to run. It is passed on standard input because it may contain a password.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Work {
     pub kind: String,
@@ -20,7 +20,7 @@ pub struct Work {
     pub params: Params,
 }
 
-/// Runs or starts the work; gives its UPID.
+/// Runs the task in the foreground or starts a worker for it, and returns its UPID.
 pub fn start(host: &Host, caller: &Caller, work: Work) -> Result<String, ApiError> {
     if caller.is_interactive {
         return Ok(run(host, &work, true, None)?);
@@ -39,12 +39,12 @@ pub fn start(host: &Host, caller: &Caller, work: Work) -> Result<String, ApiErro
     if let Some(pipe) = child.stdout.take() {
         BufReader::new(pipe).read_line(&mut line).map_err(failed)?;
     }
-    // Reaps the worker when it ends, whenever that is.
+    // Reap the worker whenever it exits.
     std::thread::spawn(move || child.wait());
     Ok(line.trim_end().to_owned())
 }
 
-/// The process `pve-lab task-worker`.
+/// The entry point of the `pve-lab task-worker` process.
 pub fn run_from_stdin(host: &Host) -> ExitCode {
     let mut text = Vec::new();
     let work = std::io::stdin().read_to_end(&mut text).ok().and_then(|_| serde_json::from_slice(&text).ok());
@@ -72,15 +72,15 @@ fn run(
     }
     let result = match work.kind.as_str() {
         kind if kind.starts_with("ceph") => ceph::run(host, &task, kind, &work.params),
-        kind if kind.starts_with("qm") => machines::run(host, &task, kind, &work.params),
+        kind if kind.starts_with("qm") => qemu::run(host, &task, kind, &work.params),
         "srvreload" => network::reload(host, &task),
         kind => lock::with_local_lock(host, || {
-            let done = match kind {
+            let outcome = match kind {
                 "clustercreate" => create::run(host, &task, &work.params),
                 "clusterjoin" => join::run(host, &task, &work.params),
                 other => Err(format!("no such worker '{other}'")),
             };
-            done.map_err(ApiError::die)
+            outcome.map_err(ApiError::die)
         }),
     };
     task.finish(result.map_err(|error| error.message));

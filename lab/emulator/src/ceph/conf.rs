@@ -1,4 +1,5 @@
-//! /etc/pve/ceph.conf as PVE writes it: sections in its order, keys by name, a tab before each. Pure but for load and save.
+//! /etc/pve/ceph.conf as PVE writes it: sections in PVE's order, and keys sorted by name and indented with a tab. Only
+//! `load` and `save` perform I/O.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +7,14 @@ use crate::host::Host;
 
 pub const PATH: &str = "/etc/pve/ceph.conf";
 
-/// Sections with their settings.
+/// The sections of ceph.conf with their settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CephConf {
     sections: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 impl CephConf {
-    /// The cluster's configuration; empty when there is none.
+    /// Loads the cluster's configuration, or returns an empty one if the file does not exist.
     pub fn load(host: &Host) -> CephConf {
         CephConf::parse(&host.read_text(PATH).unwrap_or_default())
     }
@@ -53,19 +54,19 @@ impl CephConf {
         self.sections.remove(section);
     }
 
-    /// Removes one setting.
+    /// Removes a single setting from a section.
     pub fn unset(&mut self, section: &str, key: &str) {
         if let Some(settings) = self.sections.get_mut(section) {
             settings.remove(key);
         }
     }
 
-    /// Names behind `kind.` of the sections of a kind of daemon.
+    /// Returns the IDs of the daemons of one kind, taken from the sections named `kind.ID`.
     pub fn daemons(&self, kind: &str) -> Vec<&str> {
         self.sections.keys().filter_map(|name| name.strip_prefix(kind)?.strip_prefix('.')).collect()
     }
 
-    /// Addresses under which clients look for monitors.
+    /// Returns the addresses at which clients look for monitors.
     pub fn mon_hosts(&self) -> Vec<&str> {
         let hosts = self.get("global", "mon_host").unwrap_or_default();
         hosts.split([' ', ',', ';']).filter(|host| !host.is_empty()).collect()
@@ -79,7 +80,7 @@ impl CephConf {
     }
 }
 
-/// Where PVE puts a section.
+/// Returns the position of a section in PVE's sort order.
 fn rank(name: &str) -> usize {
     let order = ["global", "client", "client.", "mds", "mds.", "mon", "mon.", "osd", "osd.", "mgr", "mgr."];
     let kind = name.find('.').map_or(name, |dot| &name[..=dot]);
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_pve_wrote_is_written_back_as_it_was() {
+    fn a_file_written_by_pve_round_trips_unchanged() {
         let text = "[global]\n\tfsid = 4d2b\n\tmon_host = 10.88.0.11 10.88.0.12\n\n[client]\n\tkeyring = /k\n\n\
                     [client.crash]\n\tkeyring = /c\n\n[mon.pve1]\n\tpublic_addr = 10.88.0.11\n\n";
         let conf = CephConf::parse(text);
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_spaces_in_keys_are_what_ceph_takes_them_for() {
+    fn comments_and_spaces_in_keys_are_parsed_as_ceph_parses_them() {
         let conf = CephConf::parse("# auth = none\n[global]\nauth client required = cephx\n");
         assert_eq!(conf.to_string(), "[global]\n\tauth_client_required = cephx\n\n");
     }

@@ -1,16 +1,16 @@
-//! What monitors, managers and metadata servers have in common: a directory, a unit, a key; and programs run in a task,
-//! whose output goes to its log, both streams in the order in which they wrote.
+//! What monitors, managers and metadata servers have in common: a directory, a unit and a key. Also runs programs
+//! within a task, and logs their standard output and standard error in the order in which they were written.
 
 use std::fs;
 
 use serde_json::{Value, json};
 
-use super::monitors::{self, Answer};
+use super::rados::{self, Response};
 use crate::api::ApiError;
 use crate::host::Host;
 use crate::tasks::Task;
 
-/// One daemon of this node.
+/// A Ceph daemon on this node.
 #[derive(Clone, Copy, Debug)]
 pub struct Daemon<'a> {
     /// `mon`, `mgr`, `mds` or `osd`.
@@ -31,79 +31,79 @@ impl Daemon<'_> {
         format!("{}.{}", self.kind, self.id)
     }
 
-    /// Makes the directory with the daemon's key in it.
-    pub fn make_key(self, host: &Host, task: &Task, capabilities: &[&str]) -> Result<(), ApiError> {
+    /// Creates the daemon's key and stores it in the daemon's directory.
+    pub fn create_key(self, host: &Host, task: &Task, capabilities: &[&str]) -> Result<(), ApiError> {
         let command = json!({"prefix": "auth get-or-create", "entity": self.name(), "caps": capabilities, "format": "plain"});
-        let key = command_monitors(host, task, &command)?.output;
+        let key = mon_command(host, task, &command)?.output;
         host.write(&format!("{}/keyring", self.directory()), key.as_bytes(), 0o600)?;
         Ok(())
     }
 
-    pub fn make_directory(self, host: &Host) -> Result<(), ApiError> {
+    pub fn create_directory(self, host: &Host) -> Result<(), ApiError> {
         Ok(fs::create_dir_all(host.path(&self.directory()))?)
     }
 
-    /// Hands the directory to the user that the daemon runs as.
-    pub fn hand_over(self, host: &Host, task: &Task) -> Result<(), ApiError> {
-        show(host, task, &["chown", "-R", "ceph:ceph", &self.directory()])
+    /// Gives ownership of the directory to the user that the daemon runs as.
+    pub fn set_owner(self, host: &Host, task: &Task) -> Result<(), ApiError> {
+        run_logged(host, task, &["chown", "-R", "ceph:ceph", &self.directory()])
     }
 
     pub fn remove_directory(self, host: &Host) -> Result<(), ApiError> {
         Ok(fs::remove_dir_all(host.path(&self.directory()))?)
     }
 
-    /// Enables and starts the unit, saying so.
+    /// Enables and starts the unit, and logs both steps.
     pub fn enable_and_start(self, host: &Host, task: &Task) -> Result<(), ApiError> {
         task.line(&format!("enabling service '{}'", self.unit()));
-        show(host, task, &["systemctl", "enable", &self.unit()])?;
+        run_logged(host, task, &["systemctl", "enable", &self.unit()])?;
         task.line(&format!("starting service '{}'", self.unit()));
-        show(host, task, &["systemctl", "start", &self.unit()])
+        run_logged(host, task, &["systemctl", "start", &self.unit()])
     }
 
-    /// Disables and stops the unit, saying so.
+    /// Disables and stops the unit, and logs both steps.
     pub fn disable_and_stop(self, host: &Host, task: &Task) -> Result<(), ApiError> {
         task.line(&format!("disabling service '{}'", self.unit()));
-        show(host, task, &["systemctl", "disable", &self.unit()])?;
+        run_logged(host, task, &["systemctl", "disable", &self.unit()])?;
         task.line(&format!("stopping service '{}'", self.unit()));
-        show(host, task, &["systemctl", "stop", &self.unit()])
+        run_logged(host, task, &["systemctl", "stop", &self.unit()])
     }
 }
 
-/// Runs a program in a task; its failure ends the task.
-pub fn show(host: &Host, task: &Task, argv: &[&str]) -> Result<(), ApiError> {
+/// Runs a program and writes its output to the task log. If the program fails, so does the task.
+pub fn run_logged(host: &Host, task: &Task, argv: &[&str]) -> Result<(), ApiError> {
     let merged: Vec<&str> =
         ["sh", "-c", "exec \"$@\" 2>&1", "run"].into_iter().chain(argv.iter().copied()).collect();
-    let ended = host.run(&merged);
-    task.print(&ended.stdout);
-    if ended.succeeded() {
+    let output = host.run(&merged);
+    task.print(&output.stdout);
+    if output.succeeded() {
         return Ok(());
     }
-    Err(ApiError::die(format!("command '{}' failed: exit code {}\n", argv.join(" "), ended.status)))
+    Err(ApiError::die(format!("command '{}' failed: exit code {}\n", argv.join(" "), output.status)))
 }
 
-/// The same, where PVE only warns.
-pub fn try_to_show(host: &Host, task: &Task, argv: &[&str]) {
-    if let Err(error) = show(host, task, argv) {
+/// Like `run_logged`, but only logs a failure. Used for commands whose failure PVE treats as a warning.
+pub fn run_or_warn(host: &Host, task: &Task, argv: &[&str]) {
+    if let Err(error) = run_logged(host, task, argv) {
         task.print(&error.message);
     }
 }
 
-/// Sends the monitors a command, in a task.
-pub fn command_monitors(host: &Host, task: &Task, command: &Value) -> Result<Answer, ApiError> {
-    let answers = monitors::send_all(host, std::slice::from_ref(command)).map_err(|silence| {
-        task.print(&silence.noise);
-        silence.error()
+/// Sends a command to the monitors from within a task.
+pub fn mon_command(host: &Host, task: &Task, command: &Value) -> Result<Response, ApiError> {
+    let responses = rados::send_all(host, std::slice::from_ref(command)).map_err(|error| {
+        task.print(&error.stderr);
+        error.to_api_error()
     })?;
-    let answer = answers.into_iter().next().ok_or_else(|| ApiError::die("got no answer\n"))?;
-    monitors::succeeded(command, answer)
+    let response = responses.into_iter().next().ok_or_else(|| ApiError::die("no response from the Ceph monitors\n"))?;
+    rados::require_success(command, response)
 }
 
-/// Signatures, then the first 200 MiB: whatever else is there, PVE has not seen it.
+/// Wipes a device's signatures and then its first 200 MiB. Like PVE, it leaves any other data in place.
 pub fn wipe(host: &Host, task: &Task, device: &str) -> Result<(), ApiError> {
     task.line(&format!("wiping block device {device}"));
-    show(host, task, &["wipefs", "--all", device])?;
+    run_logged(host, task, &["wipefs", "--all", device])?;
     let size = host.run(&["blockdev", "--getsize64", device]).stdout.trim().parse::<u64>().unwrap_or(0);
     let count = format!("count={}", (size >> 20).min(200));
     let output = format!("of={device}");
-    show(host, task, &["dd", "if=/dev/zero", &output, "bs=1M", "conv=fdatasync", &count])
+    run_logged(host, task, &["dd", "if=/dev/zero", &output, "bs=1M", "conv=fdatasync", &count])
 }

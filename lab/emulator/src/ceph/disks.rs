@@ -1,5 +1,5 @@
-//! The disks of this node as `GET /nodes/X/disks/list` has them, and whether one counts as used: by what lsblk knows.
-//! Data without a signature that lsblk knows counts as none, as on PVE.
+//! This node's disks as `GET /nodes/X/disks/list` reports them, and whether a disk counts as used according to lsblk.
+//! As on PVE, data without a signature that lsblk recognises does not count.
 
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
@@ -7,22 +7,22 @@ use std::os::unix::fs::FileTypeExt;
 use serde_json::{Map, Value, json};
 
 use super::volumes::{self, Part};
-use crate::api::{Answer, ApiError};
+use crate::api::{ApiResult, ApiError};
 use crate::host::Host;
 
-/// A disk.
+/// A disk as reported by lsblk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
     pub path: String,
     size: u64,
-    /// What lsblk finds on it, in PVE's words.
+    /// What lsblk detects on the disk, in PVE's terms.
     pub usage: Option<String>,
     has_gpt: bool,
 }
 
 const COLUMNS: &str = "PATH,SIZE,TYPE,FSTYPE,PTTYPE,MOUNTPOINTS,PARTTYPE";
 
-/// All disks of the node.
+/// Lists all of the node's disks.
 pub fn all(host: &Host) -> Vec<Disk> {
     parse(&host.run(&["lsblk", "--json", "--bytes", "--output", COLUMNS]).stdout)
 }
@@ -55,20 +55,20 @@ fn usage(device: &Value) -> Option<String> {
     }
 }
 
-/// The daemon whose data is on a disk.
-pub fn daemon_on(host: &Host, path: &str) -> Option<String> {
+/// Returns the ID of the OSD whose data is on a disk.
+pub fn osd_on(host: &Host, path: &str) -> Option<String> {
     parts_on(host, path).into_iter().find(|part| part.kind == "block").map(|part| part.id)
 }
 
-/// What OSDs have on a disk: as a whole, or in volumes.
+/// Returns the OSD components on a disk, whether they use the whole disk or logical volumes.
 fn parts_on(host: &Host, path: &str) -> Vec<Part> {
     let mut found = Vec::new();
-    for folder in fs::read_dir(host.path("/var/lib/ceph/osd")).into_iter().flatten().flatten() {
-        let id = folder.file_name().to_string_lossy().trim_start_matches("ceph-").to_owned();
-        let is_on_it = |name: &&str| {
-            fs::canonicalize(folder.path().join(name)).is_ok_and(|target| target.as_os_str() == path)
+    for directory in fs::read_dir(host.path("/var/lib/ceph/osd")).into_iter().flatten().flatten() {
+        let id = directory.file_name().to_string_lossy().trim_start_matches("ceph-").to_owned();
+        let is_on_disk = |name: &&str| {
+            fs::canonicalize(directory.path().join(name)).is_ok_and(|target| target.as_os_str() == path)
         };
-        let kinds = ["block", "block.db", "block.wal"].into_iter().filter(is_on_it);
+        let kinds = ["block", "block.db", "block.wal"].into_iter().filter(is_on_disk);
         found.extend(kinds.map(|kind| Part { kind, id: id.clone(), is_encrypted: false }));
     }
     found.extend(volumes::all(host).into_iter().filter(|(device, _)| device == path).map(|(_, part)| part));
@@ -76,14 +76,14 @@ fn parts_on(host: &Host, path: &str) -> Vec<Part> {
 }
 
 /// `GET /nodes/X/disks/list`.
-pub fn list(host: &Host) -> Answer {
+pub fn list(host: &Host) -> ApiResult {
     let list: Vec<Value> =
-        all(host).into_iter().map(|disk| line(&disk, &parts_on(host, &disk.path))).collect();
+        all(host).into_iter().map(|disk| list_entry(&disk, &parts_on(host, &disk.path))).collect();
     Ok(Value::from(list).into())
 }
 
-fn line(disk: &Disk, parts: &[Part]) -> Value {
-    let mut line: Map<String, Value> = json!({
+fn list_entry(disk: &Disk, parts: &[Part]) -> Value {
+    let mut entry: Map<String, Value> = json!({
         "devpath": disk.path, "gpt": u8::from(disk.has_gpt), "health": "UNKNOWN", "model": "unknown", "rpm": -1,
         "osdid": -1, "osdid-list": null, "serial": "unknown", "size": disk.size, "type": "unknown",
         "vendor": "unknown", "wearout": "N/A", "wwn": "unknown",
@@ -92,27 +92,27 @@ fn line(disk: &Disk, parts: &[Part]) -> Value {
     .cloned()
     .unwrap_or_default();
     if let Some(usage) = &disk.usage {
-        line.insert("used".to_owned(), usage.as_str().into());
+        entry.insert("used".to_owned(), usage.as_str().into());
     }
-    // Only data counts as an OSD (PVE/Diskmanage.pm, `get_disks`).
+    // Only a data device counts as an OSD (PVE/Diskmanage.pm, `get_disks`).
     for (part, key) in [("block.db", "db"), ("block.wal", "wal")] {
-        let count = parts.iter().filter(|one| one.kind == part).count();
+        let count = parts.iter().filter(|other| other.kind == part).count();
         if count > 0 {
-            line.insert(key.to_owned(), count.into());
+            entry.insert(key.to_owned(), count.into());
         }
     }
     let data: Vec<&Part> = parts.iter().filter(|part| part.kind == "block").collect();
     if let Some(last) = data.last() {
         let ids: Vec<&str> = data.iter().map(|part| part.id.as_str()).collect();
-        line.insert("bluestore".to_owned(), 1.into());
-        line.insert("osdencrypted".to_owned(), u8::from(last.is_encrypted).into());
-        line.insert("osdid".to_owned(), last.id.as_str().into());
-        line.insert("osdid-list".to_owned(), json!(ids));
+        entry.insert("bluestore".to_owned(), 1.into());
+        entry.insert("osdencrypted".to_owned(), u8::from(last.is_encrypted).into());
+        entry.insert("osdid".to_owned(), last.id.as_str().into());
+        entry.insert("osdid-list".to_owned(), json!(ids));
     }
-    Value::Object(line)
+    Value::Object(entry)
 }
 
-/// The path of a block device behind its links.
+/// Resolves symbolic links in `path`, and fails unless the result is a block device.
 pub fn block_device(path: &str) -> Result<String, ApiError> {
     let real = fs::canonicalize(path).ok();
     let is_block = real
@@ -125,7 +125,7 @@ pub fn block_device(path: &str) -> Result<String, ApiError> {
     }
 }
 
-/// Refuses a disk that counts as used. One for databases or logs may have others already.
+/// Fails if a disk counts as used. A shared DB or WAL disk may already hold other volumes.
 pub fn check_unused(host: &Host, path: &str, is_shared: bool) -> Result<(), ApiError> {
     match all(host).into_iter().find(|disk| disk.path == path) {
         None => Err(ApiError::die(format!("unable to get device info for '{path}'\n"))),
@@ -142,23 +142,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_disk_of_a_database_has_no_osd() {
+    fn a_db_disk_is_not_listed_as_an_osd() {
         let part = |kind, id: &str| Part { kind, id: id.to_owned(), is_encrypted: false };
         let parts = [part("block.db", "4"), part("block.db", "5")];
-        let listed = line(&Disk::default(), &parts);
+        let listed = list_entry(&Disk::default(), &parts);
         assert_eq!(
             (&listed["db"], &listed["osdid"], &listed["osdid-list"]),
             (&json!(2), &json!(-1), &Value::Null)
         );
-        let both = line(&Disk::default(), &[part("block", "4"), part("block", "5")]);
+        let both = list_entry(&Disk::default(), &[part("block", "4"), part("block", "5")]);
         assert_eq!((&both["osdid-list"], &both["osdid"]), (&json!(["4", "5"]), &json!("5")));
     }
 
     #[test]
-    fn only_what_lsblk_knows_counts_as_use() {
-        let disk = |more: &str| {
+    fn only_signatures_that_lsblk_recognises_count_as_usage() {
+        let disk = |extra: &str| {
             let listed =
-                format!(r#"{{"blockdevices":[{{"path":"/dev/loop1","size":8,"type":"loop"{more}}}]}}"#);
+                format!(r#"{{"blockdevices":[{{"path":"/dev/loop1","size":8,"type":"loop"{extra}}}]}}"#);
             parse(&listed)[0].usage.clone()
         };
         assert_eq!(disk(r#","fstype":null,"pttype":null,"mountpoints":[null]"#), None);

@@ -1,19 +1,20 @@
-//! Metadata servers and file systems: `pveceph mds create`, `mds destroy`, `fs create`, `fs destroy`, and their lists.
+//! Metadata servers and file systems: `pveceph mds create`, `mds destroy`, `fs create`, `fs destroy` and the
+//! corresponding listings.
 
 use serde_json::{Value, json};
 
 use super::conf::CephConf;
 use super::daemon::{self, Daemon};
-use super::{init, monitors, pool, storage};
-use crate::api::schema::{self, Kind, Param, optional, truth};
-use crate::api::{Answer, ApiError, Params, Request, start_task, with_cluster_lock};
+use super::{init, rados, pool, storage};
+use crate::api::schema::{self, Kind, Param, optional, parse_boolean};
+use crate::api::{ApiResult, ApiError, Params, Request, start_task, with_cluster_lock};
 use crate::host::Host;
 use crate::tasks::Task;
 
 pub const CREATE_SERVER: [Param; 2] = [optional("name", Kind::Text), optional("hotstandby", Kind::Boolean)];
 pub const CREATE: [Param; 3] = [
     optional("name", Kind::Text),
-    optional("pg_num", Kind::Within(8, 32_768)),
+    optional("pg_num", Kind::Range(8, 32_768)),
     optional("add-storage", Kind::Boolean),
 ];
 pub const DESTROY: [Param; 3] = [
@@ -21,20 +22,20 @@ pub const DESTROY: [Param; 3] = [
     optional("remove-storages", Kind::Boolean),
     optional("remove-pools", Kind::Boolean),
 ];
-/// Fewest placement groups of a metadata pool.
-const LEAST_GROUPS: u32 = 8;
+/// The minimum number of placement groups for a metadata pool.
+const MIN_METADATA_PGS: u32 = 8;
 
 fn daemon(id: &str) -> Daemon<'_> {
     Daemon { kind: "mds", id }
 }
 
 /// `POST /nodes/X/ceph/mds/<name>`.
-pub fn create_server(request: &Request<'_>, id: &str) -> Answer {
+pub fn create_server(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     init::check_installed(host, "ceph-mds")?;
     init::check_initialised(host)?;
     schema::verify(&CREATE_SERVER, &request.params)?;
-    init::link(host)?;
+    init::link_config(host)?;
     let mut params = request.params.clone();
     params.insert("name".to_owned(), id.to_owned());
     start_task(request, "cephcreatemds", &format!("mds.{id}"), params)
@@ -53,22 +54,22 @@ pub fn run_create_server(host: &Host, task: &Task, params: &Params) -> Result<()
         conf.set("mds", "keyring", "/var/lib/ceph/mds/ceph-$id/keyring");
         conf.set(&mds.name(), "host", &host.nodename());
         conf.set(&mds.name(), "mds_standby_for_name", "pve");
-        if params.get("hotstandby").and_then(|text| truth(text)) == Some(true) {
+        if params.get("hotstandby").and_then(|text| parse_boolean(text)) == Some(true) {
             conf.set(&mds.name(), "mds_standby_replay", "true");
         }
         task.line(&format!("creating MDS directory '{}'", mds.directory()));
-        mds.make_directory(host)?;
+        mds.create_directory(host)?;
         task.line(&format!("creating keys for '{}'", mds.name()));
-        mds.make_key(host, task, &["mon", "allow profile mds", "osd", "allow rwx", "mds", "allow *"])?;
+        mds.create_key(host, task, &["mon", "allow profile mds", "osd", "allow rwx", "mds", "allow *"])?;
         task.line("setting ceph as owner for service directory");
-        mds.hand_over(host, task)?;
+        mds.set_owner(host, task)?;
         conf.save(host)?;
         mds.enable_and_start(host, task)
     })
 }
 
 /// `DELETE /nodes/X/ceph/mds/<name>`.
-pub fn destroy_server(request: &Request<'_>, id: &str) -> Answer {
+pub fn destroy_server(request: &Request<'_>, id: &str) -> ApiResult {
     init::check_initialised(request.host)?;
     if !CephConf::load(request.host).has(&daemon(id).name()) {
         return Err(ApiError::die(format!("no such MDS '{id}'\n")));
@@ -83,16 +84,16 @@ pub fn run_destroy_server(host: &Host, task: &Task, params: &Params) -> Result<(
         task.line(&format!("removing ceph-mds directory '{}'", mds.directory()));
         mds.remove_directory(host)?;
         task.line(&format!("removing ceph auth for '{}'", mds.name()));
-        daemon::command_monitors(host, task, &json!({"prefix": "auth del", "entity": mds.name()}))?;
+        daemon::mon_command(host, task, &json!({"prefix": "auth del", "entity": mds.name()}))?;
         let mut conf = CephConf::load(host);
         conf.remove(&mds.name());
         Ok(conf.save(host)?)
     })
 }
 
-/// Servers that a file system could have, with their states.
+/// Returns the active and standby metadata servers with their states.
 fn servers(host: &Host) -> Result<Vec<Value>, ApiError> {
-    let map = monitors::json_of(host, "fs dump")?;
+    let map = rados::query(host, "fs dump")?;
     let standby = map["standbys"].as_array().cloned().unwrap_or_default();
     let active = map["filesystems"].as_array().cloned().unwrap_or_default().into_iter().flat_map(|fs| {
         let info = fs["mdsmap"]["info"].as_object().cloned().unwrap_or_default();
@@ -102,42 +103,42 @@ fn servers(host: &Host) -> Result<Vec<Value>, ApiError> {
 }
 
 /// `GET /nodes/X/ceph/mds`.
-pub fn list_servers(host: &Host) -> Answer {
-    let up = servers(host)?;
+pub fn list_servers(host: &Host) -> ApiResult {
+    let running = servers(host)?;
     let conf = CephConf::load(host);
     let list = conf.daemons("mds").into_iter().map(|id| {
-        let about = up.iter().find(|server| server["name"] == id);
-        let mut line = json!({
+        let info = running.iter().find(|server| server["name"] == id);
+        let mut entry = json!({
             "direxists": 1, "host": conf.get(&format!("mds.{id}"), "host"), "name": id, "service": 1,
-            "state": about.map_or("stopped", |server| server["state"].as_str().unwrap_or("stopped")),
+            "state": info.map_or("stopped", |server| server["state"].as_str().unwrap_or("stopped")),
         });
-        if let Some(server) = about {
-            line["addr"] = server["addr"].clone();
-            line["rank"] = server["rank"].clone();
+        if let Some(server) = info {
+            entry["addr"] = server["addr"].clone();
+            entry["rank"] = server["rank"].clone();
         }
-        line
+        entry
     });
     Ok(Value::from(list.collect::<Vec<_>>()).into())
 }
 
 /// `POST /nodes/X/ceph/fs/<name>`.
-pub fn create(request: &Request<'_>, name: &str) -> Answer {
+pub fn create(request: &Request<'_>, name: &str) -> ApiResult {
     let host = request.host;
     schema::verify(&CREATE, &request.params)?;
     init::check_initialised(host)?;
     if servers(host)?.is_empty() {
         return Err(ApiError::die("no running Metadata Server (MDS) found!\n"));
     }
-    if truth_of(&request.params, "add-storage") {
-        storage::check_free(host, name)?;
+    if is_set(&request.params, "add-storage") {
+        storage::check_name_unused(host, name)?;
     }
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
     start_task(request, "cephfscreate", name, params)
 }
 
-fn truth_of(params: &Params, name: &str) -> bool {
-    params.get(name).and_then(|text| truth(text)) == Some(true)
+fn is_set(params: &Params, name: &str) -> bool {
+    params.get(name).and_then(|text| parse_boolean(text)) == Some(true)
 }
 
 pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
@@ -145,11 +146,11 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
     let groups: u32 = params.get("pg_num").and_then(|text| text.parse().ok()).unwrap_or(128);
     let (data, metadata) = (format!("{name}_data"), format!("{name}_metadata"));
     for (kind, pool, groups) in
-        [("data", &data, groups), ("metadata", &metadata, (groups / 4).max(LEAST_GROUPS))]
+        [("data", &data, groups), ("metadata", &metadata, (groups / 4).max(MIN_METADATA_PGS))]
     {
         task.line(&format!("creating {kind} pool '{pool}'..."));
         let groups = groups.to_string();
-        pool::make(host, task, pool, &groups)?;
+        pool::create_with_defaults(host, task, pool, &groups)?;
         let mut settings: Params = [("name".to_owned(), pool.clone()), ("pg_num".to_owned(), groups)].into();
         if kind == "data" {
             settings.insert("application".to_owned(), "cephfs".to_owned());
@@ -157,13 +158,13 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         pool::apply(host, task, &settings)?;
     }
     task.line(&format!("configuring new CephFS '{name}'"));
-    daemon::command_monitors(
+    daemon::mon_command(
         host,
         task,
         &json!({"prefix": "fs new", "fs_name": name, "metadata": metadata, "data": data}),
     )?;
     task.line(&format!("Successfully create CephFS '{name}'"));
-    if truth_of(params, "add-storage") {
+    if is_set(params, "add-storage") {
         task.line(&format!("Adding '{name}' to storage configuration..."));
         let settings = [
             format!("path /mnt/pve/{name}"),
@@ -176,7 +177,7 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
 }
 
 /// `DELETE /nodes/X/ceph/fs/<name>`.
-pub fn destroy(request: &Request<'_>, name: &str) -> Answer {
+pub fn destroy(request: &Request<'_>, name: &str) -> ApiResult {
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
     schema::verify(&DESTROY, &params)?;
@@ -186,39 +187,39 @@ pub fn destroy(request: &Request<'_>, name: &str) -> Answer {
 
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    let all = daemon::command_monitors(host, task, &json!({"prefix": "fs ls"}))?.json();
+    let all = daemon::mon_command(host, task, &json!({"prefix": "fs ls"}))?.json();
     let Some(found) = all.as_array().and_then(|all| all.iter().find(|fs| fs["name"] == name)) else {
         return Err(ApiError::die(format!("no such cephfs '{name}'\n")));
     };
-    let is_served = |server: &Value| server["state"].as_str().is_some_and(|state| state == "up:active");
-    if servers(host)?.iter().any(is_served) {
+    let is_active = |server: &Value| server["state"].as_str().is_some_and(|state| state == "up:active");
+    if servers(host)?.iter().any(is_active) {
         return Err(ApiError::die(format!("ceph fs '{name}' is not disabled.\n")));
     }
-    if truth_of(params, "remove-storages") {
+    if is_set(params, "remove-storages") {
         storage::remove(host, name)?;
     }
-    daemon::command_monitors(
+    daemon::mon_command(
         host,
         task,
         &json!({"prefix": "fs rm", "fs_name": name, "yes_i_really_mean_it": true}),
     )?;
-    if truth_of(params, "remove-pools") {
+    if is_set(params, "remove-pools") {
         let data = found["data_pools"].as_array().cloned().unwrap_or_default();
         for pool in data.iter().chain([&found["metadata_pool"]]).filter_map(Value::as_str) {
             task.line(&format!("removing pool '{pool}'"));
             let delete = json!({
                 "prefix": "osd pool delete", "pool": pool, "pool2": pool, "yes_i_really_really_mean_it": true,
             });
-            daemon::command_monitors(host, task, &delete)?;
+            daemon::mon_command(host, task, &delete)?;
         }
     }
     Ok(())
 }
 
 /// `GET /nodes/X/ceph/fs`.
-pub fn list(host: &Host) -> Answer {
+pub fn list(host: &Host) -> ApiResult {
     init::check_initialised(host)?;
-    let all = monitors::json_of(host, "fs ls")?;
+    let all = rados::query(host, "fs ls")?;
     let list = all.as_array().cloned().unwrap_or_default().into_iter().map(|fs| {
         json!({"name": fs["name"], "data_pool": fs["data_pools"][0], "metadata_pool": fs["metadata_pool"],
                "data_pools": fs["data_pools"]})

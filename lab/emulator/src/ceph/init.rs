@@ -1,5 +1,5 @@
-//! `pveceph init` and what every later step relies on: configuration, keyring of the administrator, links to both in
-//! /etc/ceph; and `pveceph purge`, which takes them away.
+//! `pveceph init`, which creates what every later step relies on: the configuration, the admin keyring and the links to
+//! both in /etc/ceph. Also `pveceph purge`, which removes them.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,17 +7,17 @@ use std::os::unix::fs::symlink;
 use serde_json::Value;
 
 use super::conf::{self, CephConf};
-use super::monitors;
+use super::rados;
 use crate::api::schema::{self, Kind, Param, optional};
-use crate::api::{Answer, ApiError, Params, Request, with_cluster_lock};
+use crate::api::{ApiResult, ApiError, Params, Request, with_cluster_lock};
 use crate::host::Host;
 
 pub const INIT: [Param; 6] = [
     optional("network", Kind::Network),
     optional("cluster-network", Kind::Network),
-    optional("size", Kind::Within(1, 7)),
-    optional("min_size", Kind::Within(1, 7)),
-    optional("pg_bits", Kind::Within(6, 14)),
+    optional("size", Kind::Range(1, 7)),
+    optional("min_size", Kind::Range(1, 7)),
+    optional("pg_bits", Kind::Range(6, 14)),
     optional("disable_cephx", Kind::Boolean),
 ];
 
@@ -29,7 +29,7 @@ pub const CRASH_KEYRING: &str = "/etc/pve/ceph/ceph.client.crash.keyring";
 const BOOTSTRAP_KEYRING: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
 const NO_SUCH_FILE: u8 = 2;
 
-/// Refuses where Ceph's program `name` is missing.
+/// Fails if the Ceph program `name` is not installed.
 pub fn check_installed(host: &Host, name: &str) -> Result<(), ApiError> {
     let program = format!("/usr/bin/{name}");
     if host.exists(&program) {
@@ -38,7 +38,7 @@ pub fn check_installed(host: &Host, name: &str) -> Result<(), ApiError> {
     Err(ApiError::errno(format!("binary not installed: {program}\n"), NO_SUCH_FILE))
 }
 
-/// Refuses before `pveceph init`.
+/// Fails if `pveceph init` has not been run.
 pub fn check_initialised(host: &Host) -> Result<(), ApiError> {
     check_installed(host, "ceph-mon")?;
     let missing: Vec<String> = [conf::PATH, DIRECTORY]
@@ -53,8 +53,8 @@ pub fn check_initialised(host: &Host) -> Result<(), ApiError> {
     Err(ApiError::errno(message, NO_SUCH_FILE))
 }
 
-/// Ceph's own tools look for the configuration in /etc/ceph.
-pub fn link(host: &Host) -> std::io::Result<()> {
+/// Links the configuration into /etc/ceph, where Ceph's own tools look for it.
+pub fn link_config(host: &Host) -> std::io::Result<()> {
     let link = host.path("/etc/ceph/ceph.conf");
     if fs::read_link(&link).is_ok_and(|target| target.as_os_str() == conf::PATH) {
         return Ok(());
@@ -64,28 +64,29 @@ pub fn link(host: &Host) -> std::io::Result<()> {
     symlink(conf::PATH, &link)
 }
 
-/// `POST /nodes/X/ceph/init`. Once more it changes only what it is given: also the networks of a running cluster.
-pub fn init(request: &Request<'_>) -> Answer {
+/// `POST /nodes/X/ceph/init`. A repeated call changes only the settings that it is given, including the networks of a
+/// running cluster.
+pub fn init(request: &Request<'_>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     schema::verify(&INIT, params)?;
     if params.contains_key("cluster-network") && !params.contains_key("network") {
-        let needs = "missing property - 'cluster-network' requires this property";
-        return Err(ApiError::parameters([("network".to_owned(), needs.to_owned())].into()));
+        let problem = "missing property - 'cluster-network' requires this property";
+        return Err(ApiError::parameters([("network".to_owned(), problem.to_owned())].into()));
     }
     with_cluster_lock(host, LOCK, || {
         let conf = configure(CephConf::load(host), params, &new_uuid(host));
         conf.save(host)?;
         host.create_dir(DIRECTORY, 0o755)?;
         if conf.get("global", "auth_client_required") == Some("cephx") && !host.exists(ADMIN_KEYRING) {
-            make_admin_keyring(host)?;
+            create_admin_keyring(host)?;
         }
-        link(host)?;
+        link_config(host)?;
         host.run(&["chown", "ceph:ceph", "/etc/ceph"]);
         Ok(Value::Null.into())
     })
 }
 
-/// A new one.
+/// Generates a random UUID.
 pub fn new_uuid(host: &Host) -> String {
     host.read_text("/proc/sys/kernel/random/uuid").unwrap_or_default().trim().to_owned()
 }
@@ -93,8 +94,8 @@ pub fn new_uuid(host: &Host) -> String {
 fn configure(mut conf: CephConf, params: &Params, fsid: &str) -> CephConf {
     let given = |name: &str| params.get(name).map(String::as_str);
     if !conf.has("global") {
-        let with_keys = given("disable_cephx").and_then(schema::truth) != Some(true);
-        let auth = if with_keys { "cephx" } else { "none" };
+        let uses_cephx = given("disable_cephx").and_then(schema::parse_boolean) != Some(true);
+        let auth = if uses_cephx { "cephx" } else { "none" };
         for (key, value) in [
             ("fsid", fsid),
             ("auth_cluster_required", auth),
@@ -106,7 +107,7 @@ fn configure(mut conf: CephConf, params: &Params, fsid: &str) -> CephConf {
         ] {
             conf.set("global", key, value);
         }
-        if with_keys {
+        if uses_cephx {
             conf.set("client", "keyring", "/etc/pve/priv/$cluster.$name.keyring");
         }
     }
@@ -121,45 +122,45 @@ fn configure(mut conf: CephConf, params: &Params, fsid: &str) -> CephConf {
     conf
 }
 
-fn make_admin_keyring(host: &Host) -> Result<(), ApiError> {
-    let own = "/etc/ceph/ceph.client.admin.keyring";
+fn create_admin_keyring(host: &Host) -> Result<(), ApiError> {
+    let local_keyring = "/etc/ceph/ceph.client.admin.keyring";
     host.create_dir("/etc/ceph", 0o755)?;
-    let make = ["ceph-authtool", "--create-keyring", own, "--gen-key", "--name", "client.admin"];
-    let rights = [
+    let create = ["ceph-authtool", "--create-keyring", local_keyring, "--gen-key", "--name", "client.admin"];
+    let capabilities = [
         "--cap", "mon", "allow *", "--cap", "osd", "allow *", "--cap", "mds", "allow *", "--cap", "mgr",
         "allow *",
     ];
-    let made = host.run(&[&make[..], &rights[..]].concat());
-    if !made.succeeded() {
-        return Err(ApiError::die(format!("unable to generate admin key: {}\n", made.stderr.trim())));
+    let output = host.run(&[&create[..], &capabilities[..]].concat());
+    if !output.succeeded() {
+        return Err(ApiError::die(format!("unable to generate admin key: {}\n", output.stderr.trim())));
     }
     println!("creating {ADMIN_KEYRING}");
-    host.write(ADMIN_KEYRING, &host.read(own)?, 0o600)?;
-    host.run(&["chown", "ceph:ceph", own]);
+    host.write(ADMIN_KEYRING, &host.read(local_keyring)?, 0o600)?;
+    host.run(&["chown", "ceph:ceph", local_keyring]);
     Ok(())
 }
 
-/// `pveceph purge`: only where nothing of Ceph runs on this node any more.
+/// `pveceph purge`: removes Ceph from this node, unless pools or local daemons have to be removed first.
 pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
-    let has = |name: &str| params.get(name).and_then(|text| schema::truth(text)) == Some(true);
+    let has = |name: &str| params.get(name).and_then(|text| schema::parse_boolean(text)) == Some(true);
     let conf = CephConf::load(host);
-    let own = host.nodename();
-    let there = |kind: &str| {
-        let folder = fs::read_dir(host.path(&format!("/var/lib/ceph/{kind}")));
-        folder.into_iter().flatten().flatten().count() > 0
+    let local_name = host.nodename();
+    let has_daemons = |kind: &str| {
+        let directory = fs::read_dir(host.path(&format!("/var/lib/ceph/{kind}")));
+        directory.into_iter().flatten().flatten().count() > 0
     };
     let mut reasons = Vec::new();
-    if there("osd") {
-        reasons.push(format!("- remove active OSD on {own}"));
+    if has_daemons("osd") {
+        reasons.push(format!("- remove active OSD on {local_name}"));
     }
-    if there("mds") {
-        reasons.push(format!("- remove active MDS on {own}"));
+    if has_daemons("mds") {
+        reasons.push(format!("- remove active MDS on {local_name}"));
     }
-    let others = conf.daemons("mon").iter().any(|id| *id != own);
-    if there("mon") && others {
-        reasons.push(format!("- remove MON on {own}, other MONs exist"));
+    let has_other_monitors = conf.daemons("mon").iter().any(|id| *id != local_name);
+    if has_daemons("mon") && has_other_monitors {
+        reasons.push(format!("- remove MON on {local_name}, other MONs exist"));
     }
-    if monitors::json_of(host, "osd pool ls").is_ok_and(|pools| pools != Value::Array(Vec::new())) {
+    if rados::query(host, "osd pool ls").is_ok_and(|pools| pools != Value::Array(Vec::new())) {
         reasons.push("- remove pools, this will !!DESTROY DATA!!".to_owned());
     }
     if !reasons.is_empty() {
@@ -169,8 +170,8 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
         )));
     }
     host.run(&["systemctl", "stop", "ceph.target"]);
-    if there("mon") {
-        host.write(super::monitor::PURGED, b"", 0o644)?;
+    if has_daemons("mon") {
+        host.write(super::monitor::PURGED_MARKER, b"", 0o644)?;
     }
     for kind in ["mon", "mgr", "mds"] {
         for entry in fs::read_dir(host.path(&format!("/var/lib/ceph/{kind}"))).into_iter().flatten().flatten()
@@ -192,7 +193,7 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
     host.remove("/etc/ceph/ceph.conf")?;
     host.remove("/etc/ceph/ceph.client.admin.keyring")?;
     host.remove(BOOTSTRAP_KEYRING)?;
-    if others {
+    if has_other_monitors {
         println!("Foreign MON address in ceph.conf. Keeping config & keyrings");
         return Ok(());
     }
@@ -204,14 +205,14 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The key with which new object storage daemons introduce themselves.
+/// Fetches the key with which new OSDs register with the cluster.
 pub fn fetch_bootstrap_keyring(host: &Host) -> Result<(), ApiError> {
     if host.exists(BOOTSTRAP_KEYRING) {
         return Ok(());
     }
     let command =
         serde_json::json!({"prefix": "auth get", "entity": "client.bootstrap-osd", "format": "plain"});
-    let key = monitors::send(host, &command)?.output;
+    let key = rados::send(host, &command)?.output;
     host.create_dir("/var/lib/ceph/bootstrap-osd", 0o755)?;
     host.write(BOOTSTRAP_KEYRING, key.as_bytes(), 0o600)?;
     Ok(())
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_init_rewrites_the_networks_and_nothing_else() {
+    fn a_second_init_changes_only_the_networks() {
         let first = params(&[("network", "10.88.0.0/24"), ("cluster-network", "10.89.0.0/24")]);
         let first = configure(CephConf::default(), &first, "one");
         assert_eq!(first.get("global", "cluster_network"), Some("10.89.0.0/24"));

@@ -1,5 +1,5 @@
-//! Proxmox VE's layer over Ceph: `pveceph` and the API behind it. The daemons, their units and programs are genuine;
-//! what PVE asks, writes, refuses and prints around them is here.
+//! Proxmox VE's Ceph layer: `pveceph` and the API behind it. The Ceph daemons, units and programs are real. This module
+//! emulates what PVE queries, writes, refuses and prints around them.
 
 mod conf;
 mod daemon;
@@ -8,7 +8,7 @@ pub mod filesystem;
 pub mod init;
 pub mod mgr;
 pub mod monitor;
-mod monitors;
+mod rados;
 pub mod osd;
 pub mod pool;
 mod status;
@@ -17,15 +17,15 @@ mod volumes;
 
 use serde_json::Value;
 
-use crate::api::{Answer, ApiError, Params, Request, not_modelled};
+use crate::api::{ApiResult, ApiError, Params, Request, not_modelled};
 use crate::host::Host;
 use crate::tasks::Task;
 
-pub use status::{print_status, switch};
+pub use status::{print_status, start_or_stop};
 pub use storage::{Storage, add as add_storage, remove as remove_storage, set as set_storage, storages};
 
-/// What is below `/nodes/X/ceph` and `/nodes/X/disks`.
-pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
+/// Dispatches a request for a path under `/nodes/X/ceph` or `/nodes/X/disks`.
+pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let host = request.host;
     let privilege = if request.method == "GET" { "Sys.Audit" } else { "Sys.Modify" };
     request.caller.require(host, "/", privilege)?;
@@ -63,8 +63,8 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
     }
 }
 
-/// What is below `/cluster/ceph`.
-pub fn call_cluster(request: &Request<'_>, rest: &[&str]) -> Answer {
+/// Dispatches a request for a path under `/cluster/ceph`.
+pub fn call_cluster(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let host = request.host;
     request.caller.require(host, "/", "Sys.Audit")?;
     init::check_initialised(host)?;
@@ -75,7 +75,7 @@ pub fn call_cluster(request: &Request<'_>, rest: &[&str]) -> Answer {
     }
 }
 
-/// The work of a task.
+/// Runs a Ceph task of the given kind.
 pub fn run(host: &Host, task: &Task, kind: &str, params: &Params) -> Result<(), ApiError> {
     match kind {
         "cephcreatemon" => monitor::run_create(host, task, params),

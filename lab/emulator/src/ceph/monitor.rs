@@ -1,4 +1,4 @@
-//! `pveceph mon create` and `destroy`, and the list of monitors.
+//! `pveceph mon create` and `destroy`, and the listing of monitors.
 
 use std::net::IpAddr;
 
@@ -7,48 +7,49 @@ use serde_json::{Value, json};
 use super::conf::CephConf;
 use super::daemon::{self, Daemon};
 use super::init::{self, ADMIN_KEYRING, CRASH_KEYRING, MON_KEYRING};
-use super::{mgr, monitors};
+use super::{mgr, rados};
 use crate::api::schema::{self, Kind, Param, optional};
-use crate::api::{Answer, ApiError, Params, Request, start_task, with_cluster_lock};
+use crate::api::{ApiResult, ApiError, Params, Request, start_task, with_cluster_lock};
 use crate::host::Host;
 use crate::tasks::Task;
 
 pub const CREATE: [Param; 2] = [optional("monid", Kind::Text), optional("mon-address", Kind::Address)];
-/// PVE believes in a purged monitor until pvestatd has seen the next ceph.conf. Here it does so for one attempt.
-pub(super) const PURGED: &str = "/var/lib/pve-lab/shared/purged-monitor";
-const MAP: &str = "/tmp/monmap";
-/// Tries to reach the first monitor, of five seconds each.
-const FIRST_TRIES: u32 = 12;
+/// Marks that a monitor was purged. PVE assumes that the monitor still exists until pvestatd has seen the next
+/// ceph.conf. The emulator assumes so for one attempt.
+pub(super) const PURGED_MARKER: &str = "/var/lib/pve-lab/shared/purged-monitor";
+const MONMAP_PATH: &str = "/tmp/monmap";
+/// The number of attempts to reach the first monitor. Each takes up to five seconds.
+const FIRST_MONITOR_ATTEMPTS: u32 = 12;
 
 fn daemon(id: &str) -> Daemon<'_> {
     Daemon { kind: "mon", id }
 }
 
 /// `POST /nodes/X/ceph/mon/<monid>`.
-pub fn create(request: &Request<'_>, id: &str) -> Answer {
+pub fn create(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     schema::verify(&CREATE, &request.params)?;
     init::check_initialised(host)?;
-    init::link(host)?;
+    init::link_config(host)?;
     let conf = CephConf::load(host);
-    let known = match monitors::send_all(host, &[json!({"prefix": "mon dump"})]) {
-        Ok(answers) => answers.first().map(|answer| answer.json()).unwrap_or_default(),
-        Err(_) if !conf.mon_hosts().is_empty() || host.exists(PURGED) => {
-            if host.exists(PURGED) {
-                host.remove(PURGED)?;
+    let monmap = match rados::send_all(host, &[json!({"prefix": "mon dump"})]) {
+        Ok(responses) => responses.first().map(|response| response.json()).unwrap_or_default(),
+        Err(_) if !conf.mon_hosts().is_empty() || host.exists(PURGED_MARKER) => {
+            if host.exists(PURGED_MARKER) {
+                host.remove(PURGED_MARKER)?;
             }
             return Err(ApiError::die("Could not connect to ceph cluster despite configured monitors\n"));
         }
-        Err(silence) => {
-            eprint!("{}", silence.noise);
+        Err(error) => {
+            eprint!("{}", error.stderr);
             Value::Null
         }
     };
     let address = match request.params.get("mon-address") {
         Some(address) => address.clone(),
-        None => own_address(host, &conf)?,
+        None => public_address(host, &conf)?,
     };
-    let mons = known["mons"].as_array().cloned().unwrap_or_default();
+    let mons = monmap["mons"].as_array().cloned().unwrap_or_default();
     if mons.iter().any(|mon| address_of(mon) == address) {
         return Err(ApiError::die(format!("monitor address '{address}' already in use\n")));
     }
@@ -60,20 +61,20 @@ pub fn create(request: &Request<'_>, id: &str) -> Answer {
     start_task(request, "cephcreatemon", &format!("mon.{id}"), params.into())
 }
 
-/// The one address of this node in the public network.
-fn own_address(host: &Host, conf: &CephConf) -> Result<String, ApiError> {
+/// Returns this node's address in the public network, and fails unless there is exactly one.
+fn public_address(host: &Host, conf: &CephConf) -> Result<String, ApiError> {
     let Some(network) = conf.get("global", "public_network") else {
         return host.own_address().ok_or_else(|| ApiError::die("unable to find local address\n"));
     };
-    let mut own: Vec<String> = host
+    let mut candidates: Vec<String> = host
         .system
         .addresses()
         .into_iter()
-        .filter(|address| network.split(',').any(|network| is_in(*address, network.trim())))
+        .filter(|address| network.split(',').any(|network| is_in_network(*address, network.trim())))
         .map(|address| address.to_string())
         .collect();
-    own.dedup();
-    match own.as_slice() {
+    candidates.dedup();
+    match candidates.as_slice() {
         [] => Err(ApiError::die(format!(
             "No active IP found for the requested ceph public network '{network}' on node '{}'\n",
             host.nodename()
@@ -87,7 +88,7 @@ fn own_address(host: &Host, conf: &CephConf) -> Result<String, ApiError> {
     }
 }
 
-fn is_in(address: IpAddr, network: &str) -> bool {
+fn is_in_network(address: IpAddr, network: &str) -> bool {
     let Some((base, length)) = network.split_once('/') else { return false };
     let (Ok(base), Ok(length)) = (base.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
     let same =
@@ -99,14 +100,15 @@ fn is_in(address: IpAddr, network: &str) -> bool {
     }
 }
 
-/// The address of a monitor in the monitors' map, without port.
+/// Returns a monitor's address from the monitor map, without the port.
 fn address_of(mon: &Value) -> String {
     let address = mon["public_addr"].as_str().or_else(|| mon["addr"].as_str()).unwrap_or_default();
     let address = address.rsplit_once(':').map_or(address, |(address, _)| address);
     address.trim_matches(['[', ']']).to_owned()
 }
 
-/// The task, all of it under the lock of ceph.conf: who makes another monitor meanwhile waits ten seconds and fails.
+/// Runs the creation task. It holds the ceph.conf lock throughout, so a concurrent attempt to create another monitor
+/// waits for ten seconds and then fails.
 pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let (id, address) = (params["monid"].as_str(), params["address"].as_str());
     with_cluster_lock(host, init::LOCK, || {
@@ -114,33 +116,33 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         let is_first = conf.mon_hosts().is_empty();
         let mon = daemon(id);
         if !host.exists(MON_KEYRING) {
-            make_keyring(host, task)?;
+            create_keyring(host, task)?;
         }
         let vector = match address.contains(':') {
             true => format!("[v2:[{address}]:3300,v1:[{address}]:6789]"),
             false => format!("[v2:{address}:3300,v1:{address}:6789]"),
         };
-        let mut map = vec!["monmaptool", "--addv", id, &vector, "--print", MAP];
+        let mut map = vec!["monmaptool", "--addv", id, &vector, "--print", MONMAP_PATH];
         if is_first {
             map.splice(1..1, ["--create", "--clobber"]);
         } else {
-            let fetched = host.run(&["ceph", "mon", "getmap", "-o", MAP]);
+            let fetched = host.run(&["ceph", "mon", "getmap", "-o", MONMAP_PATH]);
             if !fetched.succeeded() {
                 return Err(ApiError::die(format!(
-                    "can't get the monitors' map: {}\n",
+                    "cannot get the monitor map: {}\n",
                     fetched.stderr.trim()
                 )));
             }
         }
-        daemon::show(host, task, &map)?;
-        mon.make_directory(host)?;
-        daemon::show(
+        daemon::run_logged(host, task, &map)?;
+        mon.create_directory(host)?;
+        daemon::run_logged(
             host,
             task,
-            &["ceph-mon", "--mkfs", "-i", id, "--monmap", MAP, "--keyring", MON_KEYRING],
+            &["ceph-mon", "--mkfs", "-i", id, "--monmap", MONMAP_PATH, "--keyring", MON_KEYRING],
         )?;
-        mon.hand_over(host, task)?;
-        host.remove(MAP)?;
+        mon.set_owner(host, task)?;
+        host.remove(MONMAP_PATH)?;
         let hosts: Vec<String> = conf.mon_hosts().iter().map(|host| (*host).to_owned()).collect();
         let hosts: Vec<&str> = hosts.iter().map(String::as_str).chain([address]).collect();
         conf.set_mon_hosts(&hosts);
@@ -148,30 +150,30 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         conf.set("global", "ms_bind_ipv6", if address.contains(':') { "true" } else { "false" });
         conf.set(&mon.name(), "public_addr", address);
         conf.save(host)?;
-        daemon::show(host, task, &["systemctl", "start", &mon.unit()])?;
+        daemon::run_logged(host, task, &["systemctl", "start", &mon.unit()])?;
         if is_first {
-            settle_first(host, task, &mut conf)?;
+            configure_first_monitor(host, task, &mut conf)?;
         }
-        daemon::show(host, task, &["systemctl", "enable", &mon.unit()])?;
+        daemon::run_logged(host, task, &["systemctl", "enable", &mon.unit()])?;
         if is_first {
-            mgr::make(host, task, id)?;
+            mgr::create_daemon(host, task, id)?;
         }
         Ok(())
     })
 }
 
-fn make_keyring(host: &Host, task: &Task) -> Result<(), ApiError> {
+fn create_keyring(host: &Host, task: &Task) -> Result<(), ApiError> {
     task.line("creating new monitor keyring");
-    let aside = "/var/lib/ceph/tmp/mon.keyring";
-    let quietly = |argv: &[&str]| {
-        let ended = host.run(argv);
-        if ended.succeeded() { Ok(()) } else { Err(ApiError::die(ended.stderr)) }
+    let temporary = "/var/lib/ceph/tmp/mon.keyring";
+    let run_quietly = |argv: &[&str]| {
+        let output = host.run(argv);
+        if output.succeeded() { Ok(()) } else { Err(ApiError::die(output.stderr)) }
     };
-    quietly(&["mkdir", "-p", "/var/lib/ceph/tmp"])?;
-    quietly(&[
+    run_quietly(&["mkdir", "-p", "/var/lib/ceph/tmp"])?;
+    run_quietly(&[
         "ceph-authtool",
         "--create-keyring",
-        aside,
+        temporary,
         "--gen-key",
         "-n",
         "mon.",
@@ -179,40 +181,40 @@ fn make_keyring(host: &Host, task: &Task) -> Result<(), ApiError> {
         "mon",
         "allow *",
     ])?;
-    quietly(&["ceph-authtool", aside, "--import-keyring", ADMIN_KEYRING])?;
-    host.write(MON_KEYRING, &host.read(aside)?, 0o600)?;
-    host.remove(aside)?;
+    run_quietly(&["ceph-authtool", temporary, "--import-keyring", ADMIN_KEYRING])?;
+    host.write(MON_KEYRING, &host.read(temporary)?, 0o600)?;
+    host.remove(temporary)?;
     task.line(&format!("creating {MON_KEYRING}"));
     task.line(&format!("importing contents of {ADMIN_KEYRING} into {MON_KEYRING}"));
     Ok(())
 }
 
-/// What PVE settles with the first monitor, as soon as that answers.
-fn settle_first(host: &Host, task: &Task, conf: &mut CephConf) -> Result<(), ApiError> {
+/// Applies the settings that PVE makes on the first monitor as soon as it responds.
+fn configure_first_monitor(host: &Host, task: &Task, conf: &mut CephConf) -> Result<(), ApiError> {
     task.line(
         "created the first monitor, assume it's safe to disable insecure global ID reclaim for new setup",
     );
     let reclaim = json!({
         "prefix": "config set", "who": "mon", "name": "auth_allow_insecure_global_id_reclaim", "value": "false",
     });
-    for _ in 1..FIRST_TRIES {
-        if monitors::send_all(host, std::slice::from_ref(&reclaim)).is_ok() {
+    for _ in 1..FIRST_MONITOR_ATTEMPTS {
+        if rados::send_all(host, std::slice::from_ref(&reclaim)).is_ok() {
             break;
         }
     }
-    daemon::command_monitors(host, task, &reclaim)?;
+    daemon::mon_command(host, task, &reclaim)?;
     task.line("Configuring keyring for ceph-crash.service");
     let key = json!({
         "prefix": "auth get-or-create", "entity": "client.crash", "format": "plain",
         "caps": ["mon", "profile crash", "mgr", "profile crash"],
     });
-    host.write(CRASH_KEYRING, daemon::command_monitors(host, task, &key)?.output.as_bytes(), 0o640)?;
+    host.write(CRASH_KEYRING, daemon::mon_command(host, task, &key)?.output.as_bytes(), 0o640)?;
     conf.set("client.crash", "keyring", "/etc/pve/ceph/$cluster.$name.keyring");
     Ok(conf.save(host)?)
 }
 
 /// `DELETE /nodes/X/ceph/mon/<monid>`.
-pub fn destroy(request: &Request<'_>, id: &str) -> Answer {
+pub fn destroy(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     init::check_initialised(host)?;
     let directory = daemon(id).directory();
@@ -222,8 +224,8 @@ pub fn destroy(request: &Request<'_>, id: &str) -> Answer {
             2,
         ));
     }
-    let known = monitors::json_of(host, "mon dump")?;
-    if known["mons"].as_array().is_some_and(|mons| mons.len() < 2) {
+    let monmap = rados::query(host, "mon dump")?;
+    if monmap["mons"].as_array().is_some_and(|mons| mons.len() < 2) {
         return Err(ApiError::die("can't remove last monitor\n"));
     }
     start_task(request, "cephdestroymon", &format!("mon.{id}"), [("monid".to_owned(), id.to_owned())].into())
@@ -232,12 +234,12 @@ pub fn destroy(request: &Request<'_>, id: &str) -> Answer {
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let mon = daemon(&params["monid"]);
     with_cluster_lock(host, init::LOCK, || {
-        let known = daemon::command_monitors(host, task, &json!({"prefix": "mon dump"}))?.json();
+        let known = daemon::mon_command(host, task, &json!({"prefix": "mon dump"}))?.json();
         let mons = known["mons"].as_array().cloned().unwrap_or_default();
         let address = mons.iter().find(|known| known["name"] == mon.id).map(address_of).unwrap_or_default();
-        daemon::command_monitors(host, task, &json!({"prefix": "mon remove", "name": mon.id}))?;
-        daemon::show(host, task, &["systemctl", "stop", &mon.unit()])?;
-        daemon::show(host, task, &["systemctl", "disable", &mon.unit()])?;
+        daemon::mon_command(host, task, &json!({"prefix": "mon remove", "name": mon.id}))?;
+        daemon::run_logged(host, task, &["systemctl", "stop", &mon.unit()])?;
+        daemon::run_logged(host, task, &["systemctl", "disable", &mon.unit()])?;
         let mut conf = CephConf::load(host);
         let hosts: Vec<String> = conf.mon_hosts().iter().map(|host| (*host).to_owned()).collect();
         conf.set_mon_hosts(
@@ -250,27 +252,27 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
 }
 
 /// `GET /nodes/X/ceph/mon`.
-pub fn list(host: &Host) -> Answer {
-    let answers =
-        monitors::send_all(host, &[json!({"prefix": "quorum_status"}), json!({"prefix": "mon metadata"})])
-            .map_err(|silence| silence.error())?;
-    let [status, metadata] = answers.as_slice() else { return Err(ApiError::die("got no answer\n")) };
+pub fn list(host: &Host) -> ApiResult {
+    let responses =
+        rados::send_all(host, &[json!({"prefix": "quorum_status"}), json!({"prefix": "mon metadata"})])
+            .map_err(|error| error.to_api_error())?;
+    let [status, metadata] = responses.as_slice() else { return Err(ApiError::die("no response from the Ceph monitors\n")) };
     let (status, metadata) = (status.json(), metadata.json());
     let all = metadata.as_array().cloned().unwrap_or_default();
     let quorum = status["quorum"].as_array().cloned().unwrap_or_default();
     let list = status["monmap"]["mons"].as_array().cloned().unwrap_or_default().into_iter().map(|mon| {
         let name = mon["name"].clone();
-        let about = all.iter().find(|about| about["name"] == name).cloned().unwrap_or_default();
+        let info = all.iter().find(|info| info["name"] == name).cloned().unwrap_or_default();
         let in_quorum = quorum.contains(&mon["rank"]);
-        let mut line = json!({
-            "addr": mon["addr"], "ceph_version": about["ceph_version"], "host": about.get("hostname").unwrap_or(&name),
-            "ceph_version_short": about["ceph_version_short"], "direxists": 1, "name": name, "rank": mon["rank"],
+        let mut entry = json!({
+            "addr": mon["addr"], "ceph_version": info["ceph_version"], "host": info.get("hostname").unwrap_or(&name),
+            "ceph_version_short": info["ceph_version_short"], "direxists": 1, "name": name, "rank": mon["rank"],
             "service": 1, "state": if in_quorum { "running" } else { "stopped" },
         });
         if in_quorum {
-            line["quorum"] = json!(1);
+            entry["quorum"] = json!(1);
         }
-        line
+        entry
     });
     Ok(Value::from(list.collect::<Vec<_>>()).into())
 }
@@ -280,8 +282,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_in_its_network_only() {
-        let is_in = |address: &str, network| is_in(address.parse().unwrap(), network);
+    fn an_address_matches_only_its_own_network() {
+        let is_in = |address: &str, network| is_in_network(address.parse().unwrap(), network);
         assert!(is_in("10.88.0.11", "10.88.0.0/24"));
         assert!(!is_in("10.89.0.11", "10.88.0.0/24"));
         assert!(is_in("fd00::11", "fd00::/64"));
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_monitors_address_has_no_port() {
+    fn a_monitor_address_is_returned_without_its_port() {
         assert_eq!(address_of(&json!({"public_addr": "10.88.0.11:6789/0"})), "10.88.0.11");
         assert_eq!(address_of(&json!({"addr": "[fd00::11]:6789/0"})), "fd00::11");
     }

@@ -1,14 +1,14 @@
-//! `pveceph osd create` and `destroy`, and the tree of object storage daemons. Where the kernel has no device-mapper there is no LVM
-//! and no encryption: a daemon has whole disks of its own, and what would need less than a disk is refused.
+//! `pveceph osd create` and `destroy`, and the OSD tree. If the kernel has no device-mapper, LVM and encryption are
+//! unavailable. Each OSD then uses whole disks, and requests that would need only part of a disk are refused.
 
 use std::fs;
 
 use serde_json::{Map, Value, json};
 
 use super::daemon::{self, Daemon};
-use super::{disks, init, monitors, volumes};
-use crate::api::schema::{self, Kind, Param, optional, required, truth};
-use crate::api::{Answer, ApiError, Params, Request, start_task};
+use super::{disks, init, rados, volumes};
+use crate::api::schema::{self, Kind, Param, optional, required, parse_boolean};
+use crate::api::{ApiResult, ApiError, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
@@ -31,62 +31,62 @@ fn daemon(id: &str) -> Daemon<'_> {
 }
 
 /// `POST /nodes/X/ceph/osd`.
-pub fn create(request: &Request<'_>) -> Answer {
+pub fn create(request: &Request<'_>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     init::check_initialised(host)?;
     schema::verify(&CREATE, params)?;
-    init::link(host)?;
+    init::link_config(host)?;
     let given = |name: &str| params.get(name).map(String::as_str);
-    for (size, of) in [("db_dev_size", "db_dev"), ("wal_dev_size", "wal_dev")] {
-        if given(size).is_some() && given(of).is_none() {
+    for (size, device_param) in [("db_dev_size", "db_dev"), ("wal_dev_size", "wal_dev")] {
+        if given(size).is_some() && given(device_param).is_none() {
             let missing = format!("missing property - '{size}' requires this property");
-            return Err(ApiError::parameters([(of.to_owned(), missing)].into()));
+            return Err(ApiError::parameters([(device_param.to_owned(), missing)].into()));
         }
     }
     if given("osds-per-device").is_some() && (given("db_dev").is_some() || given("wal_dev").is_some()) {
-        let wrong = "cannot use 'osds-per-device' parameter with 'db_dev' or 'wal_dev'".to_owned();
-        return Err(ApiError::parameters([("osds-per-device".to_owned(), wrong)].into()));
+        let problem = "cannot use 'osds-per-device' parameter with 'db_dev' or 'wal_dev'".to_owned();
+        return Err(ApiError::parameters([("osds-per-device".to_owned(), problem)].into()));
     }
-    let mut wanted = Params::new();
+    let mut task_params = Params::new();
     for name in ["dev", "db_dev", "wal_dev"] {
         if let Some(path) = given(name) {
-            wanted.insert(name.to_owned(), disks::block_device(path)?);
+            task_params.insert(name.to_owned(), disks::block_device(path)?);
         }
     }
-    // Whatever the reason, PVE waits for its time to be up and gives no other.
-    monitors::send_all(host, &[json!({"prefix": "mon stat"})])
+    // Whatever the cause of the failure, PVE waits for its timeout and reports only that.
+    rados::send_all(host, &[json!({"prefix": "mon stat"})])
         .map_err(|_| ApiError::errno("got timeout\n", 4))?;
-    let has_volumes = volumes::are_possible(host);
-    for (name, path) in &wanted {
+    let has_volumes = volumes::are_supported(host);
+    for (name, path) in &task_params {
         disks::check_unused(host, path, has_volumes && name != "dev")?;
     }
     if has_volumes {
         for name in ["db_dev_size", "wal_dev_size", "encrypted", "osds-per-device"] {
-            wanted.extend(given(name).map(|value| (name.to_owned(), value.to_owned())));
+            task_params.extend(given(name).map(|value| (name.to_owned(), value.to_owned())));
         }
-    } else if given("encrypted").and_then(truth) == Some(true) {
-        return Err(ApiError::die(format!("can't encrypt '{}': {NO_MAPPER}\n", wanted["dev"])));
+    } else if given("encrypted").and_then(parse_boolean) == Some(true) {
+        return Err(ApiError::die(format!("cannot encrypt '{}': {NO_MAPPER}\n", task_params["dev"])));
     }
     if !has_volumes && given("osds-per-device").is_some_and(|count| count != "1") {
-        return Err(ApiError::die(format!("can't divide '{}' between OSDs: {NO_MAPPER}\n", wanted["dev"])));
+        return Err(ApiError::die(format!("cannot split '{}' between several OSDs: {NO_MAPPER}\n", task_params["dev"])));
     }
     if let Some(class) = given("crush-device-class") {
-        wanted.insert("class".to_owned(), class.to_owned());
+        task_params.insert("class".to_owned(), class.to_owned());
     }
-    let name = wanted["dev"].rsplit('/').next().unwrap_or_default().to_owned();
-    start_task(request, "cephcreateosd", &name, wanted)
+    let name = task_params["dev"].rsplit('/').next().unwrap_or_default().to_owned();
+    start_task(request, "cephcreateosd", &name, task_params)
 }
 
 pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let device = params["dev"].as_str();
     init::fetch_bootstrap_keyring(host)?;
-    if volumes::are_possible(host) {
+    if volumes::are_supported(host) {
         return volumes::create(host, task, params);
     }
     task.line(&format!("create OSD on {device} (bluestore)"));
-    for (name, what) in [("db_dev", "block.db"), ("wal_dev", "block.wal")] {
+    for (name, role) in [("db_dev", "block.db"), ("wal_dev", "block.wal")] {
         if let Some(path) = params.get(name) {
-            task.line(&format!("using whole device '{path}' for {what}"));
+            task.line(&format!("using whole device '{path}' for {role}"));
             daemon::wipe(host, task, path)?;
         }
     }
@@ -99,24 +99,24 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
             prepare.extend([option, value]);
         }
     }
-    if let Err(error) = daemon::show(host, task, &prepare) {
-        // With volumes, its directory is a tmpfs that goes with the attempt.
-        disks::daemon_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host))?;
+    if let Err(error) = daemon::run_logged(host, task, &prepare) {
+        // With LVM, the OSD's directory is a tmpfs that disappears after a failed attempt, so remove it here too.
+        disks::osd_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host))?;
         return Err(error);
     }
     let id =
-        disks::daemon_on(host, device).ok_or_else(|| ApiError::die(format!("no OSD on '{device}'\n")))?;
+        disks::osd_on(host, device).ok_or_else(|| ApiError::die(format!("no OSD found on '{device}' after preparing it\n")))?;
     let osd = daemon(&id);
-    daemon::show(host, task, &["systemctl", "enable", &osd.unit()])?;
-    daemon::show(host, task, &["systemctl", "start", &osd.unit()])?;
+    daemon::run_logged(host, task, &["systemctl", "enable", &osd.unit()])?;
+    daemon::run_logged(host, task, &["systemctl", "start", &osd.unit()])?;
     task.line(&format!("--> ceph-volume lvm activate successful for osd ID: {id}"));
     task.line(&format!("--> ceph-volume lvm create successful for: {device}"));
-    daemon::try_to_show(host, task, &["udevadm", "trigger", device]);
+    daemon::run_or_warn(host, task, &["udevadm", "trigger", device]);
     Ok(())
 }
 
 /// `DELETE /nodes/X/ceph/osd/<id>`.
-pub fn destroy(request: &Request<'_>, id: &str) -> Answer {
+pub fn destroy(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     init::check_initialised(host)?;
     schema::verify(&DESTROY, &request.params)?;
@@ -133,7 +133,7 @@ pub fn destroy(request: &Request<'_>, id: &str) -> Answer {
 }
 
 fn state(host: &Host, id: &str) -> Result<Value, ApiError> {
-    let map = monitors::json_of(host, "osd dump")?;
+    let map = rados::query(host, "osd dump")?;
     let all = map["osds"].as_array().cloned().unwrap_or_default();
     let found =
         all.into_iter().find(|osd| osd["osd"].as_u64().is_some_and(|number| number.to_string() == id));
@@ -144,7 +144,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     let id = params["osdid"].as_str();
     let osd = daemon(id);
     task.line(&format!("destroy OSD {}", osd.name()));
-    daemon::show(host, task, &["systemctl", "disable", &osd.unit()])?;
+    daemon::run_logged(host, task, &["systemctl", "disable", &osd.unit()])?;
     host.run(&["systemctl", "stop", &osd.unit()]);
     for (line, command) in [
         (
@@ -162,10 +162,10 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
         ),
     ] {
         task.line(&line);
-        daemon::command_monitors(host, task, &command)?;
+        daemon::mon_command(host, task, &command)?;
     }
-    let cleanup = params.get("cleanup").and_then(|text| truth(text)) == Some(true);
-    if volumes::are_possible(host) {
+    let cleanup = params.get("cleanup").and_then(|text| parse_boolean(text)) == Some(true);
+    if volumes::are_supported(host) {
         volumes::destroy(host, task, id, cleanup);
         return Ok(());
     }
@@ -177,7 +177,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     if cleanup {
         for device in &devices {
             task.line(&format!("--> Zapping: {device}"));
-            daemon::show(host, task, &["wipefs", "--all", "--quiet", device])?;
+            daemon::run_logged(host, task, &["wipefs", "--all", "--quiet", device])?;
             let output = format!("of={device}");
             host.run(&["dd", "if=/dev/zero", &output, "bs=1M", "count=10", "conv=fsync"]);
             task.line(&format!("--> Zapping successful for: {device}"));
@@ -186,40 +186,40 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
                 let status = removed.status;
                 task.line(&format!("command '/sbin/pvremove {device}' failed: exit code {status}"));
             }
-            daemon::try_to_show(host, task, &["udevadm", "trigger", device]);
+            daemon::run_or_warn(host, task, &["udevadm", "trigger", device]);
         }
     }
     osd.remove_directory(host)
 }
 
 /// `POST /nodes/X/ceph/osd/<id>/in` and `out`.
-pub fn mark(request: &Request<'_>, id: &str, verb: &str) -> Answer {
+pub fn mark(request: &Request<'_>, id: &str, verb: &str) -> ApiResult {
     init::check_initialised(request.host)?;
-    monitors::send(request.host, &json!({"prefix": format!("osd {verb}"), "ids": [id]}))?;
+    rados::send(request.host, &json!({"prefix": format!("osd {verb}"), "ids": [id]}))?;
     Ok(Value::Null.into())
 }
 
-/// `GET /nodes/X/ceph/osd`: the CRUSH tree with what each daemon says of itself.
-pub fn tree(host: &Host) -> Answer {
+/// `GET /nodes/X/ceph/osd`: the CRUSH tree with the metadata that each OSD reports.
+pub fn tree(host: &Host) -> ApiResult {
     let commands =
         ["osd dump", "osd df", "osd tree", "osd metadata", "osd perf"].map(|prefix| match prefix {
             "osd df" => json!({"prefix": prefix, "output_method": "tree"}),
             _ => json!({"prefix": prefix}),
         });
-    let answers = monitors::send_all(host, &commands).map_err(|silence| silence.error())?;
-    let answers: Vec<Value> = answers.iter().map(monitors::Answer::json).collect();
-    let [dump, usage, tree, metadata, latency] = answers.as_slice() else {
-        return Err(ApiError::die("got no answer\n"));
+    let responses = rados::send_all(host, &commands).map_err(|error| error.to_api_error())?;
+    let responses: Vec<Value> = responses.iter().map(rados::Response::json).collect();
+    let [dump, usage, tree, metadata, latency] = responses.as_slice() else {
+        return Err(ApiError::die("no response from the Ceph monitors\n"));
     };
     let nodes = tree["nodes"].as_array().cloned().unwrap_or_default();
-    let about = |list: &Value, key: &str, id: &Value| {
-        list.as_array().and_then(|list| list.iter().find(|one| one[key] == *id)).cloned().unwrap_or_default()
+    let lookup = |list: &Value, key: &str, id: &Value| {
+        list.as_array().and_then(|list| list.iter().find(|entry| entry[key] == *id)).cloned().unwrap_or_default()
     };
     let facts = |id: &Value| Facts {
-        state: about(&dump["osds"], "osd", id),
-        usage: about(&usage["nodes"], "id", id),
-        metadata: about(metadata, "id", id),
-        latency: about(&latency["osdstats"]["osd_perf_infos"], "id", id)["perf_stats"].clone(),
+        state: lookup(&dump["osds"], "osd", id),
+        usage: lookup(&usage["nodes"], "id", id),
+        metadata: lookup(metadata, "id", id),
+        latency: lookup(&latency["osdstats"]["osd_perf_infos"], "id", id)["perf_stats"].clone(),
     };
     let roots: Vec<Value> = nodes
         .iter()
@@ -230,7 +230,7 @@ pub fn tree(host: &Host) -> Answer {
     Ok(json!({"flags": flags, "root": {"children": roots, "leaf": 0}}).into())
 }
 
-/// What Ceph knows of one daemon.
+/// The information that Ceph has about one OSD.
 struct Facts {
     state: Value,
     usage: Value,
@@ -270,14 +270,14 @@ fn leaf(node: &Value, host_name: &str, facts: &Facts) -> Value {
         Some(name) if !name.is_empty() => json!(name),
         _ => Value::Null,
     };
-    let has_own = |what: &str| metadata[format!("bluefs_dedicated_{what}")] == "1";
+    let has_dedicated = |role: &str| metadata[format!("bluefs_dedicated_{role}")] == "1";
     let mut map: Map<String, Value> = json!({
         "apply_latency_ms": latency["apply_latency_ms"], "commit_latency_ms": latency["commit_latency_ms"],
         "blfsdev": device("bluestore_bdev_dev_node"), "bytes_used": bytes("kb_used"), "total_space": bytes("kb"),
         "ceph_version": metadata["ceph_version"], "ceph_version_short": metadata["ceph_version_short"],
         "crush_weight": node["crush_weight"], "device_class": node["device_class"], "host": host_name,
-        "dbdev": if has_own("db") { device("bluefs_db_dev_node") } else { Value::Null },
-        "waldev": if has_own("wal") { device("bluefs_wal_dev_node") } else { Value::Null },
+        "dbdev": if has_dedicated("db") { device("bluefs_db_dev_node") } else { Value::Null },
+        "waldev": if has_dedicated("wal") { device("bluefs_wal_dev_node") } else { Value::Null },
         "id": node["id"].to_string(), "in": state["in"], "leaf": 1, "name": node["name"],
         "osdtype": metadata["osd_objectstore"], "percent_used": usage["utilization"], "pgs": usage["pgs"],
         "reweight": node["reweight"], "status": node["status"], "type": "osd",

@@ -1,12 +1,12 @@
-//! Pools: `pveceph pool create`, `set`, `destroy`, `ls` and `get`. What fails inside a task is reported there and nowhere else:
-//! the command still ends with 0.
+//! Pools: `pveceph pool create`, `set`, `destroy`, `ls` and `get`. A failure inside a task is reported only in that
+//! task, and the command still exits with 0.
 
 use serde_json::{Map, Value, json};
 
 use super::daemon;
-use super::{init, monitors, storage};
-use crate::api::schema::{self, Kind, Param, optional, required, truth};
-use crate::api::{Answer, ApiError, Params, Request, start_task};
+use super::{init, rados, storage};
+use crate::api::schema::{self, Kind, Param, optional, required, parse_boolean};
+use crate::api::{ApiResult, ApiError, Params, Request, start_task};
 use crate::corosync;
 use crate::host::Host;
 use crate::tasks::Task;
@@ -16,10 +16,10 @@ const APPLICATIONS: &[&str] = &["rbd", "cephfs", "rgw"];
 
 pub const CREATE: [Param; 13] = [
     required("name", Kind::Text),
-    optional("size", Kind::Within(1, 7)),
-    optional("min_size", Kind::Within(1, 7)),
-    optional("pg_num", Kind::Within(1, 32_768)),
-    optional("pg_num_min", Kind::Within(0, 32_768)),
+    optional("size", Kind::Range(1, 7)),
+    optional("min_size", Kind::Range(1, 7)),
+    optional("pg_num", Kind::Range(1, 32_768)),
+    optional("pg_num_min", Kind::Range(0, 32_768)),
     optional("pg_autoscale_mode", Kind::OneOf(MODES)),
     optional("application", Kind::OneOf(APPLICATIONS)),
     optional("crush_rule", Kind::Text),
@@ -31,10 +31,10 @@ pub const CREATE: [Param; 13] = [
 ];
 pub const SET: [Param; 11] = [
     required("name", Kind::Text),
-    optional("size", Kind::Within(1, 7)),
-    optional("min_size", Kind::Within(1, 7)),
-    optional("pg_num", Kind::Within(1, 32_768)),
-    optional("pg_num_min", Kind::Within(0, 32_768)),
+    optional("size", Kind::Range(1, 7)),
+    optional("min_size", Kind::Range(1, 7)),
+    optional("pg_num", Kind::Range(1, 32_768)),
+    optional("pg_num_min", Kind::Range(0, 32_768)),
     optional("pg_autoscale_mode", Kind::OneOf(MODES)),
     optional("application", Kind::OneOf(APPLICATIONS)),
     optional("crush_rule", Kind::Text),
@@ -49,7 +49,7 @@ pub const DESTROY: [Param; 4] = [
     optional("remove_ecprofile", Kind::Boolean),
 ];
 
-/// Settings of a pool in the order in which PVE applies them.
+/// A pool's settings in the order in which PVE applies them.
 const SETTINGS: [&str; 9] = [
     "size",
     "application",
@@ -63,7 +63,7 @@ const SETTINGS: [&str; 9] = [
 ];
 
 /// `POST /nodes/X/ceph/pool`.
-pub fn create(request: &Request<'_>) -> Answer {
+pub fn create(request: &Request<'_>) -> ApiResult {
     let host = request.host;
     schema::verify(&CREATE, &request.params)?;
     init::check_initialised(host)?;
@@ -71,12 +71,12 @@ pub fn create(request: &Request<'_>) -> Answer {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
     if request.params.contains_key("erasure-coding") {
-        return Err(crate::modelled::refusal(host, "an erasure coded pool of Ceph"));
+        return Err(crate::modelled::refusal(host, "an erasure-coded Ceph pool"));
     }
-    if truth_of(&request.params, "add_storages") {
-        storage::check_free(host, &request.params["name"])?;
+    if is_set(&request.params, "add_storages") {
+        storage::check_name_unused(host, &request.params["name"])?;
     }
-    monitors::json_of(host, "mon stat")?;
+    rados::query(host, "mon stat")?;
     let mut params = request.params.clone();
     for (name, value) in [
         ("size", "3"),
@@ -91,15 +91,15 @@ pub fn create(request: &Request<'_>) -> Answer {
     start_task(request, "cephcreatepool", &name, params)
 }
 
-fn truth_of(params: &Params, name: &str) -> bool {
-    params.get(name).and_then(|text| truth(text)) == Some(true)
+fn is_set(params: &Params, name: &str) -> bool {
+    params.get(name).and_then(|text| parse_boolean(text)) == Some(true)
 }
 
 pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    make(host, task, name, &params["pg_num"])?;
+    create_with_defaults(host, task, name, &params["pg_num"])?;
     apply(host, task, params)?;
-    if truth_of(params, "add_storages") {
+    if is_set(params, "add_storages") {
         storage::add(
             host,
             &format!("rbd: {name}"),
@@ -109,10 +109,10 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
     Ok(())
 }
 
-/// A pool of the default size. One that exists is no error.
-pub fn make(host: &Host, task: &Task, name: &str, groups: &str) -> Result<(), ApiError> {
+/// Creates a pool with the default size. It is not an error if the pool already exists.
+pub fn create_with_defaults(host: &Host, task: &Task, name: &str, groups: &str) -> Result<(), ApiError> {
     let groups: u64 = groups.parse().unwrap_or(128);
-    daemon::command_monitors(
+    daemon::mon_command(
         host,
         task,
         &json!({"prefix": "osd pool create", "pool": name, "pg_num": groups}),
@@ -120,15 +120,15 @@ pub fn make(host: &Host, task: &Task, name: &str, groups: &str) -> Result<(), Ap
     .map(drop)
 }
 
-/// Applies the settings that differ.
+/// Applies the settings that differ from the pool's current ones.
 pub fn apply(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    let now =
-        daemon::command_monitors(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?
+    let current =
+        daemon::mon_command(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?
             .json();
     for setting in SETTINGS {
         let Some(value) = params.get(setting) else { continue };
-        if same(&now[setting], value) {
+        if has_value(&current[setting], value) {
             task.line(&format!("skipping '{setting}', did not change"));
             continue;
         }
@@ -145,20 +145,20 @@ pub fn apply(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> 
             }
             _ => json!({"prefix": "osd pool set", "pool": name, "var": setting, "val": value}),
         };
-        daemon::command_monitors(host, task, &command)?;
+        daemon::mon_command(host, task, &command)?;
     }
     Ok(())
 }
 
-fn same(now: &Value, wanted: &str) -> bool {
-    match now {
-        Value::String(now) => now == wanted,
-        other => format!("{other}") == wanted,
+fn has_value(current: &Value, desired: &str) -> bool {
+    match current {
+        Value::String(current) => current == desired,
+        other => format!("{other}") == desired,
     }
 }
 
 /// `PUT /nodes/X/ceph/pool/<name>`.
-pub fn set(request: &Request<'_>, name: &str) -> Answer {
+pub fn set(request: &Request<'_>, name: &str) -> ApiResult {
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
     schema::verify(&SET, &params)?;
@@ -167,12 +167,12 @@ pub fn set(request: &Request<'_>, name: &str) -> Answer {
 }
 
 /// `DELETE /nodes/X/ceph/pool/<name>`.
-pub fn destroy(request: &Request<'_>, name: &str) -> Answer {
+pub fn destroy(request: &Request<'_>, name: &str) -> ApiResult {
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
     schema::verify(&DESTROY, &params)?;
     init::check_initialised(request.host)?;
-    if !truth_of(&params, "force") {
+    if !is_set(&params, "force") {
         let used = storage::of_pool(request.host, name).into_iter().find(|_| has_images(request.host, name));
         if let Some(storage) = used {
             return Err(ApiError::die(format!("ceph pool '{name}' still in use by storage '{storage}'\n")));
@@ -187,8 +187,8 @@ fn has_images(host: &Host, pool: &str) -> bool {
 
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    daemon::command_monitors(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "size"}))?;
-    if truth_of(params, "remove_storages") {
+    daemon::mon_command(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "size"}))?;
+    if is_set(params, "remove_storages") {
         for storage in storage::of_pool(host, name) {
             storage::remove(host, &storage)?;
         }
@@ -196,25 +196,25 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     let delete = json!({
         "prefix": "osd pool delete", "pool": name, "pool2": name, "yes_i_really_really_mean_it": true,
     });
-    daemon::command_monitors(host, task, &delete).map(drop)
+    daemon::mon_command(host, task, &delete).map(drop)
 }
 
 /// `GET /nodes/X/ceph/pool`.
-pub fn list(host: &Host) -> Answer {
+pub fn list(host: &Host) -> ApiResult {
     init::check_initialised(host)?;
     let commands = ["osd dump", "df", "osd crush rule dump", "osd pool autoscale-status"];
-    let answers =
-        monitors::send_all(host, &commands.map(|prefix| json!({"prefix": prefix}))).map_err(|silence| {
-            eprint!("{}", silence.noise);
-            silence.error()
+    let responses =
+        rados::send_all(host, &commands.map(|prefix| json!({"prefix": prefix}))).map_err(|error| {
+            eprint!("{}", error.stderr);
+            error.to_api_error()
         })?;
-    let answers: Vec<Value> = answers.iter().map(monitors::Answer::json).collect();
-    let [dump, usage, rules, scale] = answers.as_slice() else {
-        return Err(ApiError::die("got no answer\n"));
+    let responses: Vec<Value> = responses.iter().map(rados::Response::json).collect();
+    let [dump, usage, rules, autoscale] = responses.as_slice() else {
+        return Err(ApiError::die("no response from the Ceph monitors\n"));
     };
     let find = |list: &Value, key: &str, value: &Value| {
         list.as_array()
-            .and_then(|list| list.iter().find(|one| one[key] == *value))
+            .and_then(|list| list.iter().find(|entry| entry[key] == *value))
             .cloned()
             .unwrap_or_default()
     };
@@ -222,15 +222,15 @@ pub fn list(host: &Host) -> Answer {
     let list = pools.iter().map(|pool| {
         let name = &pool["pool_name"];
         let stats = find(&usage["pools"], "name", name)["stats"].clone();
-        let scale = find(scale, "pool_name", name);
+        let autoscale = find(autoscale, "pool_name", name);
         let option = |key: &str| pool["options"].get(key).cloned().unwrap_or_default();
         json!({
-            "application_metadata": pool["application_metadata"], "autoscale_status": scale,
+            "application_metadata": pool["application_metadata"], "autoscale_status": autoscale,
             "bytes_used": stats["bytes_used"], "crush_rule": pool["crush_rule"].to_string(),
             "crush_rule_name": find(rules, "rule_id", &pool["crush_rule"])["rule_name"],
             "min_size": pool["min_size"], "percent_used": stats["percent_used"],
             "pg_autoscale_mode": pool["pg_autoscale_mode"], "pg_num": pool["pg_num"],
-            "pg_num_final": scale["pg_num_final"], "pg_num_min": option("pg_num_min"),
+            "pg_num_final": autoscale["pg_num_final"], "pg_num_min": option("pg_num_min"),
             "pool": pool["pool"].to_string(), "pool_name": name, "size": pool["size"],
             "target_size": option("target_size_bytes"), "target_size_ratio": option("target_size_ratio"),
             "type": if pool["type"] == 3 { "erasure" } else { "replicated" },
@@ -240,9 +240,9 @@ pub fn list(host: &Host) -> Answer {
 }
 
 /// `GET /nodes/X/ceph/pool/<name>/status`.
-pub fn status(host: &Host, name: &str) -> Answer {
+pub fn status(host: &Host, name: &str) -> ApiResult {
     init::check_initialised(host)?;
-    let now = monitors::send(host, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?.json();
+    let current = rados::send(host, &json!({"prefix": "osd pool get", "pool": name, "var": "all"}))?.json();
     let mut map = Map::new();
     let flag = |value: &Value| value.as_bool().map_or(value.clone(), |flag| u8::from(flag).into());
     for key in [
@@ -262,9 +262,9 @@ pub fn status(host: &Host, name: &str) -> Answer {
         "use_gmt_hitset",
         "write_fadvise_dontneed",
     ] {
-        map.insert(key.to_owned(), flag(&now[key]));
+        map.insert(key.to_owned(), flag(&current[key]));
     }
-    map.insert("id".to_owned(), now["pool_id"].clone());
+    map.insert("id".to_owned(), current["pool_id"].clone());
     map.insert("name".to_owned(), name.into());
     Ok(Value::Object(map).into())
 }

@@ -1,18 +1,19 @@
-//! The state of the whole of Ceph: `pveceph status`, `/cluster/ceph/status` and `metadata`; and `pveceph start` and `stop`.
+//! The state of the Ceph cluster as a whole: `pveceph status`, `/cluster/ceph/status` and `/cluster/ceph/metadata`.
+//! Also `pveceph start` and `stop`.
 
 use serde_json::{Map, Value, json};
 
-use super::{init, monitors};
-use crate::api::{Answer, ApiError};
+use super::{init, rados};
+use crate::api::{ApiResult, ApiError};
 use crate::host::Host;
 
-/// `pveceph status`: what `ceph -s` prints, within fifteen seconds.
+/// `pveceph status`: prints the output of `ceph -s`, with a timeout of fifteen seconds.
 pub fn print_status(host: &Host) -> Result<(), ApiError> {
     init::check_initialised(host)?;
-    let ended = host.run(&["timeout", "15", "ceph", "-s"]);
-    print!("{}", ended.stdout);
-    eprint!("{}", ended.stderr);
-    match ended.status {
+    let output = host.run(&["timeout", "15", "ceph", "-s"]);
+    print!("{}", output.stdout);
+    eprint!("{}", output.stderr);
+    match output.status {
         0 => Ok(()),
         124 => Err(ApiError::errno("command 'ceph -s' failed: got timeout\n", 4)),
         status => Err(ApiError::errno(
@@ -22,35 +23,35 @@ pub fn print_status(host: &Host) -> Result<(), ApiError> {
     }
 }
 
-/// `pveceph start` and `stop`: all daemons of this node, of one kind, or one.
-pub fn switch(host: &Host, verb: &str, service: Option<&str>) -> Result<(), ApiError> {
+/// `pveceph start` and `stop`: acts on all of this node's daemons, on those of one kind, or on a single daemon.
+pub fn start_or_stop(host: &Host, verb: &str, service: Option<&str>) -> Result<(), ApiError> {
     init::check_initialised(host)?;
     let unit = match service.unwrap_or("ceph").split_once('.') {
         Some((kind, id)) => format!("ceph-{kind}@{id}.service"),
         None if service.is_none_or(|name| name == "ceph") => "ceph.target".to_owned(),
         None => format!("ceph-{}.target", service.unwrap_or_default()),
     };
-    let ended = host.run(&["systemctl", verb, &unit]);
-    match ended.succeeded() {
+    let output = host.run(&["systemctl", verb, &unit]);
+    match output.succeeded() {
         true => Ok(()),
         false => {
-            Err(ApiError::die(format!("{}\ncommand 'systemctl {verb} {unit}' failed\n", ended.stderr.trim())))
+            Err(ApiError::die(format!("{}\ncommand 'systemctl {verb} {unit}' failed\n", output.stderr.trim())))
         }
     }
 }
 
-fn answers<const N: usize>(host: &Host, commands: [Value; N]) -> Result<[Value; N], ApiError> {
-    let answers = monitors::send_all(host, &commands).map_err(|silence| {
-        eprint!("{}", silence.noise);
-        silence.error()
+fn query_all<const N: usize>(host: &Host, commands: [Value; N]) -> Result<[Value; N], ApiError> {
+    let responses = rados::send_all(host, &commands).map_err(|error| {
+        eprint!("{}", error.stderr);
+        error.to_api_error()
     })?;
-    let answers: Vec<Value> = answers.iter().map(monitors::Answer::json).collect();
-    answers.try_into().map_err(|_| ApiError::die("got no answer\n"))
+    let responses: Vec<Value> = responses.iter().map(rados::Response::json).collect();
+    responses.try_into().map_err(|_| ApiError::die("no response from the Ceph monitors\n"))
 }
 
-/// `GET /cluster/ceph/status`: the status with health, monitors and managers in full.
-pub fn cluster(host: &Host) -> Answer {
-    let [mut status, health, mons, managers] = answers(
+/// `GET /cluster/ceph/status`: the status with full details of health, monitors and managers.
+pub fn cluster(host: &Host) -> ApiResult {
+    let [mut status, health, mons, managers] = query_all(
         host,
         [
             json!({"prefix": "status"}),
@@ -65,9 +66,9 @@ pub fn cluster(host: &Host) -> Answer {
     Ok(status.into())
 }
 
-/// `GET /cluster/ceph/metadata`: what each daemon says of itself, by its name and node.
-pub fn metadata(host: &Host) -> Answer {
-    let [mons, managers, servers, osds] = answers(
+/// `GET /cluster/ceph/metadata`: the metadata that each daemon reports, keyed by its name and node.
+pub fn metadata(host: &Host) -> ApiResult {
+    let [mons, managers, servers, osds] = query_all(
         host,
         ["mon metadata", "mgr metadata", "mds metadata", "osd metadata"]
             .map(|prefix| json!({"prefix": prefix})),
@@ -105,8 +106,8 @@ fn by_name(daemons: &Value) -> Map<String, Value> {
 }
 
 /// `GET /nodes/X/ceph/rules`.
-pub fn rules(host: &Host) -> Answer {
-    let rules = monitors::json_of(host, "osd crush rule ls")?;
+pub fn rules(host: &Host) -> ApiResult {
+    let rules = rados::query(host, "osd crush rule ls")?;
     let rules = rules.as_array().cloned().unwrap_or_default();
     Ok(Value::from(rules.into_iter().map(|name| json!({"name": name})).collect::<Vec<_>>()).into())
 }

@@ -1,13 +1,13 @@
-//! Entries of /etc/pve/storage.cfg. Each that leads to Ceph has a key of its own in /etc/pve/priv/ceph.
+//! The entries of /etc/pve/storage.cfg. Each Ceph-backed storage has its own key in /etc/pve/priv/ceph.
 
 use super::init::ADMIN_KEYRING;
 use crate::api::{ApiError, Params, with_cluster_lock};
 use crate::host::Host;
 
 const PATH: &str = "/etc/pve/storage.cfg";
-const KEYS: &str = "/etc/pve/priv/ceph";
+const KEY_DIRECTORY: &str = "/etc/pve/priv/ceph";
 
-/// Sections of the file: the head line and the lines below.
+/// Splits the file into sections, each consisting of a header line and the indented lines below it.
 fn sections(text: &str) -> Vec<Vec<&str>> {
     let mut sections: Vec<Vec<&str>> = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -20,10 +20,10 @@ fn sections(text: &str) -> Vec<Vec<&str>> {
 }
 
 fn name_of<'a>(section: &[&'a str]) -> &'a str {
-    section.first().and_then(|head| head.split_once(": ")).map_or("", |(_, name)| name.trim())
+    section.first().and_then(|header| header.split_once(": ")).map_or("", |(_, name)| name.trim())
 }
 
-/// An entry.
+/// One entry of storage.cfg.
 pub struct Storage {
     pub kind: String,
     pub name: String,
@@ -38,14 +38,14 @@ impl Storage {
 
     pub fn setting(&self, key: &str) -> Option<&str> {
         self.settings.iter().find_map(|line| match line.strip_prefix(key)? {
-            // As `disable` stands there.
+            // A key without a value, such as `disable`, is a flag that is set.
             "" => Some("1"),
             rest => rest.strip_prefix(' '),
         })
     }
 }
 
-/// All entries, by name.
+/// Returns all entries, sorted by name.
 pub fn storages(host: &Host) -> Vec<Storage> {
     let text = host.read_text(PATH).unwrap_or_default();
     let storage = |section: Vec<&str>| Storage {
@@ -58,8 +58,8 @@ pub fn storages(host: &Host) -> Vec<Storage> {
     all
 }
 
-/// Refuses a name that a storage has.
-pub fn check_free(host: &Host, name: &str) -> Result<(), ApiError> {
+/// Fails if a storage with this name already exists.
+pub fn check_name_unused(host: &Host, name: &str) -> Result<(), ApiError> {
     let text = host.read_text(PATH).unwrap_or_default();
     match sections(&text).iter().any(|section| name_of(section) == name) {
         true => Err(ApiError::die(format!("storage ID '{name}' already defined\n"))),
@@ -67,24 +67,24 @@ pub fn check_free(host: &Host, name: &str) -> Result<(), ApiError> {
     }
 }
 
-/// Adds an entry; `head` is its first line, as in `rbd: name`.
-pub fn add(host: &Host, head: &str, settings: &[&str]) -> Result<(), ApiError> {
-    let name = name_of(&[head]);
+/// Adds an entry. `header` is its first line, such as `rbd: name`.
+pub fn add(host: &Host, header: &str, settings: &[&str]) -> Result<(), ApiError> {
+    let name = name_of(&[header]);
     with_cluster_lock(host, "file-storage_cfg", || {
-        check_free(host, name)?;
+        check_name_unused(host, name)?;
         let text = host.read_text(PATH).unwrap_or_default();
-        let below: String = settings.iter().map(|setting| format!("\t{setting}\n")).collect();
-        host.write(PATH, format!("{}\n\n{head}\n{below}\n", text.trim_end()).as_bytes(), 0o640)?;
-        if head.starts_with("dir") {
+        let body: String = settings.iter().map(|setting| format!("\t{setting}\n")).collect();
+        host.write(PATH, format!("{}\n\n{header}\n{body}\n", text.trim_end()).as_bytes(), 0o640)?;
+        if header.starts_with("dir") {
             return Ok(());
         }
-        host.create_dir(KEYS, 0o700)?;
-        let (file, key) = if head.starts_with("cephfs") {
+        host.create_dir(KEY_DIRECTORY, 0o700)?;
+        let (file, key) = if header.starts_with("cephfs") {
             let keyring = host.read_text(ADMIN_KEYRING)?;
             let key = keyring.lines().find_map(|line| line.trim().strip_prefix("key = ")).unwrap_or_default();
-            (format!("{KEYS}/{name}.secret"), format!("{key}\n").into_bytes())
+            (format!("{KEY_DIRECTORY}/{name}.secret"), format!("{key}\n").into_bytes())
         } else {
-            (format!("{KEYS}/{name}.keyring"), host.read(ADMIN_KEYRING)?)
+            (format!("{KEY_DIRECTORY}/{name}.keyring"), host.read(ADMIN_KEYRING)?)
         };
         Ok(host.write(&file, &key, 0o600)?)
     })
@@ -95,14 +95,14 @@ pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
     with_cluster_lock(host, "file-storage_cfg", || {
         let text = host.read_text(PATH).unwrap_or_default();
         host.write(PATH, without(&text, name).as_bytes(), 0o640)?;
-        for ending in ["keyring", "secret"] {
-            host.remove(&format!("{KEYS}/{name}.{ending}"))?;
+        for extension in ["keyring", "secret"] {
+            host.remove(&format!("{KEY_DIRECTORY}/{name}.{extension}"))?;
         }
         Ok(())
     })
 }
 
-/// Gives an entry these settings in place of its own.
+/// Replaces all settings of an entry.
 pub fn set(host: &Host, name: &str, settings: &[String]) -> Result<(), ApiError> {
     with_cluster_lock(host, "file-storage_cfg", || {
         let text = host.read_text(PATH).unwrap_or_default();
@@ -121,12 +121,12 @@ fn without(text: &str, name: &str) -> String {
     kept.map(|section| format!("{}\n\n", section.join("\n"))).collect()
 }
 
-/// Storages on a pool.
+/// Returns the names of the storages that use a pool.
 pub fn of_pool(host: &Host, pool: &str) -> Vec<String> {
     let text = host.read_text(PATH).unwrap_or_default();
-    let wanted = format!("pool {pool}");
-    let on_it = |section: &&Vec<&str>| section.iter().any(|line| line.trim() == wanted);
-    sections(&text).iter().filter(on_it).map(|section| name_of(section).to_owned()).collect()
+    let pool_line = format!("pool {pool}");
+    let uses_pool = |section: &&Vec<&str>| section.iter().any(|line| line.trim() == pool_line);
+    sections(&text).iter().filter(uses_pool).map(|section| name_of(section).to_owned()).collect()
 }
 
 #[cfg(test)]
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_goes_with_all_its_lines() {
+    fn removing_an_entry_removes_all_its_lines() {
         let text = "dir: local\n\tpath /var/lib/vz\n\nrbd: one\n\tpool one\n\nrbd: two\n\tpool two\n\n";
         assert_eq!(without(text, "one"), "dir: local\n\tpath /var/lib/vz\n\nrbd: two\n\tpool two\n\n");
         assert_eq!(without(text, "three"), text);

@@ -1,32 +1,34 @@
-//! OSDs on logical volumes, as Proxmox VE makes them. Needs a kernel with device-mapper, which a lab in containers may not have.
+//! OSDs on logical volumes, as Proxmox VE creates them. This requires a kernel with device-mapper, which a
+//! container-based lab may not have.
 
 use serde_json::Value;
 
 use super::daemon;
 use super::init::new_uuid;
-use crate::api::schema::truth;
+use crate::api::schema::parse_boolean;
 use crate::api::{ApiError, Params};
 use crate::host::Host;
 use crate::tasks::Task;
 
-/// What an OSD has on a disk.
+/// A component of an OSD on a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// As its link in the daemon's directory: `block`, `block.db` or `block.wal`.
+    /// The name of its link in the OSD's directory: `block`, `block.db` or `block.wal`.
     pub kind: &'static str,
-    /// The daemon's number.
+    /// The OSD's ID.
     pub id: String,
     pub is_encrypted: bool,
 }
 
-/// Whether this node's kernel can have them. `/dev/mapper/control` says nothing: LVM's programs make it where there is none.
-pub fn are_possible(host: &Host) -> bool {
+/// Returns whether this node's kernel supports logical volumes. `/dev/mapper/control` is no evidence, because the LVM
+/// tools create it if it is missing.
+pub fn are_supported(host: &Host) -> bool {
     host.read_text("/proc/misc").is_ok_and(|drivers| drivers.contains("device-mapper"))
 }
 
-/// Volumes of OSDs, each with the disk that it is on.
+/// Lists the OSD volumes, each with the disk that holds it.
 pub fn all(host: &Host) -> Vec<(String, Part)> {
-    if !are_possible(host) {
+    if !are_supported(host) {
         return Vec::new();
     }
     let columns = ["-o", "devices,lv_name,lv_tags", "--noheadings", "--readonly", "--separator", ";"];
@@ -34,7 +36,8 @@ pub fn all(host: &Host) -> Vec<(String, Part)> {
     host.run(&command).stdout.lines().filter_map(parse).collect()
 }
 
-/// `/dev/vdb(0);osd-block-0b27…;ceph.encrypted=1,ceph.osd_id=0,ceph.type=block`
+/// Parses a line of `lvs` output, such as
+/// `/dev/vdb(0);osd-block-0b27…;ceph.encrypted=1,ceph.osd_id=0,ceph.type=block`.
 fn parse(line: &str) -> Option<(String, Part)> {
     let mut fields = line.trim().split(';');
     let (device, name, tags) = (fields.next()?, fields.next()?, fields.next().unwrap_or_default());
@@ -52,7 +55,7 @@ fn parse(line: &str) -> Option<(String, Part)> {
     Some((device.split('(').next()?.to_owned(), part))
 }
 
-/// Makes OSDs of a disk: one with what else it needs, or several that share the disk.
+/// Creates OSDs on a disk: either a single OSD with any DB and WAL volumes, or several OSDs that share the disk.
 pub fn create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let (device, count) = (params["dev"].as_str(), params.get("osds-per-device"));
     let verb = if count.is_some() { "batch" } else { "create" };
@@ -62,29 +65,29 @@ pub fn create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError>
         add(&["--crush-device-class", class]);
     }
     task.line(&format!("create OSD on {device} (bluestore)"));
-    for (what, share) in [("db", 10), ("wal", 100)] {
-        let Some(path) = params.get(&format!("{what}_dev")) else { continue };
-        task.line(&format!("creating block.{what} on '{path}'"));
-        let size = match params.get(&format!("{what}_dev_size")).and_then(|text| text.parse::<f64>().ok()) {
+    for (role, divisor) in [("db", 10), ("wal", 100)] {
+        let Some(path) = params.get(&format!("{role}_dev")) else { continue };
+        task.line(&format!("creating block.{role} on '{path}'"));
+        let size = match params.get(&format!("{role}_dev_size")).and_then(|text| text.parse::<f64>().ok()) {
             Some(gib) => format!("{}k", (gib * f64::from(1 << 20)).floor()),
-            None => format!("{}k", (size_of(host, device) / share) >> 10),
+            None => format!("{}k", (size_of(host, device) / divisor) >> 10),
         };
-        let volume = volume(host, task, path, what, &size)?;
-        task.line(&format!("using '{volume}' for block.{what}"));
-        add(&[&format!("--block.{what}"), &volume]);
+        let volume = create_volume(host, task, path, role, &size)?;
+        task.line(&format!("using '{volume}' for block.{role}"));
+        add(&[&format!("--block.{role}"), &volume]);
     }
     if count.is_none() {
         add(&["--data", device]);
     }
-    if params.get("encrypted").and_then(|text| truth(text)) == Some(true) {
+    if params.get("encrypted").and_then(|text| parse_boolean(text)) == Some(true) {
         add(&["--dmcrypt"]);
     }
     if let Some(count) = count {
         add(&["--osds-per-device", count, "--yes", "--no-auto", "--", device]);
     }
     daemon::wipe(host, task, device)?;
-    daemon::show(host, task, &command.iter().map(String::as_str).collect::<Vec<_>>())?;
-    daemon::try_to_show(host, task, &["udevadm", "trigger", device]);
+    daemon::run_logged(host, task, &command.iter().map(String::as_str).collect::<Vec<_>>())?;
+    daemon::run_or_warn(host, task, &["udevadm", "trigger", device]);
     Ok(())
 }
 
@@ -92,39 +95,40 @@ fn size_of(host: &Host, device: &str) -> u64 {
     host.run(&["blockdev", "--getsize64", device]).stdout.trim().parse().unwrap_or(0)
 }
 
-/// A volume for a database or a log; the group of volumes is made with the first of a disk.
-fn volume(host: &Host, task: &Task, device: &str, what: &str, size: &str) -> Result<String, ApiError> {
+/// Creates a DB or WAL volume. The volume group is created along with the first volume on a disk.
+fn create_volume(host: &Host, task: &Task, device: &str, role: &str, size: &str) -> Result<String, ApiError> {
     let groups = host.run(&["pvs", "--noheadings", "-o", "vg_name", device]).stdout;
     let group = match groups.trim() {
         "" => {
             let group = format!("ceph-{}", new_uuid(host));
-            daemon::show(host, task, &["pvcreate", "--metadatasize", "250k", "-y", "-ff", device])?;
-            daemon::show(host, task, &["vgcreate", &group, device])?;
+            daemon::run_logged(host, task, &["pvcreate", "--metadatasize", "250k", "-y", "-ff", device])?;
+            daemon::run_logged(host, task, &["vgcreate", &group, device])?;
             group
         }
         group if group.starts_with("ceph-") => group.to_owned(),
         _ => return Err(ApiError::die(format!("no ceph vg found on '{device}'\n"))),
     };
-    let name = format!("osd-{what}-{}", new_uuid(host));
+    let name = format!("osd-{role}-{}", new_uuid(host));
     let command = ["lvcreate", "-aly", "-Wy", "--yes", "--size", size, "--name", &name];
     let command: Vec<&str> = command.into_iter().chain(["--setautoactivation", "y", &group]).collect();
-    daemon::show(host, task, &command)?;
+    daemon::run_logged(host, task, &command)?;
     Ok(format!("{group}/{name}"))
 }
 
-/// Takes an OSD's volumes away; where they are to be wiped, also what the disks had for them alone.
-pub fn destroy(host: &Host, task: &Task, id: &str, is_wiped: bool) {
+/// Removes an OSD's volumes. With `should_wipe`, also removes the LVM structures that existed on the disks only for
+/// those volumes.
+pub fn destroy(host: &Host, task: &Task, id: &str, should_wipe: bool) {
     let listed = host.run(&["ceph-volume", "lvm", "list", "--format", "json"]).stdout;
     let listed: Value = serde_json::from_str(&listed).unwrap_or_default();
     let parts = listed[id].as_array().cloned().unwrap_or_default();
     let zap = ["ceph-volume", "lvm", "zap", "--osd-id", id];
-    let zap: Vec<&str> = zap.into_iter().chain(is_wiped.then_some("--destroy")).collect();
-    daemon::try_to_show(host, task, &zap);
+    let zap: Vec<&str> = zap.into_iter().chain(should_wipe.then_some("--destroy")).collect();
+    daemon::run_or_warn(host, task, &zap);
     let devices = parts.iter().flat_map(|part| part["devices"].as_array().cloned().unwrap_or_default());
-    for device in devices.filter(|_| is_wiped) {
+    for device in devices.filter(|_| should_wipe) {
         let device = device.as_str().unwrap_or_default();
-        daemon::try_to_show(host, task, &["/sbin/pvremove", device]);
-        daemon::try_to_show(host, task, &["udevadm", "trigger", device]);
+        daemon::run_or_warn(host, task, &["/sbin/pvremove", device]);
+        daemon::run_or_warn(host, task, &["udevadm", "trigger", device]);
     }
 }
 
@@ -133,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_names_its_disk_and_its_osd() {
+    fn an_lvs_line_yields_the_disk_and_the_osd() {
         let line = "  /dev/vdb(0);osd-block-0b27;ceph.block_device=/dev/x,ceph.encrypted=1,ceph.osd_id=12,ceph.type=block";
         let (device, part) = parse(line).unwrap();
         assert_eq!((device.as_str(), part.kind, part.id.as_str()), ("/dev/vdb", "block", "12"));

@@ -1,12 +1,12 @@
-//! `qm` and `pct`: list, config, status, start, shutdown, stop, suspend, resume, unlock, migrate, and the features of a container.
-//! Also `lxc-stop`.
+//! `qm` and `pct`: list, config, status, start, shutdown, stop, suspend, resume, unlock, migrate, and setting a
+//! container's features. Also `lxc-stop`.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use super::output::{print, print_error};
-use super::{Status, pmxcfs_refusal};
+use super::{Status, pmxcfs_failure};
 use crate::api::{ApiError, Params, resources};
 use crate::delays::Step;
 use crate::guests::{self, Guest};
@@ -15,62 +15,62 @@ use crate::migration::{self, Options};
 
 pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
     host.delays.take(Step::ToolStart);
-    if let Some(exit) = pmxcfs_refusal(host) {
+    if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }
     let is_container = program == "pct";
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    let done = match words.as_slice() {
+    let arguments: Vec<&str> = args.iter().map(String::as_str).collect();
+    let result = match arguments.as_slice() {
         ["list", options @ ..] => return list(host, is_container, options == ["--full"]),
         [verb, id, rest @ ..] => {
-            guests::find(host, is_container, id).and_then(|guest| act(host, &guest, verb, rest))
+            guests::find(host, is_container, id).and_then(|guest| run_subcommand(host, &guest, verb, rest))
         }
         _ => Err(ApiError::status(400, "not enough arguments\n")),
     };
-    match done {
+    match result {
         Ok(text) => {
             print(&text);
             0
         }
-        Err(error) => print_error(&error, &format!("{program} {} <vmid> [OPTIONS]", words[0])),
+        Err(error) => print_error(&error, &format!("{program} {} <vmid> [OPTIONS]", arguments[0])),
     }
 }
 
-/// `lxc-stop -n ID`, which knows nothing of Proxmox VE's locks. It exits with 2 if the container does not run (lxc-stop(1)).
+/// `lxc-stop -n ID`, which ignores Proxmox VE's locks. It exits with 2 if the container is not running (lxc-stop(1)).
 pub fn lxc_stop(host: &Host, args: &[String]) -> Status {
-    let id = args.iter().skip_while(|word| *word != "-n").nth(1).and_then(|id| id.parse().ok());
+    let id = args.iter().skip_while(|argument| *argument != "-n").nth(1).and_then(|id| id.parse().ok());
     let Some(id) = id.filter(|id| guests::is_running(host, *id)) else { return 2 };
     host.delays.take(Step::GuestShutdown);
     guests::stop(host, id);
     0
 }
 
-/// Returns what is printed.
-fn act(host: &Host, guest: &Guest, verb: &str, words: &[&str]) -> Result<String, ApiError> {
-    // An option is true unless a 0 follows it.
+/// Runs a subcommand on a guest and returns the text to print.
+fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) -> Result<String, ApiError> {
+    // An option is true unless it is followed by 0.
     let has = |option: &str| {
-        let at = words
+        let index = arguments
             .iter()
-            .position(|word| [option, &format!("{option}=1")].contains(&word.trim_start_matches('-')));
-        at.is_some_and(|at| words.get(at + 1) != Some(&"0"))
+            .position(|argument| [option, &format!("{option}=1")].contains(&argument.trim_start_matches('-')));
+        index.is_some_and(|index| arguments.get(index + 1) != Some(&"0"))
     };
-    match (verb, words) {
+    match (verb, arguments) {
         ("status", _) if has("verbose") => Ok(verbose_status(host, guest)),
         ("status", _) => Ok(format!("status: {}\n", guests::qemu_state(host, guest.id))),
         ("config", _) => {
-            let own = guest
+            let current_lines = guest
                 .config
                 .lines()
                 .take_while(|line| !line.starts_with('['))
                 .filter(|line| !line.is_empty());
-            let shown = |line: &str| {
+            let format_line = |line: &str| {
                 line.strip_prefix('#')
                     .map_or_else(|| format!("{line}\n"), |text| format!("description: {text}\n"))
             };
-            Ok(std::collections::BTreeSet::from_iter(own.map(shown)).into_iter().collect())
+            Ok(std::collections::BTreeSet::from_iter(current_lines.map(format_line)).into_iter().collect())
         }
         ("migrate", _) => {
-            let target = words.iter().find(|word| !word.starts_with('-')).copied().unwrap_or_default();
+            let target = arguments.iter().find(|argument| !argument.starts_with('-')).copied().unwrap_or_default();
             migration::check(host, guest, target, has("online") || guest.is_container && has("restart"))?;
             migration::order(
                 host,
@@ -85,10 +85,10 @@ fn act(host: &Host, guest: &Guest, verb: &str, words: &[&str]) -> Result<String,
         ("set", [_, features]) => set_features(host, guest, features).map(|()| String::new()),
         ("set", _) => Err(ApiError::die("no options specified\n")),
         _ => {
-            let after = words
+            let after = arguments
                 .iter()
-                .flat_map(|word| word.split('='))
-                .skip_while(|word| word.trim_start_matches('-') != "timeout");
+                .flat_map(|argument| argument.split('='))
+                .skip_while(|argument| argument.trim_start_matches('-') != "timeout");
             let mut params: Params =
                 after.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
             params.extend(has("skiplock").then(|| ("skiplock".to_owned(), "1".to_owned())));
@@ -113,7 +113,7 @@ fn verbose_status(host: &Host, guest: &Guest) -> String {
     indented(&state, "")
 }
 
-/// PVE/CLI/qm.pm, `status`, which leaves the load out.
+/// Formats the status as `status` in PVE/CLI/qm.pm does, which omits the CPU load.
 fn indented(object: &Value, tabs: &str) -> String {
     let sorted: BTreeMap<_, _> =
         object.as_object().into_iter().flatten().filter(|(key, _)| *key != "cpu").collect();
@@ -125,14 +125,14 @@ fn indented(object: &Value, tabs: &str) -> String {
     sorted.into_iter().map(line).collect()
 }
 
-/// QEMU is asked for its own state only for a full list.
+/// Lists the guests. Only a full listing queries QEMU for its own state.
 fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
     let all = guests::of_node(host, is_container);
     if all.is_empty() {
         return 0;
     }
     if is_container && all.iter().any(|guest| guests::is_starting(host, guest.id)) {
-        // PVE/LXC/Command.pm: one container that does not answer has it fail for all.
+        // A single unresponsive container makes the whole listing fail (PVE/LXC/Command.pm).
         eprintln!("short read on command socket (16 != 0)");
         return 255;
     }
@@ -164,10 +164,10 @@ fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
     0
 }
 
-/// At once: on PVE, a container that runs has them pending until its next start.
+/// Sets a container's features immediately. On PVE, they stay pending for a running container until its next start.
 fn set_features(host: &Host, guest: &Guest, features: &str) -> Result<(), ApiError> {
-    let former = guest.value("features").map(|former| format!("features: {former}\n")).unwrap_or_default();
-    let config = format!("features: {features}\n{}", guest.config.replacen(&former, "", 1));
+    let previous = guest.value("features").map(|previous| format!("features: {previous}\n")).unwrap_or_default();
+    let config = format!("features: {features}\n{}", guest.config.replacen(&previous, "", 1));
     let path = host.node_file(&format!("lxc/{}.conf", guest.id));
     Ok(host.write(&path, config.as_bytes(), 0o640)?)
 }

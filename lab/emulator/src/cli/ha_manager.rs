@@ -1,10 +1,10 @@
-//! `ha-manager`: the API below `/cluster/ha` at a shell, and commands for the manager.
+//! `ha-manager`: the command line for the API under `/cluster/ha`, and for commands to the HA manager.
 
 use serde_json::Value;
 
 use super::options::{self, Command};
 use super::output::{self, Column, print, print_error};
-use super::{Status, pmxcfs_refusal};
+use super::{Status, pmxcfs_failure};
 use crate::api::high_availability::{CHANGE, RESOURCE, RULE};
 use crate::api::schema::{Kind, Param, optional, required};
 use crate::api::{self, ApiError, Caller, Params};
@@ -33,102 +33,102 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     if let ["help", rest @ ..] = words.as_slice() {
         return help(rest);
     }
-    if let Some(exit) = pmxcfs_refusal(host) {
+    if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }
-    match act(host, &words) {
+    match run_subcommand(host, &words) {
         Ok(text) => {
             print(&text);
             0
         }
-        Err(Refusal::Usage(text)) => {
+        Err(CommandError::Usage(text)) => {
             eprint!("{text}");
             255
         }
-        Err(Refusal::Api(error)) => print_error(&error, ""),
+        Err(CommandError::Api(error)) => print_error(&error, ""),
     }
 }
 
-/// Why a command did nothing.
-enum Refusal {
-    /// It can't be read.
+/// The reason why a command was rejected.
+enum CommandError {
+    /// The command line is invalid.
     Usage(String),
-    /// The API said no.
+    /// The API returned an error.
     Api(ApiError),
 }
 
-impl From<ApiError> for Refusal {
-    fn from(error: ApiError) -> Refusal {
-        Refusal::Api(error)
+impl From<ApiError> for CommandError {
+    fn from(error: ApiError) -> CommandError {
+        CommandError::Api(error)
     }
 }
 
-/// Does it; returns what is printed.
-fn act(host: &Host, words: &[&str]) -> Result<String, Refusal> {
-    let read = |rest: &[&str], positional: &'static [&'static str], schema: Vec<Param>| {
+/// Runs a subcommand and returns the text to print.
+fn run_subcommand(host: &Host, words: &[&str]) -> Result<String, CommandError> {
+    let parse = |rest: &[&str], positional: &'static [&'static str], schema: Vec<Param>| {
         let args: Vec<String> = rest.iter().map(|word| (*word).to_owned()).collect();
         let schema: &'static [Param] = schema.leak();
         let command = Command { positional, schema, usage: "ha-manager <COMMAND> [ARGS] [OPTIONS]" };
-        options::parse(&command, &args).map_err(Refusal::Usage)
+        options::parse(&command, &args).map_err(CommandError::Usage)
     };
     let call = |method: &str, path: String, params: Params| {
         let path = format!("/cluster/ha/{path}");
         api::call(&api::Request { host, method, path: &path, params, caller: Caller::shell() })
     };
-    let order = |line: String| ha::command(host, &line);
+    let send_command = |line: String| ha::command(host, &line);
     match words {
         ["status", rest @ ..] => {
-            let verbose = read(rest, &[], vec![optional("verbose", Kind::Boolean)])?.contains_key("verbose");
-            let whole = match verbose {
+            let verbose = parse(rest, &[], vec![optional("verbose", Kind::Boolean)])?.contains_key("verbose");
+            let full_state = match verbose {
                 true => {
                     format!("full cluster state:\n{}\n", output::json_pretty(&ha::status::whole(host), 0))
                 }
                 false => String::new(),
             };
-            return Ok(ha::status::text(host) + &whole);
+            return Ok(ha::status::text(host) + &full_state);
         }
         ["config", rest @ ..] => {
-            let params = read(rest, &[], vec![optional("type", Kind::Text)])?;
+            let params = parse(rest, &[], vec![optional("type", Kind::Text)])?;
             return Ok(config(&call("GET", "resources".into(), params)?.data));
         }
-        ["add", rest @ ..] => call("POST", "resources".into(), read(rest, &["sid"], RESOURCE.to_vec())?)?,
+        ["add", rest @ ..] => call("POST", "resources".into(), parse(rest, &["sid"], RESOURCE.to_vec())?)?,
         ["set", rest @ ..] => {
-            let mut params = read(rest, &["sid"], [&RESOURCE[..], &CHANGE[..]].concat())?;
+            let mut params = parse(rest, &["sid"], [&RESOURCE[..], &CHANGE[..]].concat())?;
             let sid = params.remove("sid").unwrap_or_default();
             call("PUT", format!("resources/{sid}"), params)?
         }
         ["remove", rest @ ..] => {
-            let mut params = read(rest, &["sid"], SID.to_vec())?;
+            let mut params = parse(rest, &["sid"], SID.to_vec())?;
             let sid = params.remove("sid").unwrap_or_default();
             call("DELETE", format!("resources/{sid}"), params)?
         }
         ["groupconfig", ..] => call("GET", "groups".into(), Params::new())?,
-        ["groupadd", rest @ ..] => call("POST", "groups".into(), read(rest, &["group"], GROUP.to_vec())?)?,
+        ["groupadd", rest @ ..] => call("POST", "groups".into(), parse(rest, &["group"], GROUP.to_vec())?)?,
         ["rules", "add", rest @ ..] => {
-            call("POST", "rules".into(), read(rest, &["type", "rule"], RULE.to_vec())?)?
+            call("POST", "rules".into(), parse(rest, &["type", "rule"], RULE.to_vec())?)?
         }
         ["rules", "set", rest @ ..] => {
-            let mut params = read(rest, &["type", "rule"], [&RULE[..], &CHANGE[..1]].concat())?;
+            let mut params = parse(rest, &["type", "rule"], [&RULE[..], &CHANGE[..1]].concat())?;
             let name = params.remove("rule").unwrap_or_default();
             call("PUT", format!("rules/{name}"), params)?
         }
         ["rules", "remove", rest @ ..] => {
-            let name = read(rest, &["rule"], NAME.to_vec())?["rule"].clone();
+            let name = parse(rest, &["rule"], NAME.to_vec())?["rule"].clone();
             call("DELETE", format!("rules/{name}"), Params::new())?
         }
         ["rules", verb @ ("list" | "config"), rest @ ..] => {
-            let mut params = read(rest, &[], LIST.to_vec())?;
+            let mut params = parse(rest, &[], LIST.to_vec())?;
             params.remove("output-format");
             return Ok(rules(&call("GET", "rules".into(), params)?.data, *verb == "config"));
         }
         ["crm-command", "node-maintenance", verb @ ("enable" | "disable"), node] => {
             let members = corosync::cluster_state(host).map(|state| state.members).unwrap_or_default();
             if !members.iter().any(|member| member.name == *node) {
-                let fault =
+                let message =
                     format!("400 Parameter verification failed.\nnode: no such cluster node '{node}'\n");
-                return Err(Refusal::Usage(fault));
+                return Err(CommandError::Usage(message));
             }
-            order(format!("{verb}-node-maintenance {node}"))?;
+            send_command(format!("{verb}-node-maintenance {node}"))?;
             return Ok(String::new());
         }
         ["crm-command", "disarm-ha", mode] => {
@@ -138,18 +138,18 @@ fn act(host: &Host, words: &[&str]) -> Result<String, Refusal> {
         ["crm-command", "arm-ha"] => call("POST", "status/arm-ha".into(), Params::new())?,
         ["crm-command", verb @ ("migrate" | "relocate"), rest @ ..]
         | [verb @ ("migrate" | "relocate"), rest @ ..] => {
-            let params = read(rest, &["sid", "node"], TARGET.to_vec())?;
-            order(format!("{verb} {} {}", params["sid"], params["node"]))?;
+            let params = parse(rest, &["sid", "node"], TARGET.to_vec())?;
+            send_command(format!("{verb} {} {}", params["sid"], params["node"]))?;
             return Ok(String::new());
         }
         _ => {
-            return Err(Refusal::Usage(format!("ERROR: unknown command 'ha-manager {}'\n", words.join(" "))));
+            return Err(CommandError::Usage(format!("ERROR: unknown command 'ha-manager {}'\n", words.join(" "))));
         }
     };
     Ok(String::new())
 }
 
-/// Resources as `ha-manager config` lists them.
+/// Formats resources as `ha-manager config` lists them.
 fn config(resources: &Value) -> String {
     let mut text = String::new();
     for resource in resources.as_array().into_iter().flatten() {
@@ -159,48 +159,48 @@ fn config(resources: &Value) -> String {
         for (key, value) in
             settings.into_iter().filter(|(key, _)| !["digest", "sid", "type"].contains(&key.as_str()))
         {
-            text.push_str(&format!("\t{key} {}\n", plain(value)));
+            text.push_str(&format!("\t{key} {}\n", plain_text(value)));
         }
         text.push('\n');
     }
     text
 }
 
-fn plain(value: &Value) -> String {
+fn plain_text(value: &Value) -> String {
     value
         .as_str()
         .map_or_else(|| if value.is_null() { String::new() } else { value.to_string() }, str::to_owned)
 }
 
-fn rules(rules: &Value, is_whole: bool) -> String {
+fn rules(rules: &Value, is_full: bool) -> String {
     let rules = rules.as_array().cloned().unwrap_or_default();
     if rules.is_empty() {
         return String::new();
     }
     let names: &[&str] =
-        if is_whole { &["enabled", "state", "rule", "type", "resources", "comment"] } else { &["rule"] };
+        if is_full { &["enabled", "state", "rule", "type", "resources", "comment"] } else { &["rule"] };
     let columns: Vec<Column> =
-        names.iter().map(|name| Column { name: (*name).to_owned(), is_right: false }).collect();
+        names.iter().map(|name| Column { name: (*name).to_owned(), is_right_aligned: false }).collect();
     let cell = |rule: &Value, name: &str| match name {
         "enabled" => if rule["disable"] == 1 { "0" } else { "1" }.to_owned(),
         "state" => if rule["errors"].is_null() { "in use" } else { "ignored (conflicts)" }.to_owned(),
-        _ => plain(&rule[name]),
+        _ => plain_text(&rule[name]),
     };
     let rows: Vec<Vec<String>> =
         rules.iter().map(|rule| names.iter().map(|name| cell(rule, name)).collect()).collect();
     output::table(&columns, &rows)
 }
 
-/// The help of all commands, or of those that begin with these words.
+/// Prints the help for all commands, or for those that start with `words`.
 fn help(words: &[&str]) -> Status {
-    let wanted = format!("USAGE: ha-manager {}", words.join(" "));
-    let mut is_wanted = false;
+    let heading = format!("USAGE: ha-manager {}", words.join(" "));
+    let mut is_matching = false;
     let mut text = String::new();
     for line in HELP.split_inclusive('\n') {
         if line.starts_with("USAGE: ") {
-            is_wanted = line.starts_with(wanted.trim_end());
+            is_matching = line.starts_with(heading.trim_end());
         }
-        if is_wanted {
+        if is_matching {
             text.push_str(line);
         }
     }

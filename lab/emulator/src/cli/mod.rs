@@ -1,4 +1,5 @@
-//! The programs behind the links: each reads its arguments, calls the API tree and prints as PVE prints.
+//! The commands that the binary provides through its links. Each parses its arguments, calls the API tree and prints
+//! the same output as PVE.
 
 mod guests;
 mod ha_manager;
@@ -19,11 +20,11 @@ use std::process::ExitCode;
 use crate::host::Host;
 use crate::{api, auth, guests as model, ha, http, modelled, pmxcfs, relay};
 
-/// What a command ends with: everything printed already.
+/// A command's exit code. Any output has already been printed.
 pub type Status = u8;
 
-/// What only the node itself calls.
-const OWN: [&str; 8] = [
+/// Programs that only the node itself runs.
+const INTERNAL_PROGRAMS: [&str; 8] = [
     "pmxcfs",
     "pveproxy",
     "pvedaemon",
@@ -37,7 +38,7 @@ const OWN: [&str; 8] = [
 /// Runs the program `name`.
 pub fn run(name: &str, args: &[String]) -> ExitCode {
     let host = Host::real();
-    if !OWN.contains(&name) {
+    if !INTERNAL_PROGRAMS.contains(&name) {
         if let Some(what) = modelled::lacking_of_command(name, args) {
             return ExitCode::from(output::print_error(&modelled::refusal(&host, &what), ""));
         }
@@ -58,7 +59,7 @@ pub fn run(name: &str, args: &[String]) -> ExitCode {
         "qm" | "pct" => ExitCode::from(guests::run(&host, name, args)),
         "lxc-stop" => ExitCode::from(guests::lxc_stop(&host, args)),
         "ha-manager" => ExitCode::from(ha_manager::run(&host, args)),
-        // What systemd runs of both daemons, and of pve-guests at a boot.
+        // systemd runs the next two: the first in place of both HA daemons, the second in place of pve-guests at boot.
         "pve-ha-crm" => ha::daemon::run(&host),
         "start-guests" => {
             model::boot(&host);
@@ -72,7 +73,7 @@ pub fn run(name: &str, args: &[String]) -> ExitCode {
     }
 }
 
-/// The API servers, as systemd calls them.
+/// Runs an API server with the arguments that systemd passes.
 fn service(host: Host, name: &str, args: &[String]) -> ExitCode {
     match (name, args.first().map(String::as_str)) {
         ("pveproxy", Some("start")) => http::server::run_proxy(host),
@@ -85,8 +86,8 @@ fn service(host: Host, name: &str, args: &[String]) -> ExitCode {
     }
 }
 
-/// What `perl -MPVE::AccessControl -e 'print PVE::AccessControl::assemble_ticket("root\@pam")'` prints: the lab's
-/// stand-in for that Perl module calls this.
+/// Prints the output of `perl -MPVE::AccessControl -e 'print PVE::AccessControl::assemble_ticket("root\@pam")'`. The
+/// lab's stand-in for that Perl module calls this.
 fn assemble_ticket(host: &Host, args: &[String]) -> ExitCode {
     match auth::issue_ticket(host, args.first().map_or(api::ROOT_USER, String::as_str)) {
         Ok(ticket) => {
@@ -100,8 +101,9 @@ fn assemble_ticket(host: &Host, args: &[String]) -> ExitCode {
     }
 }
 
-/// PVE's tools talk to pmxcfs first. None when it answers, else the exit code.
-fn pmxcfs_refusal(host: &Host) -> Option<Status> {
+/// Checks that pmxcfs responds, as PVE's tools do first. Returns `None` if it does. Otherwise, prints PVE's error and
+/// returns the exit code.
+fn pmxcfs_failure(host: &Host) -> Option<Status> {
     let (reason, exit) = match host.read("/etc/pve/.version") {
         Ok(_) => return None,
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => ("Unknown error -1", 255),

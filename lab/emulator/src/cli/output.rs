@@ -1,4 +1,4 @@
-//! How results and errors look at a shell: JSON, pretty JSON, text tables.
+//! Formats results and errors for the shell: JSON, pretty JSON and text tables.
 
 use std::io::Write;
 
@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use crate::api::ApiError;
 
-/// Prints to standard output. A reader that went away ends the command, as SIGPIPE ends PVE's.
+/// Prints to standard output. If the reader has closed the pipe, the command exits, just as SIGPIPE terminates PVE's
+/// tools.
 pub fn print(text: &str) {
     let mut out = std::io::stdout();
     if out.write_all(text.as_bytes()).and_then(|()| out.flush()).is_err() {
@@ -14,7 +15,7 @@ pub fn print(text: &str) {
     }
 }
 
-/// Prints an error as PVE's tools do; gives the exit code.
+/// Prints an error as PVE's tools do, and returns the exit code.
 pub fn print_error(error: &ApiError, usage: &str) -> u8 {
     eprint!("{}", error_text(error, usage));
     error.exit
@@ -39,7 +40,7 @@ pub fn error_text(error: &ApiError, usage: &str) -> String {
     text
 }
 
-/// JSON in the canonical order of keys, as `--output-format json` prints it.
+/// Formats JSON with sorted keys, as `--output-format json` does.
 pub fn json(value: &Value) -> String {
     match value {
         Value::Array(list) => {
@@ -55,7 +56,7 @@ pub fn json(value: &Value) -> String {
     }
 }
 
-/// JSON with three spaces a level and ` : `, as `--output-format json-pretty` prints it.
+/// Formats JSON with three spaces per level and ` : ` after each key, as `--output-format json-pretty` does.
 pub fn json_pretty(value: &Value, depth: usize) -> String {
     let inner = "   ".repeat(depth + 1);
     let outer = "   ".repeat(depth);
@@ -79,21 +80,21 @@ pub fn json_pretty(value: &Value, depth: usize) -> String {
     }
 }
 
-/// A cell: text, left-aligned unless `is_right`.
+/// A table column. Its cells are left-aligned unless `is_right_aligned` is set.
 #[derive(Clone)]
 pub struct Column {
     pub name: String,
-    pub is_right: bool,
+    pub is_right_aligned: bool,
 }
 
-/// A table in box-drawing lines, a rule between rows.
+/// Formats a table with box-drawing characters and a horizontal rule between rows.
 pub fn table(columns: &[Column], rows: &[Vec<String>]) -> String {
     let width = |text: &str| text.chars().count();
     let widths: Vec<usize> = columns
         .iter()
         .enumerate()
-        .map(|(at, column)| {
-            rows.iter().map(|row| width(&row[at])).chain([width(&column.name)]).max().unwrap_or(0)
+        .map(|(index, column)| {
+            rows.iter().map(|row| width(&row[index])).chain([width(&column.name)]).max().unwrap_or(0)
         })
         .collect();
     let rule = |left: &str, middle: &str, right: &str, fill: &str| {
@@ -104,9 +105,9 @@ pub fn table(columns: &[Column], rows: &[Vec<String>]) -> String {
         let parts: Vec<_> = cells
             .iter()
             .enumerate()
-            .map(|(at, cell)| {
-                let pad = " ".repeat(widths[at] - width(cell));
-                if columns[at].is_right && !heading {
+            .map(|(index, cell)| {
+                let pad = " ".repeat(widths[index] - width(cell));
+                if columns[index].is_right_aligned && !heading {
                     format!(" {pad}{cell} ")
                 } else {
                     format!(" {cell}{pad} ")
@@ -118,8 +119,8 @@ pub fn table(columns: &[Column], rows: &[Vec<String>]) -> String {
     let mut out = rule("┌", "┬", "┐", "─");
     out.push_str(&line(&columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>(), true));
     out.push_str(&rule("╞", "╪", "╡", "═"));
-    for (at, row) in rows.iter().enumerate() {
-        if at > 0 {
+    for (index, row) in rows.iter().enumerate() {
+        if index > 0 {
             out.push_str(&rule("├", "┼", "┤", "─"));
         }
         out.push_str(&line(row, false));

@@ -1,5 +1,5 @@
-//! The person at the terminal: the password with an asterisk a character, a yes-or-no line. Without a terminal
-//! the password is one line of standard input.
+//! Prompts at the terminal: for a password, echoed as one asterisk per character, and for a yes-or-no answer. Without a
+//! terminal, the password is read as one line from standard input.
 
 use std::io::{self, BufRead, IsTerminal, Read};
 
@@ -8,7 +8,7 @@ use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use crate::api::Terminal;
 use crate::tasks::Task;
 
-/// Reads the password after the question; the error is PVE's sentence.
+/// Shows the prompt and reads a password. On failure, returns PVE's error message.
 pub fn password(task: &Task, question: &str) -> Result<String, String> {
     let stdin = io::stdin();
     if !stdin.is_terminal() {
@@ -18,17 +18,18 @@ pub fn password(task: &Task, question: &str) -> Result<String, String> {
             _ => Err("EOF while reading password".to_owned()),
         };
     }
-    let text = |errno: nix::errno::Errno| errno.to_string();
-    let before = tcgetattr(&stdin).map_err(text)?;
-    let mut raw = before.clone();
+    let to_message = |errno: nix::errno::Errno| errno.to_string();
+    let original = tcgetattr(&stdin).map_err(to_message)?;
+    let mut raw = original.clone();
     raw.local_flags.remove(LocalFlags::ECHO | LocalFlags::ICANON | LocalFlags::ISIG);
-    // First the terminal, then the question: an answer that is typed as soon as it shows must not be lost or echoed.
-    tcsetattr(&stdin, SetArg::TCSAFLUSH, &raw).map_err(text)?;
+    // Configure the terminal before showing the prompt, so that input typed as soon as the prompt appears is neither
+    // lost nor echoed.
+    tcsetattr(&stdin, SetArg::TCSAFLUSH, &raw).map_err(to_message)?;
     task.print(question);
     let read = read_masked(task);
-    tcsetattr(&stdin, SetArg::TCSADRAIN, &before).map_err(text)?;
+    tcsetattr(&stdin, SetArg::TCSADRAIN, &original).map_err(to_message)?;
     if read.is_ok() {
-        // Genuine: a carriage return of its own, before the terminal adds another.
+        // Real PVE prints its own carriage return, and the terminal then adds another.
         task.print("\r\n");
     }
     read
@@ -54,7 +55,7 @@ fn read_masked(task: &Task) -> Result<String, String> {
     Err("EOF while reading password".to_owned())
 }
 
-/// Standard input as a source of answers.
+/// Reads answers to prompts from standard input.
 pub struct Stdin;
 
 impl Terminal for Stdin {

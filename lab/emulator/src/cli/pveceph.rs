@@ -1,11 +1,11 @@
-//! `pveceph`: Ceph at a shell of Proxmox VE. A command of a monitor, manager, metadata server or object storage daemon
-//! ends with 255 when its task fails; one of a pool or file system ends with 0.
+//! `pveceph`: Proxmox VE's command line for Ceph. Commands for monitors, managers, metadata servers and OSDs exit with
+//! 255 if their task fails. Commands for pools and file systems exit with 0 regardless.
 
 use serde_json::Value;
 
 use super::options::{self, Command};
 use super::output::{self, Column, print_error};
-use super::{Status, pmxcfs_refusal, pvesh};
+use super::{Status, pmxcfs_failure, pvesh};
 use crate::api::schema::{Kind, Param, optional, required};
 use crate::api::{self, Caller, Params};
 use crate::ceph::{self, filesystem, init, mgr, monitor, osd, pool};
@@ -15,20 +15,20 @@ use crate::tasks::{self, Upid};
 
 const FAILED: Status = 255;
 
-/// One word of PVE's table: method, path with the name of the parameter that ends it, and whether its exit status reports
-/// how the task ended.
+/// One subcommand in PVE's command table: its method, its path and the parameter that completes the path, and whether
+/// its exit code reflects the task's result.
 struct Call {
     method: &'static str,
     path: &'static str,
-    /// The parameter that goes into the path, and what it is when it is not given.
-    name: Option<(&'static str, Name)>,
-    is_honest: bool,
+    /// The parameter that is appended to the path, and its default value.
+    name: Option<(&'static str, DefaultName)>,
+    reports_task_failure: bool,
     command: Command,
 }
 
 #[derive(Clone, Copy)]
-enum Name {
-    OwnNode,
+enum DefaultName {
+    LocalNode,
     Fixed(&'static str),
 }
 
@@ -50,8 +50,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "POST",
             path: "mon",
-            name: Some(("monid", Name::OwnNode)),
-            is_honest: true,
+            name: Some(("monid", DefaultName::LocalNode)),
+            reports_task_failure: true,
             command: command(&[], &monitor::CREATE, "pveceph mon create  [OPTIONS]"),
         },
     ),
@@ -62,8 +62,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "POST",
             path: "mgr",
-            name: Some(("id", Name::OwnNode)),
-            is_honest: true,
+            name: Some(("id", DefaultName::LocalNode)),
+            reports_task_failure: true,
             command: command(&[], &mgr::CREATE, "pveceph mgr create  [OPTIONS]"),
         },
     ),
@@ -74,8 +74,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "POST",
             path: "mds",
-            name: Some(("name", Name::OwnNode)),
-            is_honest: true,
+            name: Some(("name", DefaultName::LocalNode)),
+            reports_task_failure: true,
             command: command(&[], &filesystem::CREATE_SERVER, "pveceph mds create  [OPTIONS]"),
         },
     ),
@@ -87,7 +87,7 @@ const CALLS: &[(&str, &str, Call)] = &[
             method: "POST",
             path: "osd",
             name: None,
-            is_honest: true,
+            reports_task_failure: true,
             command: command(&["dev"], &osd::CREATE, "pveceph osd create <dev> [OPTIONS]"),
         },
     ),
@@ -99,7 +99,7 @@ const CALLS: &[(&str, &str, Call)] = &[
             method: "POST",
             path: "pool",
             name: None,
-            is_honest: false,
+            reports_task_failure: false,
             command: command(&["name"], &pool::CREATE, "pveceph pool create <name> [OPTIONS]"),
         },
     ),
@@ -109,8 +109,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "PUT",
             path: "pool",
-            name: Some(("name", Name::OwnNode)),
-            is_honest: false,
+            name: Some(("name", DefaultName::LocalNode)),
+            reports_task_failure: false,
             command: command(&["name"], &pool::SET, "pveceph pool set <name> [OPTIONS]"),
         },
     ),
@@ -120,8 +120,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "DELETE",
             path: "pool",
-            name: Some(("name", Name::OwnNode)),
-            is_honest: false,
+            name: Some(("name", DefaultName::LocalNode)),
+            reports_task_failure: false,
             command: command(&["name"], &pool::DESTROY, "pveceph pool destroy <name> [OPTIONS]"),
         },
     ),
@@ -131,8 +131,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "POST",
             path: "fs",
-            name: Some(("name", Name::Fixed("cephfs"))),
-            is_honest: false,
+            name: Some(("name", DefaultName::Fixed("cephfs"))),
+            reports_task_failure: false,
             command: command(&[], &filesystem::CREATE, "pveceph fs create  [OPTIONS]"),
         },
     ),
@@ -142,8 +142,8 @@ const CALLS: &[(&str, &str, Call)] = &[
         Call {
             method: "DELETE",
             path: "fs",
-            name: Some(("name", Name::OwnNode)),
-            is_honest: false,
+            name: Some(("name", DefaultName::LocalNode)),
+            reports_task_failure: false,
             command: command(&["name"], &filesystem::DESTROY, "pveceph fs destroy <name> [OPTIONS]"),
         },
     ),
@@ -151,11 +151,11 @@ const CALLS: &[(&str, &str, Call)] = &[
 
 const fn destroy(path: &'static str, usage: &'static str) -> Call {
     let command = command(&["id"], &NAME, usage);
-    Call { method: "DELETE", path, name: Some(("id", Name::OwnNode)), is_honest: true, command }
+    Call { method: "DELETE", path, name: Some(("id", DefaultName::LocalNode)), reports_task_failure: true, command }
 }
 
-/// Names of before the words were split.
-const FORMER: [(&str, [&str; 2]); 9] = [
+/// Legacy single-word command names, with their two-word equivalents.
+const LEGACY_NAMES: [(&str, [&str; 2]); 9] = [
     ("createmon", ["mon", "create"]),
     ("destroymon", ["mon", "destroy"]),
     ("createmgr", ["mgr", "create"]),
@@ -170,11 +170,11 @@ const FORMER: [(&str, [&str; 2]); 9] = [
 /// Runs `pveceph <command> …`.
 pub fn run(host: &Host, args: &[String]) -> Status {
     host.delays.take(Step::PvecephStart);
-    if let Some(exit) = pmxcfs_refusal(host) {
+    if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }
-    let former = args.first().and_then(|word| FORMER.iter().find(|(name, _)| name == word));
-    let args: Vec<String> = match former {
+    let legacy = args.first().and_then(|word| LEGACY_NAMES.iter().find(|(name, _)| name == word));
+    let args: Vec<String> = match legacy {
         Some((_, words)) => {
             words.iter().map(|word| (*word).to_owned()).chain(args[1..].iter().cloned()).collect()
         }
@@ -183,60 +183,60 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["init", ..] => {
-            with(&command(&[], &init::INIT, "pveceph init  [OPTIONS]"), &args[1..], |params, usage| {
+            with_parsed_args(&command(&[], &init::INIT, "pveceph init  [OPTIONS]"), &args[1..], |params, usage| {
                 call(host, "POST", "ceph/init", params, usage, false)
             })
         }
         ["install", ..] => super::pveceph_install::run(host, &args[1..]),
-        ["status"] => ended(ceph::print_status(host)),
+        ["status"] => exit_status(ceph::print_status(host)),
         [verb @ ("start" | "stop"), ..] => {
             const SERVICE: [Param; 1] = [optional("service", Kind::Text)];
-            with(&command(&[], &SERVICE, "pveceph start  [OPTIONS]"), &args[1..], |params, _| {
-                ended(ceph::switch(host, verb, params.get("service").map(String::as_str)))
+            with_parsed_args(&command(&[], &SERVICE, "pveceph start  [OPTIONS]"), &args[1..], |params, _| {
+                exit_status(ceph::start_or_stop(host, verb, params.get("service").map(String::as_str)))
             })
         }
         ["purge", ..] => {
             const PURGE: [Param; 2] = [optional("logs", Kind::Boolean), optional("crash", Kind::Boolean)];
-            with(&command(&[], &PURGE, "pveceph purge  [OPTIONS]"), &args[1..], |params, _| {
-                ended(init::purge(host, &params))
+            with_parsed_args(&command(&[], &PURGE, "pveceph purge  [OPTIONS]"), &args[1..], |params, _| {
+                exit_status(init::purge(host, &params))
             })
         }
-        ["pool", "ls", ..] => with(&command(&[], &FORMAT, "pveceph pool ls"), &args[2..], |params, usage| {
-            show(host, "ceph/pool", &params, usage, pools)
+        ["pool", "ls", ..] => with_parsed_args(&command(&[], &FORMAT, "pveceph pool ls"), &args[2..], |params, usage| {
+            show(host, "ceph/pool", &params, usage, pool_table)
         }),
         ["pool", "get", ..] => {
-            with(&command(&["name"], &FORMAT, "pveceph pool get <name>"), &args[2..], |params, usage| {
+            with_parsed_args(&command(&["name"], &FORMAT, "pveceph pool get <name>"), &args[2..], |params, usage| {
                 let path = format!("ceph/pool/{}/status", params["name"]);
                 show(host, &path, &params, usage, |data| pvesh::render(data, "text", ""))
             })
         }
         [subject, verb, ..] => match CALLS.iter().find(|(a, b, _)| a == subject && b == verb) {
             Some((_, _, found)) => {
-                with(&found.command, &args[2..], |params, usage| task(host, found, params, usage))
+                with_parsed_args(&found.command, &args[2..], |params, usage| run_call(host, found, params, usage))
             }
-            None => unknown(&args),
+            None => unknown_command(&args),
         },
         [] => {
             eprintln!("ERROR: no command specified");
             FAILED
         }
-        _ => unknown(&args),
+        _ => unknown_command(&args),
     }
 }
 
-fn unknown(args: &[String]) -> Status {
+fn unknown_command(args: &[String]) -> Status {
     eprintln!("ERROR: unknown command 'pveceph {}'", args.join(" "));
     FAILED
 }
 
-fn ended(result: Result<(), api::ApiError>) -> Status {
+fn exit_status(result: Result<(), api::ApiError>) -> Status {
     match result {
         Ok(()) => 0,
         Err(error) => print_error(&error, ""),
     }
 }
 
-fn with(command: &Command, args: &[String], work: impl FnOnce(Params, &str) -> Status) -> Status {
+fn with_parsed_args(command: &Command, args: &[String], work: impl FnOnce(Params, &str) -> Status) -> Status {
     match options::parse(command, args) {
         Ok(params) => work(params, command.usage),
         Err(text) => {
@@ -246,32 +246,33 @@ fn with(command: &Command, args: &[String], work: impl FnOnce(Params, &str) -> S
     }
 }
 
-fn task(host: &Host, found: &Call, mut params: Params, usage: &str) -> Status {
+fn run_call(host: &Host, found: &Call, mut params: Params, usage: &str) -> Status {
     let path = match found.name {
         None => format!("ceph/{}", found.path),
-        Some((parameter, otherwise)) => {
-            let otherwise = || match otherwise {
-                Name::OwnNode => host.nodename(),
-                Name::Fixed(name) => name.to_owned(),
+        Some((parameter, default_name)) => {
+            let default_name = || match default_name {
+                DefaultName::LocalNode => host.nodename(),
+                DefaultName::Fixed(name) => name.to_owned(),
             };
-            format!("ceph/{}/{}", found.path, params.remove(parameter).unwrap_or_else(otherwise))
+            format!("ceph/{}/{}", found.path, params.remove(parameter).unwrap_or_else(default_name))
         }
     };
-    call(host, found.method, &path, params, usage, found.is_honest)
+    call(host, found.method, &path, params, usage, found.reports_task_failure)
 }
 
 fn request<'a>(host: &'a Host, method: &'a str, path: &'a str, params: Params) -> api::Request<'a> {
     api::Request { host, method, path, params, caller: Caller::shell() }
 }
 
-/// Calls the API; where it started a task, an honest command ends as that did.
-fn call(host: &Host, method: &str, path: &str, params: Params, usage: &str, is_honest: bool) -> Status {
+/// Calls the API. If the call starts a task and `reports_task_failure` is set, the exit code reflects the task's
+/// result.
+fn call(host: &Host, method: &str, path: &str, params: Params, usage: &str, reports_task_failure: bool) -> Status {
     let path = format!("/nodes/{}/{path}", host.nodename());
     match api::call(&request(host, method, &path, params)) {
         Ok(reply) => {
             let upid = reply.data.as_str().and_then(Upid::parse);
             let has_failed = upid.is_some_and(|upid| tasks::status(host, &upid)["exitstatus"] != "OK");
-            if is_honest && has_failed { FAILED } else { 0 }
+            if reports_task_failure && has_failed { FAILED } else { 0 }
         }
         Err(error) => print_error(&error, usage),
     }
@@ -292,8 +293,8 @@ fn show(host: &Host, path: &str, params: &Params, usage: &str, text: impl Fn(&Va
     }
 }
 
-/// The table of `pveceph pool ls`.
-fn pools(data: &Value) -> String {
+/// Formats the table that `pveceph pool ls` prints.
+fn pool_table(data: &Value) -> String {
     let columns = [
         ("Name", "pool_name"),
         ("Size", "size"),
@@ -311,8 +312,8 @@ fn pools(data: &Value) -> String {
     let cell = |value: &Value, key: &str| match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
-        Value::Number(bytes) if key == "bytes_used" => size(bytes.as_f64().unwrap_or(0.0)),
-        Value::Number(number) => number.as_f64().map_or(String::new(), figure),
+        Value::Number(bytes) if key == "bytes_used" => format_size(bytes.as_f64().unwrap_or(0.0)),
+        Value::Number(number) => number.as_f64().map_or(String::new(), format_number),
         other => other.to_string(),
     };
     let mut rows: Vec<Vec<String>> = data
@@ -322,18 +323,18 @@ fn pools(data: &Value) -> String {
         .map(|pool| columns.iter().map(|(_, key)| cell(&pool[*key], key)).collect())
         .collect();
     rows.sort();
-    // Here numbers have their headings on the right, too.
-    let column = |(at, (name, key)): (usize, (&str, &str))| {
-        let is_right = !["pool_name", "pg_autoscale_mode", "crush_rule_name"].contains(&key);
-        let width = rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0);
-        Column { name: if is_right { format!("{name:>width$}") } else { name.to_owned() }, is_right }
+    // In this table, the headings of numeric columns are right-aligned too.
+    let column = |(index, (name, key)): (usize, (&str, &str))| {
+        let is_right_aligned = !["pool_name", "pg_autoscale_mode", "crush_rule_name"].contains(&key);
+        let width = rows.iter().map(|row| row[index].chars().count()).max().unwrap_or(0);
+        Column { name: if is_right_aligned { format!("{name:>width$}") } else { name.to_owned() }, is_right_aligned }
     };
     let columns: Vec<Column> = columns.into_iter().enumerate().map(column).collect();
     output::table(&columns, &rows)
 }
 
-/// A number as Perl prints it: fifteen digits, and an exponent of two from 0.0001 down.
-fn figure(number: f64) -> String {
+/// Formats a number as Perl does: fifteen significant digits, with a two-digit exponent for values below 0.0001.
+fn format_number(number: f64) -> String {
     let digits = format!("{number:.14e}");
     let (digits, exponent) = digits.split_once('e').unwrap_or((&digits, "0"));
     match exponent.parse::<i32>() {
@@ -344,7 +345,7 @@ fn figure(number: f64) -> String {
     }
 }
 
-fn size(mut bytes: f64) -> String {
+fn format_size(mut bytes: f64) -> String {
     let mut units = ["B", "KiB", "MiB", "GiB", "TiB"].into_iter();
     let mut unit = units.next().unwrap_or_default();
     while bytes >= 1024.0 {
@@ -359,16 +360,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_perls() {
-        assert_eq!(figure(3.0), "3");
-        assert_eq!(figure(0.328_588_485_717_773_4), "0.328588485717773");
-        assert_eq!(figure(6.000_723_442_411_98e-5), "6.00072344241198e-05");
-        assert_eq!(figure(0.0), "0");
+    fn numbers_are_formatted_as_in_perl() {
+        assert_eq!(format_number(3.0), "3");
+        assert_eq!(format_number(0.328_588_485_717_773_4), "0.328588485717773");
+        assert_eq!(format_number(6.000_723_442_411_98e-5), "6.00072344241198e-05");
+        assert_eq!(format_number(0.0), "0");
     }
 
     #[test]
-    fn sizes_are_shown_as_pve_shows_them() {
-        assert_eq!(size(0.0), "0.00 B");
-        assert_eq!(size(1_388_544.0), "1.32 MiB");
+    fn sizes_are_formatted_as_on_pve() {
+        assert_eq!(format_size(0.0), "0.00 B");
+        assert_eq!(format_size(1_388_544.0), "1.32 MiB");
     }
 }

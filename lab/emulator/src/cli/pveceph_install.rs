@@ -1,4 +1,4 @@
-//! `pveceph install`: writes the repository's file and has apt-get install Ceph, as a person at a terminal does.
+//! `pveceph install`: writes the repository file and installs Ceph by running apt-get interactively.
 
 use super::Status;
 use super::options::{self, Command};
@@ -8,7 +8,8 @@ use crate::host::Host;
 const REPOSITORIES: &[&str] = &["enterprise", "no-subscription", "test", "manual"];
 const OPTIONS: [Param; 3] = [
     optional("repository", Kind::OneOf(REPOSITORIES)),
-    // Proxmox VE 9 has no Reef. The lab's Ceph is Debian's Reef, and a further node asks for the release of the others.
+    // Proxmox VE 9 does not offer Reef. It is accepted because the lab runs Debian's Reef, and an additional node
+    // requests the release that the other nodes run.
     optional("version", Kind::OneOf(&["reef", "squid", "tentacle"])),
     optional("allow-experimental", Kind::Boolean),
 ];
@@ -44,7 +45,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
             return 255;
         }
     }
-    // As pve-manager 9.1.10 without a terminal.
+    // This matches the behaviour of pve-manager 9.1.10 without a terminal.
     let is_allowed = params.get("allow-experimental").is_some_and(|allowed| allowed == "1");
     if repository != "manual" && version == "tentacle" && !is_allowed {
         eprintln!(
@@ -61,11 +62,11 @@ pub fn run(host: &Host, args: &[String]) -> Status {
             .into_iter()
             .chain(PACKAGES)
             .collect();
-    let ended = host.system.run_asking(&argv);
-    print!("{}", ended.stdout);
-    eprint!("{}", ended.stderr);
-    if !ended.succeeded() {
-        eprintln!("apt failed during ceph installation ({})", ended.status << 8);
+    let installed = host.system.run_asking(&argv);
+    print!("{}", installed.stdout);
+    eprint!("{}", installed.stderr);
+    if !installed.succeeded() {
+        eprintln!("apt failed during ceph installation ({})", installed.status << 8);
         return 25;
     }
     println!("\ninstalled Ceph {version} successfully!");
@@ -74,7 +75,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     0
 }
 
-/// The repository as PVE 9 writes it.
+/// Returns the content of the repository file as PVE 9 writes it.
 fn source(repository: &str, version: &str) -> String {
     let site = if repository == "enterprise" { "https://enterprise" } else { "http://download" };
     format!(

@@ -1,8 +1,8 @@
-//! `pvecm`: the cluster manager's command line, with its true and its lying exit codes.
+//! `pvecm`: the cluster manager's command line, with the same exit codes as on PVE, including the misleading ones.
 
 use super::options::{self, Command};
 use super::output::{print, print_error};
-use super::{Status, pmxcfs_refusal, pvecm_add};
+use super::{Status, pmxcfs_failure, pvecm_add};
 use crate::api::schema::{Kind, Param, optional, required};
 use crate::api::{self, ApiError, Caller, Params, updatecerts};
 use crate::corosync::{self, CLUSTER_CONF};
@@ -61,9 +61,9 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     let Some((name, rest)) = args.split_first() else { return 255 };
     match name.as_str() {
         "help" => help(rest),
-        "updatecerts" => with(&UPDATECERTS, rest, |params| update_certificates(host, params)),
+        "updatecerts" => with_parsed_args(&UPDATECERTS, rest, |params| update_certificates(host, params)),
         _ => {
-            if let Some(exit) = pmxcfs_refusal(host) {
+            if let Some(exit) = pmxcfs_failure(host) {
                 return exit;
             }
             cluster_command(host, name, rest)
@@ -71,7 +71,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     }
 }
 
-fn with(command: &Command, args: &[String], work: impl FnOnce(&Params) -> Status) -> Status {
+fn with_parsed_args(command: &Command, args: &[String], work: impl FnOnce(&Params) -> Status) -> Status {
     match options::parse(command, args) {
         Ok(params) => work(&params),
         Err(text) => {
@@ -83,19 +83,19 @@ fn with(command: &Command, args: &[String], work: impl FnOnce(&Params) -> Status
 
 fn cluster_command(host: &Host, name: &str, rest: &[String]) -> Status {
     match name {
-        "add" => with(&pvecm_add::COMMAND, rest, |params| pvecm_add::run(host, params)),
-        "create" => with(&CREATE, rest, |params| {
+        "add" => with_parsed_args(&pvecm_add::COMMAND, rest, |params| pvecm_add::run(host, params)),
+        "create" => with_parsed_args(&CREATE, rest, |params| {
             api_call(host, "POST", "/cluster/config", params.clone(), CREATE.usage)
         }),
-        "addnode" => with(&ADDNODE, rest, |params| {
+        "addnode" => with_parsed_args(&ADDNODE, rest, |params| {
             let mut params = params.clone();
             let path = format!("/cluster/config/nodes/{}", params.remove("node").unwrap_or_default());
             api_call(host, "POST", &path, params, ADDNODE.usage)
         }),
-        "delnode" if has_just_seen_no_quorum(host) => {
+        "delnode" if is_quorum_loss_cached(host) => {
             print_error(&ApiError::die("cluster not ready - no quorum?\n"), DELNODE.usage)
         }
-        "delnode" => with(&DELNODE, rest, |params| {
+        "delnode" => with_parsed_args(&DELNODE, rest, |params| {
             let path = format!("/cluster/config/nodes/{}", params["node"]);
             api_call(host, "DELETE", &path, Params::new(), DELNODE.usage)
         }),
@@ -109,15 +109,15 @@ fn cluster_command(host: &Host, name: &str, rest: &[String]) -> Status {
             );
             2
         }
-        "status" => with(&PLAIN, rest, |_| status(host)),
-        "nodes" => with(&PLAIN, rest, |_| nodes(host)),
-        "expected" => with(&EXPECTED, rest, |params| {
+        "status" => with_parsed_args(&PLAIN, rest, |_| status(host)),
+        "nodes" => with_parsed_args(&PLAIN, rest, |_| nodes(host)),
+        "expected" => with_parsed_args(&EXPECTED, rest, |params| {
             if !corosync::has_quorum(host)
-                && let Err(error) = host.write(SEEN_NO_QUORUM, b"", 0o644)
+                && let Err(error) = host.write(NO_QUORUM_MARKER, b"", 0o644)
             {
-                eprintln!("{SEEN_NO_QUORUM}: {error}");
+                eprintln!("{NO_QUORUM_MARKER}: {error}");
             }
-            pass_on(&corosync::quorumtool(host, &["-e", &params["expected"]]))
+            forward_output(&corosync::quorumtool(host, &["-e", &params["expected"]]))
         }),
         _ => {
             eprintln!("No QDevice configured!");
@@ -126,16 +126,17 @@ fn cluster_command(host: &Host, name: &str, rest: &[String]) -> Status {
     }
 }
 
-/// Written whenever `pvecm expected` finds no quorum.
-const SEEN_NO_QUORUM: &str = "/run/pve-lab-no-quorum";
+/// A marker file that is written whenever `pvecm expected` finds the cluster without quorum.
+const NO_QUORUM_MARKER: &str = "/run/pve-lab-no-quorum";
 
-/// PVE knows quorum by the mode of /etc/pve/local, which the kernel keeps for a while.
-fn has_just_seen_no_quorum(host: &Host) -> bool {
-    let written = std::fs::metadata(host.path(SEEN_NO_QUORUM)).and_then(|file| file.modified());
+/// Returns whether a recent lack of quorum is still cached. PVE derives quorum from the mode of /etc/pve/local, which
+/// the kernel caches briefly.
+fn is_quorum_loss_cached(host: &Host) -> bool {
+    let written = std::fs::metadata(host.path(NO_QUORUM_MARKER)).and_then(|file| file.modified());
     written.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < host.delays.length(Step::CachedMode)))
 }
 
-/// Calls the API tree; what the call printed on the way is shown, its result is not.
+/// Calls the API tree and prints the call's progress output, but not its result.
 fn api_call(host: &Host, method: &str, path: &str, params: Params, usage: &str) -> Status {
     let request = api::Request { host, method, path, params, caller: Caller::shell() };
     match api::call(&request) {
@@ -147,7 +148,7 @@ fn api_call(host: &Host, method: &str, path: &str, params: Params, usage: &str) 
     }
 }
 
-fn pass_on(output: &crate::system::Output) -> Status {
+fn forward_output(output: &crate::system::Output) -> Status {
     print(&output.stdout);
     eprint!("{}", output.stderr);
     Status::try_from(output.status).unwrap_or(255)
@@ -180,13 +181,14 @@ fn status(host: &Host) -> Status {
         totem("transport", "knet"),
         totem("secauth", "off")
     ));
-    pass_on(&corosync::quorumtool(host, &["-siH"]))
+    forward_output(&corosync::quorumtool(host, &["-siH"]))
 }
 
-/// Exits 0 without quorum, unlike `corosync-quorumtool -l` with its own exit code.
+/// `pvecm nodes`: exits with 0 even without quorum, whereas `corosync-quorumtool -l` has its own exit code for that
+/// case.
 fn nodes(host: &Host) -> Status {
     let output = corosync::quorumtool(host, &["-l"]);
-    let exit = pass_on(&output);
+    let exit = forward_output(&output);
     if output.stdout.is_empty() { exit } else { 0 }
 }
 
@@ -202,7 +204,7 @@ fn update_certificates(host: &Host, params: &Params) -> Status {
         );
         return 4;
     }
-    let say = |line: &str| {
+    let report = |line: &str| {
         if force && !silent {
             print(&format!("{line}\n"));
         }
@@ -211,7 +213,7 @@ fn update_certificates(host: &Host, params: &Params) -> Status {
         true => ssh_keys::unmerge_known_hosts(host),
         false => Ok(()),
     };
-    match updatecerts::run(host, force, &say).and_then(|_| unmerge()).and_then(|()| updatecerts::finish(host))
+    match updatecerts::run(host, force, &report).and_then(|_| unmerge()).and_then(|()| updatecerts::finish(host))
     {
         Ok(()) => 0,
         Err(_) if silent => 0,
@@ -222,14 +224,14 @@ fn update_certificates(host: &Host, params: &Params) -> Status {
     }
 }
 
-/// `pvecm help [<command>] [-v]`: the paragraphs of the captured help text.
+/// `pvecm help [<command>] [-v]`: prints the matching sections of the captured help text.
 fn help(args: &[String]) -> Status {
-    let wanted: Vec<&str> = args.iter().filter(|arg| !arg.starts_with('-')).map(String::as_str).collect();
-    if wanted.is_empty() {
+    let requested: Vec<&str> = args.iter().filter(|arg| !arg.starts_with('-')).map(String::as_str).collect();
+    if requested.is_empty() {
         print(HELP);
         return 0;
     }
-    let start = format!("USAGE: pvecm {} ", wanted.join(" "));
+    let start = format!("USAGE: pvecm {} ", requested.join(" "));
     let sections = HELP
         .split("\nUSAGE: ")
         .map(|section| format!("USAGE: {}\n", section.trim_start_matches("USAGE: ").trim_end_matches('\n')));
@@ -239,6 +241,6 @@ fn help(args: &[String]) -> Status {
             return 0;
         }
     }
-    eprintln!("ERROR: unknown command 'pvecm {}'", wanted.join(" "));
+    eprintln!("ERROR: unknown command 'pvecm {}'", requested.join(" "));
     255
 }

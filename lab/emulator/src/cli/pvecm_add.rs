@@ -1,4 +1,4 @@
-//! `pvecm add`: a join from the shell. Whatever goes wrong inside the task, the exit code is 0.
+//! `pvecm add`: joins a cluster from the shell. The exit code is 0 even if the task fails.
 
 use super::Status;
 use super::options::Command;
@@ -26,8 +26,8 @@ pub fn run(host: &Host, params: &Params) -> Status {
     if let Err(error) = schema::verify(&SCHEMA, params) {
         return print_error(&error, COMMAND.usage);
     }
-    // The mount goes away under the feet of whoever stands in it.
-    if std::env::current_dir().is_ok_and(|here| here.starts_with("/etc/pve")) {
+    // The join unmounts /etc/pve, which would invalidate a working directory inside it.
+    if std::env::current_dir().is_ok_and(|directory| directory.starts_with("/etc/pve")) {
         eprintln!("Navigate out of /etc/pve before running 'pvecm add', for example by running 'cd'.");
         return 255;
     }
@@ -35,10 +35,10 @@ pub fn run(host: &Host, params: &Params) -> Status {
         Ok(task) => task,
         Err(error) => return print_error(&ApiError::from(error), COMMAND.usage),
     };
-    let use_ssh = params.get("use_ssh").and_then(|text| schema::truth(text)).unwrap_or(false);
+    let use_ssh = params.get("use_ssh").and_then(|text| schema::parse_boolean(text)).unwrap_or(false);
     let result = api::with_local_lock(host, || {
-        let done = if use_ssh { api::join_over_ssh(host, &task, params) } else { join(host, &task, params) };
-        done.map_err(ApiError::die)
+        let outcome = if use_ssh { api::join_over_ssh(host, &task, params) } else { join(host, &task, params) };
+        outcome.map_err(ApiError::die)
     });
     task.finish(result.map_err(|error| error.message));
     0

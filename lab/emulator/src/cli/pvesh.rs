@@ -1,9 +1,9 @@
-//! `pvesh`: the API at a shell.
+//! `pvesh`: the command line for the API.
 
 use serde_json::Value;
 
 use super::output::{self, Column, print_error};
-use super::{Status, pmxcfs_refusal};
+use super::{Status, pmxcfs_failure};
 use crate::api::{self, ApiError, Caller, Params};
 use crate::delays::Step;
 use crate::host::Host;
@@ -13,7 +13,7 @@ use crate::modelled;
 /// Runs `pvesh <get|create|set|delete|ls> <path> [--option value …]`.
 pub fn run(host: &Host, args: &[String]) -> Status {
     host.delays.take(Step::PveshStart);
-    if let Some(exit) = pmxcfs_refusal(host) {
+    if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }
     let [verb, path, rest @ ..] = args else {
@@ -32,9 +32,9 @@ pub fn run(host: &Host, args: &[String]) -> Status {
         eprintln!("400 too many arguments\n{usage}");
         return 255;
     };
-    let is_here = params.remove("noproxy").is_some();
-    if let Some(node) = api::other_node(host, path).filter(|_| !is_here) {
-        return pass_on(host, &node, args);
+    let is_local = params.remove("noproxy").is_some();
+    if let Some(node) = api::other_node(host, path).filter(|_| !is_local) {
+        return forward_to_node(host, &node, args);
     }
     let format = match take_format(host, &mut params) {
         Ok(format) => format,
@@ -53,27 +53,27 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     }
 }
 
-/// Has another node answer, over ssh as PVE does.
-fn pass_on(host: &Host, node: &str, args: &[String]) -> Status {
+/// Forwards the command to another node over SSH, as PVE does.
+fn forward_to_node(host: &Host, node: &str, args: &[String]) -> Status {
     let address = match proxy::address_of(host, node) {
         Ok(address) => address,
         Err(error) => return print_error(&error, ""),
     };
-    let words: String = args.iter().map(|arg| format!(" '{}'", arg.replace('\'', "'\\''"))).collect();
+    let quoted_args: String = args.iter().map(|arg| format!(" '{}'", arg.replace('\'', "'\\''"))).collect();
     let output = host.run(&[
         "ssh",
         "-oBatchMode=yes",
         &format!("-oHostKeyAlias={node}"),
         &format!("-oUserKnownHostsFile=/etc/pve/nodes/{node}/ssh_known_hosts"),
         &format!("root@{address}"),
-        &format!("pvesh{words} --noproxy"),
+        &format!("pvesh{quoted_args} --noproxy"),
     ]);
     output::print(&output.stdout);
     eprint!("{}", output.stderr);
     u8::try_from(output.status).unwrap_or(255)
 }
 
-/// Takes the output's format from the parameters.
+/// Removes the output format from the parameters and returns it.
 pub fn take_format(host: &Host, params: &mut Params) -> Result<String, ApiError> {
     match params.remove("output-format").unwrap_or_else(|| "text".to_owned()) {
         format if ["text", "json", "json-pretty"].contains(&format.as_str()) => Ok(format),
@@ -81,7 +81,8 @@ pub fn take_format(host: &Host, params: &mut Params) -> Result<String, ApiError>
     }
 }
 
-/// `--name value` and `--name=value`; a name alone is true. None where a word is neither.
+/// Parses `--name value` and `--name=value`. A name without a value means true. Returns `None` if an argument is not an
+/// option.
 pub fn options(args: &[String]) -> Option<Params> {
     let mut params = Params::new();
     let mut rest = args.iter().peekable();
@@ -92,14 +93,14 @@ pub fn options(args: &[String]) -> Option<Params> {
         let (name, value) = name
             .split_once('=')
             .unwrap_or_else(|| (name, rest.next_if(is_value).map_or("1", String::as_str)));
-        // A list is one option several times.
-        let list = params.remove(name).map(|list| format!("{list}{}", api::sections::NEXT));
+        // A list is passed by repeating the option.
+        let list = params.remove(name).map(|list| format!("{list}{}", api::sections::LIST_SEPARATOR));
         params.insert(name.to_owned(), list.unwrap_or_default() + value);
     }
     Some(params)
 }
 
-/// The result in the wanted format.
+/// Renders the result in the requested format.
 pub fn render(data: &Value, format: &str, path: &str) -> String {
     match format {
         "json" => format!("{}\n", output::json(data)),
@@ -120,7 +121,7 @@ fn text(data: &Value, path: &str) -> String {
                 let cell = cell(&map[&key]);
                 vec![key, cell]
             });
-            let column = |name: &str| Column { name: name.to_owned(), is_right: false };
+            let column = |name: &str| Column { name: name.to_owned(), is_right_aligned: false };
             output::table(&[column("key"), column("value")], &cells.collect::<Vec<_>>())
         }
         Value::String(text) => format!("{text}\n"),
@@ -136,7 +137,8 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Columns as the API's return schema names them: those first that it sorts first, the rest by name.
+/// Returns the columns that the API's return schema defines for a path: first those that the schema sorts first, then
+/// the rest by name.
 fn columns(path: &str) -> Option<&'static [(&'static str, bool)]> {
     match path.trim_matches('/') {
         "cluster/config/nodes" => Some(&[("node", false)]),
@@ -160,14 +162,14 @@ fn columns(path: &str) -> Option<&'static [(&'static str, bool)]> {
 fn rows(list: &[Value], path: &str) -> String {
     let columns: Vec<Column> = match columns(path) {
         Some(known) => {
-            known.iter().map(|&(name, is_right)| Column { name: name.to_owned(), is_right }).collect()
+            known.iter().map(|&(name, is_right_aligned)| Column { name: name.to_owned(), is_right_aligned }).collect()
         }
         None => {
             let mut names: Vec<String> =
                 list.iter().filter_map(Value::as_object).flat_map(|map| map.keys().cloned()).collect();
             names.sort();
             names.dedup();
-            names.into_iter().map(|name| Column { name, is_right: false }).collect()
+            names.into_iter().map(|name| Column { name, is_right_aligned: false }).collect()
         }
     };
     let mut cells: Vec<Vec<String>> =
@@ -176,7 +178,7 @@ fn rows(list: &[Value], path: &str) -> String {
     output::table(&columns, &cells)
 }
 
-/// `pvesh ls`: one line a child, with what may be done there.
+/// `pvesh ls`: prints one line per entry, with the operations that it supports.
 fn list(path: &str) -> Status {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let Some(children) = api::children(&parts) else {

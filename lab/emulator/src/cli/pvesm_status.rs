@@ -1,4 +1,4 @@
-//! `pvesm status`: what each storage holds, in KiB.
+//! `pvesm status`: the capacity and usage of each storage, in KiB.
 
 use serde_json::Value;
 
@@ -6,12 +6,12 @@ use super::output;
 use crate::host::Host;
 use crate::{ceph, migration};
 
-/// Total, used and free bytes; None for a storage that does not answer.
-type Room = Option<[u64; 3]>;
+/// Total, used and free bytes, or `None` if the storage does not respond.
+type Capacity = Option<[u64; 3]>;
 
 pub fn run(host: &Host) -> super::Status {
     host.delays.take(crate::delays::Step::ToolStart);
-    if let Some(exit) = super::pmxcfs_refusal(host) {
+    if let Some(exit) = super::pmxcfs_failure(host) {
         return exit;
     }
     let storages = ceph::storages(host);
@@ -20,26 +20,27 @@ pub fn run(host: &Host) -> super::Status {
         line(width, ["Name", "Type", "Status", "Total (KiB)", "Used (KiB)", "Available (KiB)", "%"]);
     for storage in &storages {
         if !migration::is_on(storage, &host.nodename())
-            || storage.setting("disable").is_some_and(|word| word != "0")
+            || storage.setting("disable").is_some_and(|value| value != "0")
         {
             text.push_str(&line(width, [&storage.name, &storage.kind, "disabled", "0", "0", "0", "N/A"]));
             continue;
         }
         let path = storage.setting("path").unwrap_or("/");
-        let needs_mount = storage.setting("is_mountpoint").is_some_and(|word| !["0", "no"].contains(&word));
-        let room = match storage.kind.as_str() {
-            "rbd" => storage.setting("pool").and_then(|pool| pool_room(host, pool)),
+        let needs_mount = storage.setting("is_mountpoint").is_some_and(|value| !["0", "no"].contains(&value));
+        let capacity = match storage.kind.as_str() {
+            "rbd" => storage.setting("pool").and_then(|pool| pool_capacity(host, pool)),
             _ if needs_mount && !host.run(&["mountpoint", "-q", path]).succeeded() => None,
-            // PVE makes a folder that is missing. Other kinds are not there in the lab, and have the room of the root disk.
-            _ => directory(host, path).or_else(|| directory(host, "/")),
+            // PVE creates a missing directory. Other storage types do not exist in the lab, so they report the capacity
+            // of the root disk.
+            _ => directory_capacity(host, path).or_else(|| directory_capacity(host, "/")),
         };
-        let [total, used, free] = room.unwrap_or_default().map(|bytes| (bytes / 1024).to_string());
-        let share =
-            room.filter(|[total, ..]| *total > 0).map_or(0.0, |[total, used, _]| percent(used, total));
-        let status = if room.is_some() { "active" } else { "inactive" };
+        let [total, used, free] = capacity.unwrap_or_default().map(|bytes| (bytes / 1024).to_string());
+        let percentage =
+            capacity.filter(|[total, ..]| *total > 0).map_or(0.0, |[total, used, _]| percent(used, total));
+        let status = if capacity.is_some() { "active" } else { "inactive" };
         text.push_str(&line(
             width,
-            [&storage.name, &storage.kind, status, &total, &used, &free, &format!("{share:.2}%")],
+            [&storage.name, &storage.kind, status, &total, &used, &free, &format!("{percentage:.2}%")],
         ));
     }
     output::print(&text);
@@ -47,25 +48,25 @@ pub fn run(host: &Host) -> super::Status {
 }
 
 fn line(width: usize, cells: [&str; 7]) -> String {
-    let [name, kind, status, total, used, free, share] = cells;
-    format!("{name:<width$} {kind:>10} {status:>10} {total:>15} {used:>15} {free:>15} {share:>8}\n")
+    let [name, kind, status, total, used, free, percentage] = cells;
+    format!("{name:<width$} {kind:>10} {status:>10} {total:>15} {used:>15} {free:>15} {percentage:>8}\n")
 }
 
 fn percent(used: u64, total: u64) -> f64 {
     used as f64 * 100.0 / total as f64
 }
 
-fn directory(host: &Host, path: &str) -> Room {
+fn directory_capacity(host: &Host, path: &str) -> Capacity {
     let printed = host.run(&["df", "--block-size=1", "--output=size,used,avail", path]).stdout;
     let numbers: Vec<u64> =
-        printed.lines().nth(1)?.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+        printed.lines().nth(1)?.split_whitespace().filter_map(|value| value.parse().ok()).collect();
     numbers.try_into().ok()
 }
 
-fn pool_room(host: &Host, pool: &str) -> Room {
+fn pool_capacity(host: &Host, pool: &str) -> Capacity {
     let printed: Value =
         serde_json::from_str(&host.run(&["timeout", "10", "ceph", "df", "-f", "json"]).stdout).ok()?;
-    let found = printed["pools"].as_array()?.iter().find(|one| one["name"] == pool)?;
+    let found = printed["pools"].as_array()?.iter().find(|entry| entry["name"] == pool)?;
     let (stored, free) = (found["stats"]["stored"].as_u64()?, found["stats"]["max_avail"].as_u64()?);
     Some([stored + free, stored, free])
 }
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_stand_as_pve_has_them() {
+    fn columns_are_aligned_as_on_pve() {
         let recorded = "Name         Type     Status     Total (KiB)      Used (KiB) Available (KiB)        %\n\
                         local         dir     active       264212084        23553160        71732728    8.91%\n";
         let heading = ["Name", "Type", "Status", "Total (KiB)", "Used (KiB)", "Available (KiB)", "%"];

@@ -1,12 +1,12 @@
-//! Commands of `pveum`, `pvesm` and `qm` that are one call of the API.
+//! The `pveum`, `pvesm` and `qm` commands that map to a single API call.
 
 use super::output::{self, print_error};
-use super::{Status, pmxcfs_refusal, pvesh};
+use super::{Status, pmxcfs_failure, pvesh};
 use crate::api::{self, Caller};
 use crate::delays::Step;
 use crate::host::Host;
 
-/// The command with its positional parameters, and the call.
+/// Each command with its positional parameters, and the method and path that it calls.
 const COMMANDS: &[(&str, &str, &str)] = &[
     ("pveum user token add <userid> <tokenid>", "POST", "/access/users/<userid>/token/<tokenid>"),
     ("pveum user token modify <userid> <tokenid>", "PUT", "/access/users/<userid>/token/<tokenid>"),
@@ -31,7 +31,7 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ("pveum pool list", "GET", "/pools"),
     ("pveum acl modify <path>", "PUT", "/access/acl"),
     ("pveum aclmod <path>", "PUT", "/access/acl"),
-    (TAKES_AWAY, "PUT", "/access/acl"),
+    (ACL_DELETE, "PUT", "/access/acl"),
     ("pveum acl list", "GET", "/access/acl"),
     ("pvesm add <type> <storage>", "POST", "/storage"),
     ("pvesm set <storage>", "PUT", "/storage/<storage>"),
@@ -40,37 +40,37 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ("qm set <vmid>", "PUT", "/nodes/localhost/qemu/<vmid>/config"),
     ("qm destroy <vmid>", "DELETE", "/nodes/localhost/qemu/<vmid>"),
 ];
-const TAKES_AWAY: &str = "pveum acl delete <path>";
-/// Shorter names of options, as manuals and people write them.
-const SHORTER: [(&str, &str); 4] =
+const ACL_DELETE: &str = "pveum acl delete <path>";
+/// Abbreviated option names that manuals and users commonly write, with their full forms.
+const OPTION_ALIASES: [(&str, &str); 4] =
     [("user", "users"), ("group", "groups"), ("role", "roles"), ("token", "tokens")];
 
-/// None for any other command.
+/// Runs the command if it is one of `COMMANDS`, and returns `None` otherwise.
 pub fn run(host: &Host, program: &str, args: &[String]) -> Option<Status> {
     let line: Vec<String> = [program.to_owned()].into_iter().chain(args.iter().cloned()).collect();
-    let is_meant = |usage: &str| {
+    let is_match = |usage: &str| {
         let words = usage.split(' ').take_while(|word| !word.starts_with('<'));
-        words.enumerate().all(|(at, word)| line.get(at).is_some_and(|given| given == word))
+        words.enumerate().all(|(index, word)| line.get(index).is_some_and(|given| given == word))
     };
-    let (usage, method, path) = COMMANDS.iter().find(|(usage, ..)| is_meant(usage))?;
+    let (usage, method, path) = COMMANDS.iter().find(|(usage, ..)| is_match(usage))?;
     host.delays.take(Step::ToolStart);
-    Some(pmxcfs_refusal(host).unwrap_or_else(|| call(host, usage, method, path, &line)))
+    Some(pmxcfs_failure(host).unwrap_or_else(|| call(host, usage, method, path, &line)))
 }
 
 fn call(host: &Host, usage: &str, method: &str, path: &str, line: &[String]) -> Status {
     let count = line.iter().take_while(|word| !word.starts_with('-')).count();
-    let fits = count.cmp(&usage.split(' ').count());
-    let Some(mut params) = pvesh::options(&line[count..]).filter(|_| fits.is_eq()) else {
+    let arity = count.cmp(&usage.split(' ').count());
+    let Some(mut params) = pvesh::options(&line[count..]).filter(|_| arity.is_eq()) else {
         eprintln!(
             "400 {} arguments\n{usage} [OPTIONS]",
-            if fits.is_lt() { "not enough" } else { "too many" }
+            if arity.is_lt() { "not enough" } else { "too many" }
         );
         return 255;
     };
-    for (short, long) in SHORTER.into_iter().filter(|_| usage.starts_with("pveum")) {
+    for (short, long) in OPTION_ALIASES.into_iter().filter(|_| usage.starts_with("pveum")) {
         params.remove(short).into_iter().for_each(|value| drop(params.insert(long.to_owned(), value)));
     }
-    params.extend((usage == TAKES_AWAY).then(|| ("delete".to_owned(), "1".to_owned())));
+    params.extend((usage == ACL_DELETE).then(|| ("delete".to_owned(), "1".to_owned())));
     let mut path = path.to_owned();
     for (name, word) in usage.split(' ').zip(line).filter(|(name, _)| name.starts_with('<')) {
         match path.contains(name) {
@@ -78,11 +78,11 @@ fn call(host: &Host, usage: &str, method: &str, path: &str, line: &[String]) -> 
             false => drop(params.insert(name.trim_matches(['<', '>']).to_owned(), word.clone())),
         }
     }
-    let answer = pvesh::take_format(host, &mut params).and_then(|format| {
+    let result = pvesh::take_format(host, &mut params).and_then(|format| {
         api::call(&api::Request { host, method, path: &path, params, caller: Caller::shell() })
             .map(|reply| (reply, format))
     });
-    match answer {
+    match result {
         Ok((reply, format)) => {
             output::print(&reply.printed);
             if usage.starts_with("pveum") && !reply.data.is_null() {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::schema::{self, Kind, Param, is_set, optional, required};
 use super::user_cfg::{Line, UserCfg, field, list};
-use super::{Answer, ApiError, Request};
+use super::{ApiResult, ApiError, Request};
 use crate::modelled;
 
 const SCHEMA: [Param; 7] = [
@@ -17,7 +17,7 @@ const SCHEMA: [Param; 7] = [
     optional("delete", Kind::Boolean),
 ];
 
-pub fn listed(request: &Request<'_>) -> Answer {
+pub fn list_entries(request: &Request<'_>) -> ApiResult {
     let (host, caller) = (request.host, &request.caller);
     let may_see = |line: &&Line| {
         caller
@@ -25,35 +25,35 @@ pub fn listed(request: &Request<'_>) -> Answer {
             .or_else(|_| caller.require(host, line.get(field::ACL_PATH), "Permissions.Modify"))
             .is_ok()
     };
-    let shown = |line: &Line| {
-        let (kind, who) = match line.get(field::ACL_SUBJECT).strip_prefix('@') {
+    let to_json = |line: &Line| {
+        let (kind, subject) = match line.get(field::ACL_SUBJECT).strip_prefix('@') {
             Some(group) => ("group", group),
             None => (
                 if line.get(field::ACL_SUBJECT).contains('!') { "token" } else { "user" },
                 line.get(field::ACL_SUBJECT),
             ),
         };
-        json!({"path": line.get(field::ACL_PATH), "propagate": u8::from(line.get(field::ACL_PROPAGATE) == "1"), "roleid": line.get(field::ACL_ROLE), "type": kind, "ugid": who})
+        json!({"path": line.get(field::ACL_PATH), "propagate": u8::from(line.get(field::ACL_PROPAGATE) == "1"), "roleid": line.get(field::ACL_ROLE), "type": kind, "ugid": subject})
     };
-    Ok(Value::from_iter(UserCfg::load(host).all("acl").filter(may_see).map(shown)).into())
+    Ok(Value::from_iter(UserCfg::load(host).all("acl").filter(may_see).map(to_json)).into())
 }
 
-pub fn change(request: &Request<'_>) -> Answer {
+pub fn change(request: &Request<'_>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     schema::verify(&SCHEMA, params)?;
     let parts: Vec<&str> = params["path"].split('/').filter(|part| !part.is_empty()).collect();
     let path = format!("/{}", parts.join("/"));
     request.caller.require(host, &path, "Permissions.Modify")?;
-    let named = |kind: &'static str| {
+    let subjects_of_kind = |kind: &'static str| {
         params.get(&format!("{kind}s")).into_iter().flat_map(|names| list(names)).map(move |id| (kind, id))
     };
-    let who: Vec<(&str, &str)> = ["group", "user", "token"].into_iter().flat_map(named).collect();
-    if who.is_empty() {
-        let fault =
+    let subjects: Vec<(&str, &str)> = ["group", "user", "token"].into_iter().flat_map(subjects_of_kind).collect();
+    if subjects.is_empty() {
+        let problem =
             |key: &str| (key.to_owned(), "either 'users', 'groups' or 'tokens' is required.".to_owned());
-        return Err(ApiError::parameters(["users", "groups", "tokens"].map(fault).into()));
+        return Err(ApiError::parameters(["users", "groups", "tokens"].map(problem).into()));
     }
-    if !is_path(&parts) && !is_set(params, "delete") {
+    if !is_valid_path(&parts) && !is_set(params, "delete") {
         return Err(ApiError::parameter("path", &format!("invalid ACL path '{}'", params["path"])));
     }
     let propagate = if is_set(params, "propagate") || !params.contains_key("propagate") { "1" } else { "0" };
@@ -61,7 +61,7 @@ pub fn change(request: &Request<'_>) -> Answer {
         for role in list(&params["roles"]) {
             cfg.privileges_of_role(role)
                 .ok_or_else(|| ApiError::die(format!("role '{role}' does not exist\n")))?;
-            for (kind, id) in &who {
+            for (kind, id) in &subjects {
                 cfg.find(kind, id).ok_or_else(|| ApiError::die(format!("{kind} '{id}' does not exist\n")))?;
                 let name = if *kind == "group" { format!("@{id}") } else { (*id).to_owned() };
                 cfg.lines.retain(|old| {
@@ -81,26 +81,26 @@ pub fn change(request: &Request<'_>) -> Answer {
     })
 }
 
-pub fn permissions(request: &Request<'_>) -> Answer {
+pub fn permissions(request: &Request<'_>) -> ApiResult {
     let (host, caller) = (request.host, &request.caller);
     let path = request
         .params
         .get("path")
         .ok_or_else(|| modelled::refusal(host, "GET /access/permissions without a path"))?;
-    let who = request.params.get("userid").unwrap_or(&caller.user);
-    if *who != caller.user {
+    let subject = request.params.get("userid").unwrap_or(&caller.user);
+    if *subject != caller.user {
         caller.require(host, "/access", "Sys.Audit")?;
     }
     let privileges = UserCfg::load(host)
-        .privileges(who, path)
+        .privileges(subject, path)
         .into_iter()
         .map(|(name, is_propagate)| (name, u8::from(is_propagate)));
     Ok(json!({ path: Value::from_iter(privileges) }).into())
 }
 
-/// PVE/AccessControl.pm, `check_path`.
-fn is_path(parts: &[&str]) -> bool {
-    let is_shaped = match parts {
+/// Returns whether the components form a valid ACL path (PVE/AccessControl.pm, `check_path`).
+fn is_valid_path(parts: &[&str]) -> bool {
+    let has_known_form = match parts {
         []
         | ["access" | "vms" | "sdn"]
         | ["access", "groups" | "realm"]
@@ -112,5 +112,5 @@ fn is_path(parts: &[&str]) -> bool {
         ["sdn", "controllers" | "dns" | "fabrics" | "ipams", rest @ ..] => rest.len() <= 1,
         _ => false,
     };
-    is_shaped && parts.iter().all(|part| schema::is_id(part))
+    has_known_form && parts.iter().all(|part| schema::is_id(part))
 }

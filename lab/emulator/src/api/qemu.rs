@@ -1,12 +1,12 @@
-//! `/nodes/NODE/qemu`: virtual machines without disks and network cards. What starts, stops and moves one is in `crate::guests`
-//! and `crate::migration`.
+//! `/nodes/NODE/qemu`: virtual machines without disks or NICs. Starting, stopping and migrating them is implemented in
+//! `crate::guests` and `crate::migration`.
 
 use serde_json::{Value, json};
 
 use super::resources::{merged, state};
 use super::schema::{self, Kind, Param, is_set, optional, required};
-use super::user_cfg::{UserCfg, encoded, field, list};
-use super::{Answer, ApiError, Params, Reply, Request, digest, start_task};
+use super::user_cfg::{UserCfg, encode_field, field, list};
+use super::{ApiResult, ApiError, Params, Reply, Request, digest, start_task};
 use crate::guests::{self, Guest};
 use crate::host::Host;
 use crate::http::message::percent_decode;
@@ -14,28 +14,29 @@ use crate::migration::{self, Options};
 use crate::tasks::{Task, epoch};
 use crate::{corosync, ha, modelled};
 
-const SYSTEMS: &[&str] = &[
+const OS_TYPES: &[&str] = &[
     "other", "wxp", "w2k", "w2k3", "w2k8", "wvista", "win7", "win8", "win10", "win11", "l24", "l26",
     "solaris",
 ];
-/// Each setting, and the privilege that it takes.
+/// The supported settings, each with the privilege required to change it.
 const SETTINGS: [(Param, &str); 9] = [
-    (optional("name", Kind::Format(wrong_name)), "VM.Config.Options"),
+    (optional("name", Kind::Format(name_error)), "VM.Config.Options"),
     (optional("description", Kind::Text), "VM.Config.Options"),
-    (optional("tags", Kind::Format(wrong_tags)), "VM.Config.Options"),
+    (optional("tags", Kind::Format(tags_error)), "VM.Config.Options"),
     (optional("onboot", Kind::Boolean), "VM.Config.Options"),
-    (optional("ostype", Kind::OneOf(SYSTEMS)), "VM.Config.Options"),
+    (optional("ostype", Kind::OneOf(OS_TYPES)), "VM.Config.Options"),
     (optional("memory", Kind::Integer(16)), "VM.Config.Memory"),
     (optional("cores", Kind::Integer(1)), "VM.Config.CPU"),
     (optional("sockets", Kind::Integer(1)), "VM.Config.CPU"),
     (optional("kvm", Kind::Boolean), "VM.Config.HWType"),
 ];
-/// So many of them take effect while a machine runs. The others would be pending.
-const AT_ONCE: usize = 4;
-const NUMBERS: [&str; 5] = ["cores", "sockets", "kvm", "onboot", "template"];
+/// The number of leading entries in `SETTINGS` that take effect while the VM is running. Changes to the rest would be
+/// left pending.
+const LIVE_SETTING_COUNT: usize = 4;
+const NUMERIC_SETTINGS: [&str; 5] = ["cores", "sockets", "kvm", "onboot", "template"];
 
-pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
-    let (host, mut params) = (request.host, request.with("vmid", rest.first().copied()));
+pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
+    let (host, mut params) = (request.host, request.params_with("vmid", rest.first().copied()));
     params.remove("node");
     let [id, rest @ ..] = rest else { return create(request, params) };
     let require = |privilege: &str| request.caller.require(host, &format!("/vms/{id}"), privilege);
@@ -43,21 +44,21 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
     match (request.method, rest) {
         ("GET", ["config"]) => {
             let guest = require("VM.Audit").and_then(|()| guests::find(host, false, id))?;
-            let mut shown = json!({"digest": digest(&guest.config)});
-            for (key, value) in read(&guest) {
-                shown[&key] = value
+            let mut config = json!({"digest": digest(&guest.config)});
+            for (key, value) in read_settings(&guest) {
+                config[&key] = value
                     .parse::<u64>()
                     .ok()
-                    .filter(|_| NUMBERS.contains(&key.as_str()))
+                    .filter(|_| NUMERIC_SETTINGS.contains(&key.as_str()))
                     .map_or(json!(value), Value::from);
             }
-            Ok(shown.into())
+            Ok(config.into())
         }
         ("GET", ["status", "current"]) => {
             let guest = require("VM.Audit").and_then(|()| guests::find(host, false, id))?;
             let state = state(&guest, guests::is_running(host, guest.id));
-            let more = json!({"ha": {"managed": u8::from(ha::is_managed(host, &guest.sid()))}, "qmpstatus": guests::qemu_state(host, guest.id)});
-            Ok(merged(state, more).into())
+            let extra = json!({"ha": {"managed": u8::from(ha::is_managed(host, &guest.sid()))}, "qmpstatus": guests::qemu_state(host, guest.id)});
+            Ok(merged(state, extra).into())
         }
         ("PUT", ["config"]) => change(request, id, params),
         ("POST", ["status", verb]) => {
@@ -88,36 +89,36 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> Answer {
 }
 
 /// `GET /cluster/nextid`.
-pub fn next_id(host: &Host) -> Answer {
+pub fn next_id(host: &Host) -> ApiResult {
     let taken: Vec<u32> = guests::of_cluster(host).iter().map(|(_, guest)| guest.id).collect();
     Ok(json!((100..u32::MAX).find(|id| !taken.contains(id)).map(|id| id.to_string())).into())
 }
 
-/// The work of a task.
+/// Runs a VM task of the given kind.
 pub fn run(host: &Host, task: &Task, kind: &str, params: &Params) -> Result<(), ApiError> {
     let id = params["vmid"].as_str();
     if kind == "qmcreate" {
         let uuid = || host.read_text("/proc/sys/kernel/random/uuid").map(|uuid| uuid.trim().to_owned());
-        let made = [
+        let generated = [
             ("boot", " ".to_owned()),
             ("meta", format!("creation-qemu=10.2.0,ctime={}", epoch())),
             ("smbios1", format!("uuid={}", uuid()?)),
             ("vmgenid", uuid()?),
         ];
         let mut settings = params.clone();
-        settings.extend(made.map(|(key, value)| (key.to_owned(), value)));
-        return write(host, id, settings);
+        settings.extend(generated.map(|(key, value)| (key.to_owned(), value)));
+        return write_settings(host, id, settings);
     }
     let guest = guests::find(host, false, id)?;
     let output = match kind {
         "qmdestroy" => {
-            host.remove(&file(host, id))?;
-            let forgotten = UserCfg::change(host, "access permissions cleanup failed", |cfg| {
+            host.remove(&config_path(host, id))?;
+            let cleanup = UserCfg::change(host, "access permissions cleanup failed", |cfg| {
                 cfg.all_mut("pool").for_each(|pool| pool.set_listed(field::POOL_GUESTS, id, false));
                 cfg.remove("", "", field::ACL_PATH, &format!("/vms/{id}"));
                 Ok(Reply::default())
             });
-            return forgotten.map(drop);
+            return cleanup.map(drop);
         }
         "qmigrate" => {
             let options = Options { with_local_disks: is_set(params, "with-local-disks"), force: false };
@@ -129,7 +130,7 @@ pub fn run(host: &Host, task: &Task, kind: &str, params: &Params) -> Result<(), 
     Ok(())
 }
 
-fn create(request: &Request<'_>, params: Params) -> Answer {
+fn create(request: &Request<'_>, params: Params) -> ApiResult {
     let host = request.host;
     verify(request, &params)?;
     let id = params["vmid"].clone();
@@ -148,18 +149,18 @@ fn create(request: &Request<'_>, params: Params) -> Answer {
     start_task(request, "qmcreate", &id, params)
 }
 
-fn change(request: &Request<'_>, id: &str, mut params: Params) -> Answer {
+fn change(request: &Request<'_>, id: &str, mut params: Params) -> ApiResult {
     let host = request.host;
-    let gone = params.remove("delete").unwrap_or_default();
+    let deleted = params.remove("delete").unwrap_or_default();
     verify(request, &params)?;
     params.remove("vmid");
     let guest = guests::find(host, false, id)?;
-    let allowed = &SETTINGS[..if guests::is_running(host, guest.id) { AT_ONCE } else { SETTINGS.len() }];
-    for key in params.keys().map(String::as_str).chain(list(&gone)) {
+    let allowed = &SETTINGS[..if guests::is_running(host, guest.id) { LIVE_SETTING_COUNT } else { SETTINGS.len() }];
+    for key in params.keys().map(String::as_str).chain(list(&deleted)) {
         let Some((_, privilege)) = allowed.iter().find(|(param, _)| param.name == key) else {
             return Err(modelled::refusal(
                 host,
-                &format!("PUT {} with a change of {key} in this state", request.path),
+                &format!("PUT {} with a change to {key} in the VM's current state", request.path),
             ));
         };
         request.caller.require(host, &format!("/vms/{id}"), privilege)?;
@@ -173,17 +174,17 @@ fn change(request: &Request<'_>, id: &str, mut params: Params) -> Answer {
     if let Some(lock) = guest.value("lock") {
         return Err(ApiError::die(format!("VM is locked ({lock})\n")));
     }
-    let mut settings = read(&guest);
-    settings.retain(|key, _| !list(&gone).contains(key.as_str()));
+    let mut settings = read_settings(&guest);
+    settings.retain(|key, _| !list(&deleted).contains(key.as_str()));
     settings.extend(params.clone());
-    write(host, id, settings)?;
-    params.extend((!gone.is_empty()).then(|| ("delete".to_owned(), gone)));
-    let words: String = params.iter().map(|(key, value)| format!(" -{key} {value}")).collect();
-    Ok(Reply { printed: format!("update VM {id}:{words}\n"), ..Reply::default() })
+    write_settings(host, id, settings)?;
+    params.extend((!deleted.is_empty()).then(|| ("delete".to_owned(), deleted)));
+    let arguments: String = params.iter().map(|(key, value)| format!(" -{key} {value}")).collect();
+    Ok(Reply { printed: format!("update VM {id}:{arguments}\n"), ..Reply::default() })
 }
 
 fn verify(request: &Request<'_>, params: &Params) -> Result<(), ApiError> {
-    let schema = SETTINGS.iter().map(|(param, _)| *param).chain([required("vmid", Kind::Format(wrong_id))]);
+    let schema = SETTINGS.iter().map(|(param, _)| *param).chain([required("vmid", Kind::Format(vmid_error))]);
     schema::verify(&Vec::from_iter(schema), params)?;
     let given = SETTINGS.iter().filter(|(param, _)| params.contains_key(param.name));
     given.into_iter().try_for_each(|(_, privilege)| {
@@ -191,21 +192,21 @@ fn verify(request: &Request<'_>, params: &Params) -> Result<(), ApiError> {
     })
 }
 
-fn file(host: &Host, id: &str) -> String {
+fn config_path(host: &Host, id: &str) -> String {
     host.node_file(&format!("qemu-server/{id}.conf"))
 }
 
-fn read(guest: &Guest) -> Params {
-    let own = || guest.config.lines().take_while(|line| !line.starts_with('['));
-    let pairs = own().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(": "));
+fn read_settings(guest: &Guest) -> Params {
+    let current_lines = || guest.config.lines().take_while(|line| !line.starts_with('['));
+    let pairs = current_lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(": "));
     let mut settings: Params = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let description: Vec<String> =
-        own().filter_map(|line| line.strip_prefix('#')).map(|line| percent_decode(line, false)).collect();
+        current_lines().filter_map(|line| line.strip_prefix('#')).map(|line| percent_decode(line, false)).collect();
     settings.extend((!description.is_empty()).then(|| ("description".to_owned(), description.join("\n"))));
     settings
 }
 
-fn write(host: &Host, id: &str, mut settings: Params) -> Result<(), ApiError> {
+fn write_settings(host: &Host, id: &str, mut settings: Params) -> Result<(), ApiError> {
     settings.remove("vmid");
     let description = settings.remove("description").unwrap_or_default();
     let line = |(key, value): (&String, &String)| match key.as_str() {
@@ -213,22 +214,22 @@ fn write(host: &Host, id: &str, mut settings: Params) -> Result<(), ApiError> {
         _ => format!("{key}: {value}\n"),
     };
     let lines =
-        description.lines().map(|line| format!("#{}\n", encoded(line))).chain(settings.iter().map(line));
-    Ok(host.write(&file(host, id), lines.collect::<String>().as_bytes(), 0o640)?)
+        description.lines().map(|line| format!("#{}\n", encode_field(line))).chain(settings.iter().map(line));
+    Ok(host.write(&config_path(host, id), lines.collect::<String>().as_bytes(), 0o640)?)
 }
 
-fn wrong_id(text: &str) -> Option<String> {
+fn vmid_error(text: &str) -> Option<String> {
     let is_id =
         text.parse::<u32>().is_ok_and(|id| (100..=999_999_999).contains(&id) && id.to_string() == text);
     (!is_id).then(|| "value does not look like a valid VM ID".to_owned())
 }
 
-fn wrong_name(text: &str) -> Option<String> {
+fn name_error(text: &str) -> Option<String> {
     (!text.split('.').all(schema::is_node_name))
         .then(|| "value does not look like a valid DNS name".to_owned())
 }
 
-fn wrong_tags(text: &str) -> Option<String> {
+fn tags_error(text: &str) -> Option<String> {
     list(text)
         .into_iter()
         .any(|tag| !schema::is_id(&tag.replace('+', "_")))
