@@ -1,4 +1,4 @@
-//! Lists the files of `lab/image`, so that the program carries them: it makes images where there is no checkout.
+//! Embeds the files of `lab/image` in the binary, so that it can build images without a checkout.
 
 use std::fmt::Write;
 use std::os::unix::fs::PermissionsExt;

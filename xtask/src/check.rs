@@ -1,5 +1,5 @@
-//! `cargo xtask check`: what a person runs after an edit. Formats, invariants, and the unit tests of the crates that have
-//! changed; needs neither root nor Docker.
+//! `cargo xtask check`: the quick check to run after an edit. It verifies formatting and invariants, and runs the unit
+//! tests of the changed crates. It needs neither root privileges nor Docker.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,36 +10,36 @@ use crate::command::Cmd;
 use crate::project::Project;
 use crate::{test, tidy, venv};
 
-/// The command.
+/// Runs the command `check`.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask check");
     let changed = changed_paths(project)?;
-    let with = |ending: &str| -> Vec<&String> {
-        changed.iter().filter(|path| path.ends_with(ending) && project.path(path).exists()).collect()
+    let changed_with = |extension: &str| -> Vec<&String> {
+        changed.iter().filter(|path| path.ends_with(extension) && project.path(path).exists()).collect()
     };
     Cmd::cargo().args(["fmt", "--all", "--check"]).dir(project.root()).run()?;
     tidy::run(project, &[])?;
-    for (program, option, files) in [("yamllint", "--strict", with(".yml")), ("ruff", "check", with(".py"))] {
+    for (program, option, files) in [("yamllint", "--strict", changed_with(".yml")), ("ruff", "check", changed_with(".py"))] {
         if !files.is_empty() {
             venv::ensure(project)?;
             venv::program(project, program).arg(option).args(files).run()?;
         }
     }
     let manifests: BTreeSet<PathBuf> =
-        with(".rs").into_iter().filter_map(|path| manifest(project, path)).collect();
+        changed_with(".rs").into_iter().filter_map(|path| manifest(project, path)).collect();
     if manifests.is_empty() {
-        println!("no Rust has changed: `cargo xtask test` plays the playbooks");
+        println!("no Rust code has changed: run `cargo xtask test` to test the playbooks");
     }
     for manifest in manifests {
         let cargo = Cmd::cargo()
             .args(["test", "--locked", "--quiet", "--no-fail-fast", "--manifest-path"])
             .arg(manifest);
-        cargo.dir(project.root()).env_remove("SDDC_PVE_LAB").env("TMPDIR", test::memory_or_disk()).run()?;
+        cargo.dir(project.root()).env_remove("SDDC_PVE_LAB").env("TMPDIR", test::fast_temp_dir()).run()?;
     }
     Ok(())
 }
 
-/// The paths with uncommitted changes. If there are none, the paths that the last commit changed.
+/// Returns the paths with uncommitted changes or, if there are none, the paths that the last commit changed.
 fn changed_paths(project: &Project) -> Result<Vec<String>> {
     let git = |args: &str| Cmd::new("git").args(args.split(' ')).dir(project.root()).read();
     let mut paths =
@@ -50,10 +50,10 @@ fn changed_paths(project: &Project) -> Result<Vec<String>> {
     Ok(paths.split_terminator('\0').map(str::to_owned).collect())
 }
 
-/// Of the crate that has this file.
+/// Returns the manifest of the crate that contains `path`.
 fn manifest(project: &Project, path: &str) -> Option<PathBuf> {
-    let folders = Path::new(path).ancestors().filter(|folder| !folder.as_os_str().is_empty());
-    folders.map(|folder| project.root().join(folder).join("Cargo.toml")).find(|manifest| manifest.exists())
+    let directories = Path::new(path).ancestors().filter(|directory| !directory.as_os_str().is_empty());
+    directories.map(|directory| project.root().join(directory).join("Cargo.toml")).find(|manifest| manifest.exists())
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uncommitted_changes_are_checked_or_else_the_last_commit() {
+    fn uncommitted_changes_take_precedence_over_the_last_commit() {
         let dir = tempfile::tempdir().unwrap();
         let project = Project::at(dir.path().to_owned());
         let git = |args: &str| Cmd::new("git").args(args.split(' ')).dir(dir.path()).read().unwrap();
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_the_tests_of_its_crate() {
+    fn a_file_maps_to_the_manifest_of_its_crate() {
         let project = Project::locate().unwrap();
         assert_eq!(
             manifest(&project, "modules/ceph/src/plan/disks.rs"),

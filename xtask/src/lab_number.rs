@@ -1,33 +1,33 @@
-//! Which of this machine's labs a command works on: each has networks, nodes, images and files of its own.
-//! Knows nothing of what is in a lab.
+//! Selects the lab that a command works on. Each lab on a host has its own networks, nodes, images and files. This
+//! module does not depend on the contents of a lab.
 
 use std::sync::OnceLock;
 
-/// The variable that numbers labs beside each other on one machine.
+/// The environment variable that selects one of several labs on the same host.
 pub const VARIABLE: &str = "SDDC_PVE_LAB";
 
-/// The number of this lab: 0 unless told.
+/// Returns the number of the selected lab, which defaults to 0.
 pub fn number() -> u8 {
     static LAB: OnceLock<u8> = OnceLock::new();
     *LAB.get_or_init(|| match std::env::var(VARIABLE) {
-        Ok(word) if word.is_empty() => 0,
-        Ok(word) => match word.parse() {
+        Ok(value) if value.is_empty() => 0,
+        Ok(value) => match value.parse() {
             Ok(number @ 0..=9) => number,
-            _ => panic!("{VARIABLE}={word:?}: labs are numbered 0 to 9"),
+            _ => panic!("{VARIABLE} is {value:?}, but labs are numbered 0 to 9"),
         },
         Err(_) => 0,
     })
 }
 
-/// The number as part of a name: empty for 0.
-pub fn word() -> String {
+/// Returns the lab number as a name suffix, which is empty for lab 0.
+pub fn suffix() -> String {
     match number() {
         0 => String::new(),
         other => other.to_string(),
     }
 }
 
-/// The number of a lab beside this one.
-pub fn beside() -> String {
+/// Returns the number of a second lab to use alongside this one.
+pub fn second_lab() -> String {
     ((number() + 9) % 10).to_string()
 }

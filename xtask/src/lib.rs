@@ -1,5 +1,5 @@
-//! What the tools of the project share: paths, running programs, and what has to be built before a playbook can be played.
-//! Knows nothing of the lab but its number, and nothing of what is tested.
+//! Code that the project's tools share: paths, running programs, and everything that must be built before a playbook
+//! can run. Apart from the lab number, it is independent of the lab and of what is tested.
 
 pub mod build;
 mod docs;
@@ -16,7 +16,7 @@ pub mod report;
 pub mod stage;
 pub mod tool;
 pub mod tree;
-pub mod unable;
+pub mod cannot_run;
 pub mod venv;
 
 pub use command;

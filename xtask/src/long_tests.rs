@@ -1,5 +1,5 @@
-//! Reads and updates `xtask/long-tests.txt`: the tests that CI does not run, with their areas, durations and last passes.
-//! Does not know how a test is run.
+//! Reads and updates `xtask/long-tests.txt`, which lists the tests that CI does not run, with their areas, durations
+//! and last passes. Running the tests is not handled here.
 
 use std::fmt;
 use std::fs;
@@ -20,15 +20,15 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub struct LongTest {
     /// A layer, a scenario, or `faults-` followed by a row of the fault matrix.
     pub name: String,
-    /// The area that it is listed in.
+    /// The area that the test is listed under.
     pub area: String,
-    /// The test above it, if it may reuse that test's nodes.
+    /// The preceding test, if this test may reuse its nodes.
     pub follows: Option<String>,
     /// The duration of the last pass, or an estimate.
     pub seconds: u64,
-    /// The last time that it passed at the first attempt.
+    /// The last time that the test passed on the first attempt.
     pub last_pass: Option<Pass>,
-    /// What went wrong in its most recent run, if that was not a pass.
+    /// The result of the most recent run, if that was not a pass.
     pub problem: Option<Problem>,
 }
 
@@ -37,7 +37,7 @@ pub struct LongTest {
 pub struct Pass {
     /// The version of the project.
     pub version: String,
-    /// The day, as `YYYY-MM-DD`.
+    /// The date, as `YYYY-MM-DD`.
     pub date: String,
 }
 
@@ -46,24 +46,25 @@ pub struct Pass {
 pub enum Problem {
     /// The test failed.
     Failed,
-    /// The test failed, and passed when it was repeated.
+    /// The test failed, but passed when it was retried.
     Flaky,
 }
 
 impl LongTest {
-    /// Whether its most recent run was a pass with this version. A release requires that of every test.
+    /// Returns whether the most recent run passed with this version. A release requires this of every test.
     pub fn is_current(&self, version: &str) -> bool {
         self.problem.is_none() && self.last_pass.as_ref().is_some_and(|pass| pass.version == version)
     }
 
-    /// A sort key that puts the stalest test first: tests without a valid pass, then older versions, then older dates.
+    /// Returns a sort key that puts the stalest test first: tests without a valid pass, then older versions, then older
+    /// dates.
     pub fn freshness(&self, version: &str) -> Option<(bool, String)> {
         let pass = self.last_pass.as_ref().filter(|_| self.problem.is_none())?;
         Some((pass.version == version, pass.date.clone()))
     }
 }
 
-/// The test's line in the file.
+/// Formats the test as its line in the file.
 impl fmt::Display for LongTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = format!("{}{}", if self.follows.is_some() { "+ " } else { "" }, self.name);
@@ -80,13 +81,13 @@ impl fmt::Display for LongTest {
     }
 }
 
-/// All long tests, in the order of the file.
+/// Reads all long tests, in file order.
 pub fn read(project: &Project) -> Result<Vec<LongTest>> {
     let path = project.path(FILE);
     parse(&read_text(&path)?).with_context(|| path.display().to_string())
 }
 
-/// Changes the line of one test and leaves the rest of the file as it is. The caller serialises updates.
+/// Updates the line of one test and leaves the rest of the file unchanged. The caller must serialise updates.
 pub fn update(project: &Project, name: &str, change: impl FnOnce(&mut LongTest)) -> Result<()> {
     let path = project.path(FILE);
     let text = read_text(&path)?;
@@ -110,7 +111,7 @@ fn read_text(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("can't read {}", path.display()))
 }
 
-/// Each test with the index of its line.
+/// Parses the file, and returns each test with the index of its line.
 fn parse_numbered(text: &str) -> Result<Vec<(usize, LongTest)>> {
     let mut tests: Vec<(usize, LongTest)> = Vec::new();
     let mut area = None;
@@ -174,7 +175,7 @@ earlier                         50  2.0.0  2030-01-01
 ";
 
     #[test]
-    fn tests_without_a_valid_pass_are_the_stalest_then_older_versions_then_older_dates() {
+    fn tests_are_ordered_by_missing_pass_then_version_then_date() {
         let mut tests = parse(SAMPLE).unwrap();
         tests.sort_by_key(|test| test.freshness("2.0.0"));
         let order = Vec::from_iter(tests.iter().map(|test| (test.name.as_str(), test.is_current("2.0.0"))));

@@ -1,5 +1,5 @@
-//! Build tool of the project: dispatches `cargo xtask COMMAND` and nothing else.
-//! One file a command; what other tools need as well is in the library.
+//! The project's build tool. This file only dispatches `cargo xtask COMMAND`. Each command has its own file, and code
+//! that other tools also need is in the library.
 
 mod check;
 mod proof;
@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use xtask::{
     build, command, duration, lab_number, newcomer, package, project, reference, report, stage, tool, tree,
-    unable, venv,
+    cannot_run, venv,
 };
 
 use project::Project;
@@ -20,39 +20,39 @@ use project::Project;
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  demo                      three nodes on this machine, formed by playbooks/site.yml
-  check                     after an edit: formats, invariants, the unit tests of what changed
-  test                      unit and plugin tests, and a cluster of three nodes formed and checked in the lab
-  test --ci                 runs .ci/run: the same, then linters, type checks and every other playbook
-  test NAME…                these tests; the long ones are listed in xtask/long-tests.txt, which records their results
-  test --area AREA…         the long tests of these areas
-  test --stale MINUTES      the long tests whose last pass is oldest, on two labs for about that time
-  test --full               every test, except for long tests that have passed with this version
-  layer NAME                one test, its output on the terminal
-  acceptance [SCENARIO…]    what users are promised, proven on the lab
-  exposure HOST…            what machines show, compared with docs/security.md
-  lab COMMAND               the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
+  demo                      form a three-node cluster on this host with playbooks/site.yml
+  check                     check formatting and invariants, and run the unit tests of changed crates
+  test                      run the unit and plugin tests, then form and check a three-node cluster in the lab
+  test --ci                 run .ci/run: the same tests, then linters, type checks and all other playbooks
+  test NAME…                run these tests; xtask/long-tests.txt lists the long ones and records their results
+  test --area AREA…         run the long tests of these areas
+  test --stale MINUTES      run the long tests that passed least recently, on two labs for about that time
+  test --full               run all tests, except long tests that have already passed with this version
+  layer NAME                run one test with its output on the terminal
+  acceptance [SCENARIO…]    run the acceptance scenarios, which verify the documented behaviour in the lab
+  exposure HOST…            compare what these hosts expose with docs/security.md
+  lab COMMAND               manage the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
 
-  build [--target TRIPLE]   the static binary `pve`, its size and linkage checked
-  docs                      writes the reference in docs/: modules, variables, checks
-  stage [--target TRIPLE…]  the installable collection under target/collections, as it is shipped
-  stage --quick | --pip     the same as tests build it, or as pip does
-  package                   wheel and Galaxy tarball under target/packages
-  release                   the same, but only if every long test has passed with this version
-  venv                      ansible-core, Molecule and the linters under target/venv
-  tidy                      the invariants that a look at the sources can decide
-  faults [--write] [CELL…]  each step of each operation met by each fault, resumable: docs/crash-safety.md
-  formation [--write]       the table of BENCHMARKS.md of clusters formed one by one and in waves
-  bench [--write [ROUNDS]]  what a task costs by each way a module can come: BENCHMARKS.md
-  soak [--rounds N] [--write]  form, add, rejoin, remove, reset, 50 times: what piles up, BENCHMARKS.md; resumable
-  large [--write]           site.yml for up to 50 simulated nodes, and what each costs the controller: BENCHMARKS.md
-  measure [--write]         durations and sizes, measured in the lab: BENCHMARKS.md
-  measure --against COMMIT [ROUNDS]  site.yml of this checkout and of another commit in turn, step by step
+  build [--target TRIPLE]   build the static binary `pve`, and check its size and linkage
+  docs                      generate the reference pages in docs/: modules, variables and checks
+  stage [--target TRIPLE…]  assemble the collection in target/collections, as it is shipped
+  stage --quick | --pip     assemble it with the binaries that the tests use, or those that pip builds
+  package                   build the wheel and the Galaxy tarball in target/packages
+  release                   build the packages, but only if every long test has passed with this version
+  venv                      install ansible-core, Molecule and the linters in target/venv
+  tidy                      check the invariants that can be verified from the sources alone
+  faults [--write] [CELL…]  inject each fault at each step of each operation; resumable (docs/crash-safety.md)
+  formation [--write]       compare joining nodes one by one and in batches (BENCHMARKS.md)
+  bench [--write [ROUNDS]]  measure the cost of a task for each way of delivering a module (BENCHMARKS.md)
+  soak [--rounds N] [--write]  form, add, rejoin, remove and reset 50 times to find leaks; resumable (BENCHMARKS.md)
+  large [--write]           measure the controller's load for site.yml with up to 50 simulated nodes (BENCHMARKS.md)
+  measure [--write]         measure durations and sizes in the lab (BENCHMARKS.md)
+  measure --against COMMIT [ROUNDS]  compare site.yml of this checkout with another commit, step by step
 ";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    unable::exit(run(&args))
+    cannot_run::exit(run(&args))
 }
 
 fn run(args: &[String]) -> Result<()> {
@@ -71,10 +71,10 @@ fn run(args: &[String]) -> Result<()> {
         "layer" => test::run_one(&project, rest),
         "check" => check::run(&project, rest),
         "release" => release::run(&project, rest),
-        "demo" => tool::for_lab().and_then(|()| proof::become_it(&project, args)),
+        "demo" => tool::require_lab_tools().and_then(|()| proof::exec(&project, args)),
         "tidy" => tidy::run(&project, rest),
         "acceptance" | "bench" | "exposure" | "faults" | "formation" | "lab" | "large" | "measure"
-        | "soak" => proof::become_it(&project, args),
+        | "soak" => proof::exec(&project, args),
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(())

@@ -1,5 +1,5 @@
-//! A user who begins with nothing: an empty home, a virtual environment of its own, and a terminal at which lines of the README
-//! are typed as they stand there. Knows nothing of what they do.
+//! Simulates a new user with an empty home directory and a private virtual environment, who runs commands exactly as
+//! the README shows them. This module does not depend on what the commands do.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -11,38 +11,39 @@ use crate::command::{Cmd, tail};
 use crate::project::Project;
 use crate::{tool, tree};
 
-/// Where a machine has its programs, without anybody's own.
-const SYSTEM: &str = "/usr/bin:/bin:/usr/sbin:/sbin";
+/// The system directories for `PATH`, without any user's own directories.
+const SYSTEM_PATH: &str = "/usr/bin:/bin:/usr/sbin:/sbin";
 
-/// The user, with what was typed last still in the home.
+/// A simulated user. The home directory keeps the effects of earlier commands.
 pub struct Newcomer {
     home: PathBuf,
     environment: Vec<(String, String)>,
     path: String,
-    /// The words before each line.
+    /// The prefix that runs each command under a different user ID, if any.
     identity: Vec<String>,
 }
 
 impl Newcomer {
-    /// One with an empty home outside of the checkout. Without Rust, whoever starts cargo fails.
+    /// Creates a user with an empty home directory outside the checkout. If `has_rust` is false, every call of cargo
+    /// fails.
     pub fn new(name: &str, has_rust: bool) -> Result<Newcomer> {
         let home = std::env::temp_dir().join(format!("newcomer-{name}-{}", std::process::id()));
         tree::remove(&home)?;
-        let own = home.join("bin");
-        fs::create_dir_all(&own).with_context(|| format!("can't make {}", own.display()))?;
-        let of_this_machine = |variable: &str, folder: &str| {
+        let bin_dir = home.join("bin");
+        fs::create_dir_all(&bin_dir).with_context(|| format!("can't create {}", bin_dir.display()))?;
+        let from_host = |variable: &str, default_dir: &str| {
             let home = std::env::var("HOME").unwrap_or_default();
-            (variable.to_owned(), std::env::var(variable).unwrap_or_else(|_| format!("{home}/{folder}")))
+            (variable.to_owned(), std::env::var(variable).unwrap_or_else(|_| format!("{home}/{default_dir}")))
         };
-        // What was downloaded once is not downloaded again.
-        let mut environment = vec![of_this_machine("PIP_CACHE_DIR", ".cache/pip")];
-        let mut path = format!("{0}/bin:{0}/venv/bin:{SYSTEM}", home.display());
+        // Share the host's cache, so that nothing is downloaded twice.
+        let mut environment = vec![from_host("PIP_CACHE_DIR", ".cache/pip")];
+        let mut path = format!("{0}/bin:{0}/venv/bin:{SYSTEM_PATH}", home.display());
         if has_rust {
-            let cargo = of_this_machine("CARGO_HOME", ".cargo");
+            let cargo = from_host("CARGO_HOME", ".cargo");
             path = format!("{path}:{}/bin", cargo.1);
-            environment.extend([cargo, of_this_machine("RUSTUP_HOME", ".rustup")]);
+            environment.extend([cargo, from_host("RUSTUP_HOME", ".rustup")]);
         } else {
-            let cargo = own.join("cargo");
+            let cargo = bin_dir.join("cargo");
             fs::write(&cargo, "#!/bin/sh\necho 'there is no Rust here' >&2\nexit 127\n")?;
             fs::set_permissions(&cargo, fs::Permissions::from_mode(0o755))?;
         }
@@ -50,35 +51,35 @@ impl Newcomer {
         Ok(Newcomer { home, environment, path, identity: Vec::new() })
     }
 
-    /// The home, which is also the present directory.
+    /// Returns the home directory, which is also the working directory.
     pub fn home(&self) -> &Path {
         &self.home
     }
 
-    /// Sets a variable for all that is typed from now on.
-    pub fn set(&mut self, name: &str, value: String) {
+    /// Sets an environment variable for all later commands.
+    pub fn set_env(&mut self, name: &str, value: String) {
         self.environment.push((name.to_owned(), value));
     }
 
-    /// From now on this is an ordinary user who may use Docker, as on a hosted runner.
-    pub fn give_up_root(&mut self) -> Result<()> {
+    /// Runs all later commands as an unprivileged user with access to Docker, as on a hosted CI runner.
+    pub fn drop_root(&mut self) -> Result<()> {
         Cmd::new("chown").args(["-R", "-h", "nobody:nogroup"]).arg(&self.home).read()?;
-        let docker = fs::metadata("/var/run/docker.sock").context("Docker's socket")?.gid();
-        let words = format!("setpriv --reuid=nobody --regid=nogroup --groups={docker}");
-        self.identity = words.split(' ').map(str::to_owned).collect();
+        let docker = fs::metadata("/var/run/docker.sock").context("can't access the Docker socket")?.gid();
+        let prefix = format!("setpriv --reuid=nobody --regid=nogroup --groups={docker}");
+        self.identity = prefix.split(' ').map(str::to_owned).collect();
         self.environment.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), "nobody".to_owned())));
-        // Ansible looks for the home of an account, and this one has none.
-        self.set("ANSIBLE_REMOTE_TMP", format!("{}/remote", self.home.display()));
+        // Ansible looks up the account's home directory, and this account has none.
+        self.set_env("ANSIBLE_REMOTE_TMP", format!("{}/remote", self.home.display()));
         Ok(())
     }
 
-    /// Runs a line in the home; returns all that it printed.
-    pub fn types(&self, line: &str) -> Result<String> {
-        self.types_in(&self.home, line)
+    /// Runs a shell command in the home directory, and returns its standard output and standard error.
+    pub fn run(&self, line: &str) -> Result<String> {
+        self.run_in(&self.home, line)
     }
 
-    /// Runs a line in another directory.
-    pub fn types_in(&self, dir: &Path, line: &str) -> Result<String> {
+    /// Runs a shell command in `dir`, and returns its standard output and standard error.
+    pub fn run_in(&self, dir: &Path, line: &str) -> Result<String> {
         let mut cmd = Cmd::new("env")
             .args(&self.identity)
             .args(["sh", "-c", line])
@@ -99,9 +100,10 @@ impl Newcomer {
         Ok(printed)
     }
 
-    /// Files of the collection that are still in the home; pip leaves the empty directory of the namespace.
-    pub fn left(&self) -> Result<Vec<String>> {
-        let found = self.types("find . -ipath '*sddc*' ! -type d")?;
+    /// Lists the files of the collection that remain in the home directory. Directories are ignored, because pip leaves
+    /// the empty namespace directory behind.
+    pub fn leftover_files(&self) -> Result<Vec<String>> {
+        let found = self.run("find . -ipath '*sddc*' ! -type d")?;
         Ok(found.lines().map(str::to_owned).collect())
     }
 }
@@ -112,7 +114,7 @@ impl Drop for Newcomer {
     }
 }
 
-/// The README's lines for a terminal that begin so, in its order and without what they say about themselves.
+/// Returns the shell commands in the README that begin with `start`, in order and without their comments.
 pub fn readme_commands(project: &Project, start: &str) -> Result<Vec<String>> {
     let readme = fs::read_to_string(project.path("README.md")).context("README.md")?;
     let found = commands(&readme, start);
@@ -120,8 +122,8 @@ pub fn readme_commands(project: &Project, start: &str) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// The lines of a page for a terminal that begin so: those of its fenced blocks, and of those that are indented. A line that goes on
-/// after a backslash is one.
+/// Returns the shell commands in a page's fenced and indented code blocks that begin with `start`. Lines that are
+/// continued with a backslash are joined.
 pub fn commands(page: &str, start: &str) -> Vec<String> {
     let page = page.replace("\\\n", "");
     let mut is_fenced = false;
@@ -138,7 +140,7 @@ pub fn commands(page: &str, start: &str) -> Vec<String> {
     found
 }
 
-/// Blocks of a page that are inventories in INI.
+/// Returns the code blocks of a page that are INI inventories.
 pub fn inventories(page: &str) -> Vec<String> {
     let blocks = page.split("\n```ini\n").skip(1).filter_map(|rest| rest.split("\n```").next());
     blocks.filter(|block| block.contains("[proxmox_nodes]")).map(|block| format!("{block}\n")).collect()
@@ -149,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_read_as_they_are_typed() {
+    fn commands_are_extracted_from_code_blocks_without_comments() {
         let page = "# X\n\n```\npip install .    # some minutes\nother\n```\npip install no\n\n```\npip install b\n```\n";
         assert_eq!(commands(page, "pip install"), ["pip install .", "pip install b"]);
         let nested = "1. Run it:\n\n   ```\n   pip install c\n   ```\n\n2. pip install no\n";
@@ -159,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inventory_has_nodes() {
+    fn only_blocks_with_the_node_group_are_inventories() {
         let page = "\n```ini\n[proxmox_nodes]\na\n```\n\n```ini\npve_x=1\n```\n";
         assert_eq!(inventories(page), ["[proxmox_nodes]\na\n"]);
     }

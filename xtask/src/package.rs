@@ -1,5 +1,6 @@
-//! `cargo xtask package`: the wheel and the Galaxy tarball in `target/packages`, with their checksums. The same commit gives
-//! the same bytes wherever and whenever it is packed, by the same Rust. Knows nothing of what is in the collection.
+//! `cargo xtask package`: builds the wheel and the Galaxy tarball in `target/packages`, with their checksums. The same
+//! commit and Rust version always produce identical files. This module does not depend on the contents of the
+//! collection.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,15 +13,15 @@ use crate::project::Project;
 use crate::tree::{self, list};
 use crate::{build, stage, venv};
 
-/// What was packed.
+/// The paths of the built packages.
 pub struct Packages {
-    /// For pip.
+    /// The package for pip.
     pub wheel: PathBuf,
-    /// For ansible-galaxy.
+    /// The package for ansible-galaxy.
     pub tarball: PathBuf,
 }
 
-/// The command.
+/// Runs the command `package`.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if !args.is_empty() {
         bail!("usage: cargo xtask package");
@@ -33,39 +34,40 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Packs the staged collection as both, into a folder that is emptied first.
-pub fn package(project: &Project, place: &Path) -> Result<Packages> {
+/// Packs the staged collection as a wheel and as a tarball. The output directory is emptied first.
+pub fn package(project: &Project, output_dir: &Path) -> Result<Packages> {
     venv::ensure(project)?;
-    tree::remove(place)?;
-    fs::create_dir_all(place).with_context(|| format!("can't make {}", place.display()))?;
+    tree::remove(output_dir)?;
+    fs::create_dir_all(output_dir).with_context(|| format!("can't create {}", output_dir.display()))?;
     let time = commit_time(project)?;
-    let packages = Packages { wheel: wheel(project, place, &time)?, tarball: tarball(project, place)? };
+    let packages = Packages { wheel: wheel(project, output_dir, &time)?, tarball: tarball(project, output_dir)? };
     let names = [&packages.wheel, &packages.tarball].map(|path| path.file_name().unwrap_or_default());
-    fs::write(place.join("SHA256SUMS"), Cmd::new("sha256sum").args(names).dir(place).read()?)?;
+    fs::write(output_dir.join("SHA256SUMS"), Cmd::new("sha256sum").args(names).dir(output_dir).read()?)?;
     Ok(packages)
 }
 
-/// In seconds, as SOURCE_DATE_EPOCH is given.
+/// Returns the time of the last commit in seconds, the format of `SOURCE_DATE_EPOCH`.
 fn commit_time(project: &Project) -> Result<String> {
     let time = Cmd::new("git").args(["log", "-1", "--format=%ct"]).dir(project.root()).read()?;
     Ok(time.trim().to_owned())
 }
 
-/// By the build backend that pip calls as well.
-fn wheel(project: &Project, place: &Path, time: &str) -> Result<PathBuf> {
+/// Builds the wheel with the same build backend that pip uses.
+fn wheel(project: &Project, output_dir: &Path, time: &str) -> Result<PathBuf> {
     venv::program(project, "python")
         .args(["-m", "hatchling", "build", "--target", "wheel", "--directory"])
-        .arg(place)
+        .arg(output_dir)
         .env("SOURCE_DATE_EPOCH", time)
-        .env(build::STAGED, project.root())
+        .env(build::STAGED_VARIABLE, project.root())
         .read()?;
-    list(place)?.pop().context("hatchling made no wheel")
+    list(output_dir)?.pop().context("hatchling did not produce a wheel")
 }
 
-/// The staged collection in `place`. By ansible-galaxy, which takes the files in the order of the disk and writes the time of day: packed again without both.
-pub fn tarball(project: &Project, place: &Path) -> Result<PathBuf> {
+/// Builds the tarball of the staged collection in `output_dir`. ansible-galaxy adds files in directory order and
+/// records the current time, so its archive is repacked with sorted files and a fixed time.
+pub fn tarball(project: &Project, output_dir: &Path) -> Result<PathBuf> {
     let time = commit_time(project)?;
-    let work = place.join("work");
+    let work = output_dir.join("work");
     let unpacked = work.join("unpacked");
     fs::create_dir_all(&unpacked)?;
     venv::program(project, "ansible-galaxy")
@@ -73,14 +75,14 @@ pub fn tarball(project: &Project, place: &Path) -> Result<PathBuf> {
         .arg(&work)
         .arg(project.staged())
         .read()?;
-    let built = list(&work)?.pop().context("ansible-galaxy made no tarball")?;
+    let built = list(&work)?.pop().context("ansible-galaxy did not produce a tarball")?;
     Cmd::new("tar").arg("-xzf").arg(&built).arg("-C").arg(&unpacked).read()?;
     sort_files(&unpacked)?;
 
     let mut names: Vec<_> =
         fs::read_dir(&unpacked)?.map(|entry| Ok(entry?.file_name())).collect::<Result<_>>()?;
     names.sort();
-    let tarball = place.join(built.file_name().unwrap_or_default());
+    let tarball = output_dir.join(built.file_name().unwrap_or_default());
     Cmd::new("tar")
         .args(["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
         .args([
@@ -98,11 +100,11 @@ pub fn tarball(project: &Project, place: &Path) -> Result<PathBuf> {
     Ok(tarball)
 }
 
-/// Sorts the list of files, on which the manifest has a checksum.
+/// Sorts the file list and updates its checksum in the manifest.
 fn sort_files(unpacked: &Path) -> Result<()> {
     let change = |name: &str, change: &dyn Fn(&mut Value) -> Result<()>| {
         let path = unpacked.join(name);
-        let text = fs::read_to_string(&path).with_context(|| format!("no {name}"))?;
+        let text = fs::read_to_string(&path).with_context(|| format!("can't read {name}"))?;
         let mut value = serde_json::from_str(&text).with_context(|| name.to_owned())?;
         change(&mut value)?;
         fs::write(&path, serde_json::to_string_pretty(&value)?).with_context(|| format!("can't write {name}"))
@@ -124,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_of_files_is_sorted_and_its_checksum_holds() {
+    fn the_file_list_is_sorted_and_its_checksum_is_updated() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("FILES.json"), r#"{"files":[{"name":"b"},{"name":"a"}],"format":1}"#)
             .unwrap();

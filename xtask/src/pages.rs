@@ -1,57 +1,59 @@
-//! The project's pages as the collection carries them: there, what is in `collection` is at the top, and the sources are missing.
-//! Knows nothing of what the pages say.
+//! Rewrites the links in the project's pages for the packaged collection, where the contents of `collection` are at the
+//! root and the sources are absent. The rest of a page is not interpreted.
 
-/// The address in `galaxy.yml`, unless it is the placeholder.
+/// Returns the repository URL from `galaxy.yml`, unless it is the placeholder.
 pub fn repository(galaxy: &str) -> Option<&str> {
     let address = galaxy.lines().find_map(|line| line.strip_prefix("repository: "))?;
     Some(address.trim_end_matches('/')).filter(|address| !address.starts_with("https://example.org/"))
 }
 
-/// Where the collection has a file of the project.
-pub fn place(path: &str) -> &str {
+/// Maps a path in the project to its path in the collection.
+pub fn collection_path(path: &str) -> &str {
     path.strip_prefix("collection/").unwrap_or(path)
 }
 
-/// A page, named by its path in the project, with links to this version's tag in the repository. Galaxy serves no file of a
-/// collection and gives headings no ids, so no other link leads anywhere there.
+/// Rewrites the links of a page to point to this version's tag in the repository. `page` is the page's path in the
+/// project. No other links work on Galaxy, which does not serve a collection's files and gives headings no IDs.
 pub fn published(page: &str, text: &str, repository: &str) -> String {
-    relinked(page, text, |path, heading| {
+    rewrite_links(page, text, |path, heading| {
         let view = if path.ends_with(".png") { "raw" } else { "blob" };
         Some(format!("{repository}/{view}/v{}/{path}{heading}", env!("CARGO_PKG_VERSION")))
     })
 }
 
-/// The same with links to the files of the collection. Of a link to what is not there, the text stays.
-pub fn in_collection(page: &str, text: &str, is_there: impl Fn(&str) -> bool) -> String {
-    let top = "../".repeat(place(page).matches('/').count());
-    relinked(page, text, |path, heading| {
-        is_there(place(path)).then(|| format!("{top}{}{heading}", place(path)))
+/// Rewrites the links of a page to point to files in the collection. A link whose target is not in the collection is
+/// replaced by its text.
+pub fn in_collection(page: &str, text: &str, exists: impl Fn(&str) -> bool) -> String {
+    let top = "../".repeat(collection_path(page).matches('/').count());
+    rewrite_links(page, text, |path, heading| {
+        exists(collection_path(path)).then(|| format!("{top}{}{heading}", collection_path(path)))
     })
 }
 
-/// Gives each link within the project the target that follows from its path there and its `#heading`.
-fn relinked(page: &str, text: &str, target_of: impl Fn(&str, &str) -> Option<String>) -> String {
-    let mut moved = String::new();
+/// Replaces the target of each link within the project. `target_of` computes the new target from the link's path in the
+/// project and its `#heading`.
+fn rewrite_links(page: &str, text: &str, target_of: impl Fn(&str, &str) -> Option<String>) -> String {
+    let mut rewritten = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("](") {
-        let Some((target, behind)) = after.split_once(')') else { break };
-        moved.push_str(before);
-        rest = behind;
+        let Some((target, remainder)) = after.split_once(')') else { break };
+        rewritten.push_str(before);
+        rest = remainder;
         let (file, heading) = target.split_at(target.find('#').unwrap_or(target.len()));
-        let is_elsewhere = file.contains("://") || file.contains(' ');
+        let is_external = file.contains("://") || file.contains(' ');
         let target =
-            if is_elsewhere { Some(target.to_owned()) } else { target_of(&beside(page, file), heading) };
+            if is_external { Some(target.to_owned()) } else { target_of(&resolve(page, file), heading) };
         if let Some(target) = target {
-            moved.extend(["](", &target, ")"]);
-        } else if let Some(opening) = moved.rfind('[') {
-            moved.remove(opening);
+            rewritten.extend(["](", &target, ")"]);
+        } else if let Some(opening) = rewritten.rfind('[') {
+            rewritten.remove(opening);
         }
     }
-    moved + rest
+    rewritten + rest
 }
 
-/// Where a link of a page leads in the project.
-fn beside(page: &str, file: &str) -> String {
+/// Resolves a link on `page` to a path in the project.
+fn resolve(page: &str, file: &str) -> String {
     if file.is_empty() {
         return page.to_owned();
     }
@@ -71,14 +73,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_lead_to_what_is_in_the_collection() {
-        let is_there = |path: &str| ["roles/r/README.md", "docs/a.md"].contains(&path);
+    fn only_links_to_files_in_the_collection_are_kept() {
+        let exists = |path: &str| ["roles/r/README.md", "docs/a.md"].contains(&path);
         let page = "[a](../collection/roles/r/README.md#x), [the *lab*](../molecule/README.md), [d](https://example.com/x), x[0](";
         assert_eq!(
-            in_collection("docs/a.md", page, is_there),
+            in_collection("docs/a.md", page, exists),
             "[a](../roles/r/README.md#x), the *lab*, [d](https://example.com/x), x[0]("
         );
-        let of_role = in_collection("collection/roles/r/README.md", "[a](../../../docs/a.md)", is_there);
+        let of_role = in_collection("collection/roles/r/README.md", "[a](../../../docs/a.md)", exists);
         assert_eq!(of_role, "[a](../../docs/a.md)");
     }
 

@@ -1,5 +1,5 @@
-//! Starts `proof`, the program that has the lab and what is played on it. A program of its own, so that no other command waits
-//! for it to compile. Knows nothing of its commands.
+//! Starts `proof`, the binary that manages the lab and runs the scenarios in it. It is a separate binary, so that other
+//! commands do not have to wait for it to compile. Its subcommands are passed through unchanged.
 
 use anyhow::Result;
 
@@ -7,15 +7,16 @@ use crate::build;
 use crate::command::Cmd;
 use crate::project::Project;
 
-/// The program, built if necessary and ready for its arguments.
+/// Builds the binary if necessary, and returns a command that runs it.
 pub fn program(project: &Project) -> Result<Cmd> {
     if !build::is_fresh(project) {
-        build::development(project, "build")?.args(["--bin", "proof"]).run()?;
+        build::dev_cargo(project, "build")?.args(["--bin", "proof"]).run()?;
     }
-    Ok(Cmd::new(build::developed(project, "proof")?))
+    Ok(Cmd::new(build::dev_binary(project, "proof")?))
 }
 
-/// Becomes the program, which so has our terminal, our signals and our exit status. Returns only when it can't be started.
-pub fn become_it(project: &Project, args: &[impl AsRef<std::ffi::OsStr>]) -> Result<()> {
-    Err(program(project)?.args(args).replace_us())
+/// Replaces this process with `proof`, which takes over the terminal, signals and exit status. Returns only if it
+/// cannot be started.
+pub fn exec(project: &Project, args: &[impl AsRef<std::ffi::OsStr>]) -> Result<()> {
+    Err(program(project)?.args(args).exec())
 }

@@ -1,5 +1,6 @@
-//! The report of report.yml in Chromium: of clusters that were never there, written by Ansible alone. It is legible in both
-//! colour schemes and at both widths, fetches nothing, and shows as text whatever a node answers.
+//! Tests the HTML report of report.yml in Chromium, using fictitious clusters rendered by Ansible alone. The report
+//! must be legible in both colour schemes and at both widths, must not fetch anything, and must show all data from
+//! nodes as plain text.
 
 use std::fs;
 use std::net::TcpListener;
@@ -12,14 +13,14 @@ use crate::command::Cmd;
 use crate::project::Project;
 use crate::{tool, venv};
 
-/// A telephone, and a desktop.
+/// Viewport widths of a phone and a desktop, in pixels.
 const WIDTHS: [u32; 2] = [390, 1280];
-/// Clusters, each a file of `xtask/report`.
+/// The test clusters. Each has a file in `xtask/report`.
 const CASES: [&str; 6] = ["healthy", "sick", "silent", "hostile", "tame", "many"];
-/// Fewer texts than any report has: a page that is empty passes everything else.
-const TEXTS: usize = 60;
+/// Minimum number of text elements in a report. An empty page would pass all other checks.
+const MIN_TEXTS: usize = 60;
 
-/// What the browser found of a report at a width.
+/// The browser's measurements of one report at one width.
 #[derive(Debug, Deserialize)]
 pub struct Rendering {
     name: String,
@@ -27,16 +28,16 @@ pub struct Rendering {
     faults: Vec<String>,
     texts: usize,
     height: u32,
-    /// Its elements with the names of their attributes.
+    /// The report's elements with the names of their attributes.
     shape: String,
 }
 
-/// A colour scheme, as Blink's setting has it.
+/// A colour scheme, with the value of the corresponding Blink setting.
 #[derive(Clone, Copy)]
 pub enum Scheme {
-    /// Light on dark.
+    /// Light text on a dark background.
     Dark = 0,
-    /// Dark on light.
+    /// Dark text on a light background.
     Light = 1,
 }
 
@@ -49,14 +50,14 @@ impl Scheme {
     }
 }
 
-/// The layer.
+/// The `browser` layer: renders and checks the report of every test cluster.
 pub fn report(project: &Project) -> Result<()> {
     venv::ensure(project)?;
     let browser = Browser::at(project, project.target().join("report"))?;
-    // Texts of the hostile cluster lead here: whoever follows one is seen.
-    let canary = TcpListener::bind("127.0.0.1:0").context("no port for the canary")?;
+    // Strings in the hostile cluster point to this port, so any request for them is detected.
+    let canary = TcpListener::bind("127.0.0.1:0").context("can't open a port for the canary")?;
     canary.set_nonblocking(true)?;
-    write_reports(project, &browser.place, &CASES, canary.local_addr()?.port())?;
+    write_reports(project, &browser.directory, &CASES, canary.local_addr()?.port())?;
 
     let mut count = 0;
     for scheme in [Scheme::Light, Scheme::Dark] {
@@ -64,24 +65,25 @@ pub fn report(project: &Project) -> Result<()> {
         for rendering in &renderings {
             let at = format!("{} at {} px, {}", rendering.name, rendering.width, scheme.name());
             ensure!(rendering.faults.is_empty(), "{at}:\n{}", rendering.faults.join("\n"));
-            ensure!(rendering.texts >= TEXTS, "{at}: {} texts only", rendering.texts);
+            ensure!(rendering.texts >= MIN_TEXTS, "{at}: only {} text elements", rendering.texts);
             count += rendering.texts;
         }
-        same_shape(&renderings)?;
+        check_same_structure(&renderings)?;
         for rendering in &renderings {
-            browser.picture(rendering, scheme)?;
+            browser.screenshot(rendering, scheme)?;
         }
     }
-    faults_are_found(&browser)?;
-    ensure!(canary.accept().is_err(), "a report fetched what a node's answer named");
-    println!("{} reports, {count} texts measured, pictures in {}", CASES.len(), browser.place.display());
+    check_defects_are_detected(&browser)?;
+    ensure!(canary.accept().is_err(), "a report fetched a URL that was part of a node's data");
+    println!("{} reports, {count} text elements measured, screenshots in {}", CASES.len(), browser.directory.display());
     Ok(())
 }
 
-/// A report that a play wrote, at every width and in both schemes; the directory is emptied and keeps its pictures.
-pub fn legible(project: &Project, place: PathBuf, written: &Path) -> Result<()> {
-    let browser = Browser::at(project, place)?;
-    fs::copy(written, browser.place.join("written.html")).context("no report was written")?;
+/// Checks a report that a play has written, at every width and in both colour schemes. `output_dir` is emptied and
+/// receives the screenshots.
+pub fn check_legible(project: &Project, output_dir: PathBuf, written: &Path) -> Result<()> {
+    let browser = Browser::at(project, output_dir)?;
+    fs::copy(written, browser.directory.join("written.html")).context("no report was written")?;
     for scheme in [Scheme::Light, Scheme::Dark] {
         for rendering in browser.measure(&["written"], &WIDTHS, scheme)? {
             ensure!(
@@ -91,35 +93,36 @@ pub fn legible(project: &Project, place: PathBuf, written: &Path) -> Result<()> 
                 scheme.name(),
                 rendering.faults.join("\n")
             );
-            ensure!(rendering.texts >= TEXTS, "{} texts only", rendering.texts);
-            browser.picture(&rendering, scheme)?;
+            ensure!(rendering.texts >= MIN_TEXTS, "only {} text elements", rendering.texts);
+            browser.screenshot(&rendering, scheme)?;
         }
     }
     Ok(())
 }
 
-/// What hostile texts break out of becomes an element or an attribute: the report of harmless ones has the same of them.
-fn same_shape(renderings: &[Rendering]) -> Result<()> {
-    let of = |name: &str| {
+/// Checks that the hostile report has the same elements and attributes as the harmless one. A string that broke out of
+/// its context would add one.
+fn check_same_structure(renderings: &[Rendering]) -> Result<()> {
+    let shape_of = |name: &str| {
         renderings
             .iter()
             .find(|rendering| rendering.name == name)
-            .context("no rendering")
+            .context("a rendering is missing")
             .map(|rendering| &rendering.shape)
     };
-    let (hostile, tame) = (of("hostile")?, of("tame")?);
+    let (hostile, tame) = (shape_of("hostile")?, shape_of("tame")?);
     let differing = hostile.lines().zip(tame.lines()).enumerate().find(|(_, (a, b))| a != b);
     if let Some((index, (a, b))) = differing {
         bail!(
-            "hostile texts change the report: element {index} is {a:?} where it is {b:?} with harmless ones"
+            "hostile strings change the report: element {index} is {a:?}, but it is {b:?} with harmless strings"
         );
     }
-    ensure!(hostile == tame, "hostile texts change the number of elements");
+    ensure!(hostile == tame, "hostile strings change the number of elements");
     Ok(())
 }
 
-/// The measuring itself: a page that has every fault is told each.
-fn faults_are_found(browser: &Browser) -> Result<()> {
+/// Tests the measurement itself: every defect of a deliberately broken page must be reported.
+fn check_defects_are_detected(browser: &Browser) -> Result<()> {
     let renderings = browser.measure(&["broken"], &WIDTHS[..1], Scheme::Light)?;
     let found = renderings.first().map(|rendering| rendering.faults.join("\n")).unwrap_or_default();
     for fault in [
@@ -132,7 +135,7 @@ fn faults_are_found(browser: &Browser) -> Result<()> {
         "a contrast of",
         "px high",
     ] {
-        ensure!(found.contains(fault), "measure.html does not find {fault:?}: {found}");
+        ensure!(found.contains(fault), "measure.html did not detect {fault:?}: {found}");
     }
     Ok(())
 }
@@ -151,23 +154,23 @@ fn write_reports(project: &Project, into: &Path, cases: &[&str], canary: u16) ->
         .run()
 }
 
-/// Debian's Chromium, and where pages and pictures are.
+/// Debian's Chromium, with the directory that holds the pages and screenshots.
 pub struct Browser {
-    place: PathBuf,
+    directory: PathBuf,
 }
 
 impl Browser {
-    /// Installs it where it is missing, and empties the place.
-    pub fn at(project: &Project, place: PathBuf) -> Result<Browser> {
-        tool::need("chromium", "chromium")?;
-        if place.exists() {
-            fs::remove_dir_all(&place).with_context(|| format!("can't empty {}", place.display()))?;
+    /// Installs Chromium if it is missing, and empties the output directory.
+    pub fn at(project: &Project, output_dir: PathBuf) -> Result<Browser> {
+        tool::require("chromium", "chromium")?;
+        if output_dir.exists() {
+            fs::remove_dir_all(&output_dir).with_context(|| format!("can't empty {}", output_dir.display()))?;
         }
-        fs::create_dir_all(&place).with_context(|| format!("can't make {}", place.display()))?;
+        fs::create_dir_all(&output_dir).with_context(|| format!("can't create {}", output_dir.display()))?;
         for page in ["measure.html", "broken.html"] {
-            fs::copy(project.path("xtask/report").join(page), place.join(page)).context(page)?;
+            fs::copy(project.path("xtask/report").join(page), output_dir.join(page)).context(page)?;
         }
-        Ok(Browser { place })
+        Ok(Browser { directory: output_dir })
     }
 
     fn command(&self, scheme: Scheme) -> Cmd {
@@ -181,28 +184,29 @@ impl Browser {
                 "--disable-gpu",
                 "--hide-scrollbars",
             ])
-            // Root has no sandbox, and a container little shared memory; the pages are our own.
+            // The sandbox does not work for root, and containers have little shared memory. The pages are our own, so
+            // they can be trusted.
             .args(["--no-sandbox", "--disable-dev-shm-usage", "--allow-file-access-from-files"])
-            .arg(format!("--user-data-dir={}", self.place.join("profile").display()))
+            .arg(format!("--user-data-dir={}", self.directory.join("profile").display()))
             .arg(format!("--blink-settings=preferredColorScheme={}", scheme as u8))
     }
 
-    /// What measure.html says of these reports.
+    /// Returns the results of measure.html for the given reports.
     pub fn measure(&self, names: &[&str], widths: &[u32], scheme: Scheme) -> Result<Vec<Rendering>> {
         let widths: Vec<String> = widths.iter().map(u32::to_string).collect();
-        let page = self.place.join("measure.html");
+        let page = self.directory.join("measure.html");
         let address =
             format!("file://{}?reports={}&widths={}", page.display(), names.join(","), widths.join(","));
         let dom =
             self.command(scheme).args(["--virtual-time-budget=30000", "--dump-dom", &address]).read()?;
         let result = dom.split_once("<pre id=\"result\">").and_then(|(_, rest)| rest.split_once("</pre>"));
-        let result = result.context("measure.html has no result")?.0;
+        let result = result.context("measure.html produced no result")?.0;
         let result = result.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
-        serde_json::from_str(&result).with_context(|| format!("measure.html says {result:?}"))
+        serde_json::from_str(&result).with_context(|| format!("can't parse the result of measure.html: {result:?}"))
     }
 
-    /// The top of a report as a picture, for the documentation.
-    pub fn first_screen(&self, report: &Path, picture: &Path) -> Result<()> {
+    /// Takes a screenshot of the top of a report, for the documentation.
+    pub fn screenshot_top(&self, report: &Path, picture: &Path) -> Result<()> {
         self.command(Scheme::Light)
             .arg("--window-size=1100,750")
             .arg(format!("--screenshot={}", picture.display()))
@@ -211,22 +215,23 @@ impl Browser {
             .map(drop)
     }
 
-    /// The whole of a report as a picture, for people.
-    fn picture(&self, rendering: &Rendering, scheme: Scheme) -> Result<()> {
+    /// Takes a screenshot of a whole report, for manual review.
+    fn screenshot(&self, rendering: &Rendering, scheme: Scheme) -> Result<()> {
         let Rendering { name, width, height, .. } = rendering;
-        let file = self.place.join(format!("{name}-{width}-{}.png", scheme.name()));
+        let file = self.directory.join(format!("{name}-{width}-{}.png", scheme.name()));
         self.command(scheme)
             .arg(format!("--window-size={width},{height}"))
             .arg(format!("--screenshot={}", file.display()))
-            .arg(format!("file://{}", self.place.join(format!("{name}.html")).display()))
+            .arg(format!("file://{}", self.directory.join(format!("{name}.html")).display()))
             .read()?;
-        let picture = fs::read(&file).with_context(|| format!("no {}", file.display()))?;
-        // Eight bytes of signature, then the header's length, name, width and height (PNG specification, 11.2.2).
+        let picture = fs::read(&file).with_context(|| format!("can't read {}", file.display()))?;
+        // The 8-byte signature is followed by the header chunk's length and type, then the width and height (PNG
+        // specification, 11.2.2).
         let size = picture.get(16..24).map(|size| {
             let number = |at: usize| u32::from_be_bytes([size[at], size[at + 1], size[at + 2], size[at + 3]]);
             (number(0), number(4))
         });
-        ensure!(size == Some((*width, *height)), "{} is {size:?}", file.display());
+        ensure!(size == Some((*width, *height)), "{} has the unexpected dimensions {size:?}", file.display());
         Ok(())
     }
 }

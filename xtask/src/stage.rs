@@ -1,5 +1,5 @@
-//! `cargo xtask stage`: the installable collection under `target/collections`, with the binary in it.
-//! Does nothing when the staged tree already is what it would make.
+//! `cargo xtask stage`: assembles the installable collection, including the binaries, in `target/collections`. Does
+//! nothing if the staged tree is already up to date.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,22 +7,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::build::{Binary, NODES, is_fresh};
+use crate::build::{Binary, NODE_PROGRAM, is_fresh};
 use crate::project::Project;
 use crate::tree::{Entry, Tree, list};
 use crate::{build, docs, licences, pages};
 
-/// Below the collection: where the binaries are, a directory a machine type.
+/// The directory in the collection that holds the binaries, with one subdirectory per architecture.
 const BINARIES: &str = "plugins/plugin_utils/_bin";
-/// The variable that has tests use the optimised programs that users get.
+/// The environment variable that makes the tests use the optimised binaries that are shipped to users.
 pub const SHIPPED: &str = "SDDC_PVE_SHIPPED";
-/// The machine whose binary the links in `plugins/modules` point to.
+/// The architecture of the binaries that the links in `plugins/modules` point to.
 const LINKED_MACHINE: &str = "x86_64";
-/// Pages and files from outside of `collection` that an installed collection carries: the README and what it links to.
+/// Pages and files from outside `collection` that the installed collection includes: the README and everything that it
+/// links to.
 const PAGES: [&str; 5] = ["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "BENCHMARKS.md", "docs"];
 const FILES: [&str; 2] = ["LICENSE", "inventory.example"];
 
-/// The command: `stage [--quick | --pip | --target TRIPLE…]`, one binary a target.
+/// Runs the command `stage [--quick | --pip | --target TRIPLE…]`, with one set of binaries per target.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     match args {
         [] if is_fresh(project) => return Ok(()),
@@ -48,7 +49,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     stage(project, &targets)
 }
 
-/// Stages what tests and the demo play with: the development build, unless the environment asks for the shipped one.
+/// Stages the collection for the tests and the demo. It uses the development build, unless the environment requests the
+/// shipped binaries.
 pub fn for_tests(project: &Project) -> Result<()> {
     if is_fresh(project) {
         return Ok(());
@@ -57,7 +59,7 @@ pub fn for_tests(project: &Project) -> Result<()> {
     if std::env::var_os(SHIPPED).is_some() { stage(project, &[None]) } else { assemble(project, programs) }
 }
 
-/// Builds for each target (none: this machine) and assembles the collection.
+/// Builds the binaries for each target and assembles the collection. A target of `None` means this host.
 pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
     let mut binaries = Vec::new();
     for target in targets {
@@ -68,12 +70,12 @@ pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
     assemble(project, binaries)
 }
 
-/// The staged program of the nodes.
+/// Returns the path of the staged `pve` binary.
 pub fn staged_program(project: &Project) -> PathBuf {
-    project.staged().join(BINARIES).join(std::env::consts::ARCH).join(NODES)
+    project.staged().join(BINARIES).join(std::env::consts::ARCH).join(NODE_PROGRAM)
 }
 
-/// Puts a checkout's collection together with these binaries.
+/// Assembles the collection of a checkout with the given binaries.
 pub fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
     assemble_with(project, binaries, || build::example(project, "docs"))
 }
@@ -90,10 +92,10 @@ fn assemble_with(
         tree.put_file(file, &project.path(file))?;
     }
     put_pages(project, &mut tree)?;
-    // A release before this one has what follows from the SPECs among its sources.
+    // Earlier releases include the files that derive from the module specs in their sources.
     if modules(&tree).is_empty() {
         for (at, entry) in docs::files(&example()?)? {
-            // An action that does more than run its module is among the sources.
+            // An action plugin that does more than run its module is hand-written, so it must not be replaced.
             if !tree.paths().any(|path| path == at) {
                 tree.put(at, entry);
             }
@@ -106,7 +108,7 @@ fn assemble_with(
     }
     for name in modules(&tree) {
         let program = Path::new(BINARIES).join(LINKED_MACHINE).join(build::program_of(&name));
-        // A release before this one has a single program.
+        // Earlier releases have only one binary.
         let program = if tree.paths().any(|path| path == program) { program.file_name() } else { None };
         tree.put(
             format!("plugins/modules/{name}"),
@@ -114,21 +116,21 @@ fn assemble_with(
                 PathBuf::from("..")
                     .join("plugin_utils/_bin")
                     .join(LINKED_MACHINE)
-                    .join(program.unwrap_or(NODES.as_ref())),
+                    .join(program.unwrap_or(NODE_PROGRAM.as_ref())),
             ),
         );
     }
     let staged = project.staged();
-    if tree.is_at(&staged) {
+    if tree.matches(&staged) {
         eprintln!("{} is up to date", staged.display());
         return Ok(());
     }
-    tree.place(&staged)?;
+    tree.install(&staged)?;
     eprintln!("staged {} files at {}", tree.paths().count(), staged.display());
     Ok(())
 }
 
-/// Puts the pages, with links as the collection needs them.
+/// Adds the documentation pages to the tree, with their links rewritten for the collection.
 fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
     let mut pages = Vec::new();
     for name in PAGES {
@@ -140,22 +142,22 @@ fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
     );
     let name = |page: &Path| page.strip_prefix(project.root()).unwrap_or(page).to_string_lossy().into_owned();
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md" || extension == "png"));
-    pages.iter().try_for_each(|page| tree.put_file(pages::place(&name(page)), page))?;
+    pages.iter().try_for_each(|page| tree.put_file(pages::collection_path(&name(page)), page))?;
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
-    let there: BTreeSet<PathBuf> = tree.paths().map(Path::to_owned).collect();
+    let staged_paths: BTreeSet<PathBuf> = tree.paths().map(Path::to_owned).collect();
     let galaxy = fs::read_to_string(project.path("collection/galaxy.yml")).context("galaxy.yml")?;
     for page in &pages {
         let text = fs::read_to_string(page).with_context(|| format!("can't read {}", page.display()))?;
         let text = match pages::repository(&galaxy) {
             Some(repository) => pages::published(&name(page), &text, repository),
-            None => pages::in_collection(&name(page), &text, |path| there.contains(Path::new(path))),
+            None => pages::in_collection(&name(page), &text, |path| staged_paths.contains(Path::new(path))),
         };
-        tree.put(pages::place(&name(page)), Entry::Text(text));
+        tree.put(pages::collection_path(&name(page)), Entry::Text(text));
     }
     Ok(())
 }
 
-/// A module for each documentation file.
+/// Returns the module names, one for each documentation file.
 fn modules(tree: &Tree) -> Vec<String> {
     let documents = tree.paths().filter(|path| path.starts_with("plugins/modules"));
     let documents = documents.filter(|path| path.extension().is_some_and(|extension| extension == "py"));
@@ -167,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_documentation_file_makes_a_module() {
+    fn module_names_come_from_the_documentation_files() {
         let mut tree = Tree::default();
         for at in ["plugins/modules/pve_x.py", "plugins/action/pve_y.py", "plugins/modules/notes.txt"] {
             tree.put(at, Entry::Link("x".into()));

@@ -1,5 +1,6 @@
-//! `cargo xtask test`: runs the selected tests, prints a line for each and a summary, and records the results of long tests.
-//! Each test is a process of its own (`cargo xtask layer NAME`) with a timeout and a log. This file does not know what a test does.
+//! `cargo xtask test`: runs the selected tests, prints a line for each and a summary, and records the results of long
+//! tests. Each test runs in a separate process (`cargo xtask layer NAME`) with a timeout and a log. The tests
+//! themselves are defined elsewhere.
 
 mod collection;
 mod layers;
@@ -20,13 +21,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use xtask::long_tests::{self, Pass, VERSION};
-use xtask::unable;
+use xtask::cannot_run;
 
 use crate::command::Cmd;
-use crate::duration::clock;
+use crate::duration::format_duration;
 use crate::project::Project;
 use crate::{build, lab_number, proof, tool, tree};
-pub use layers::memory_or_disk;
+pub use layers::fast_temp_dir;
 use layers::{Lane, Layer};
 use progress::Progress;
 use schedule::{LABS, Lab, Place, Runner};
@@ -34,8 +35,8 @@ use selection::{Job, Selection};
 use tally::Tally;
 use verdict::Verdict;
 
-/// Seconds that a test gets after its timeout to clean up.
-const GRACE: &str = "60";
+/// Time in seconds that a test gets to clean up after its timeout.
+const GRACE_SECONDS: &str = "60";
 
 /// One run of the command.
 struct Run<'a> {
@@ -45,31 +46,31 @@ struct Run<'a> {
     progress: Progress,
     /// When the first long test started.
     long_tests_started: OnceLock<Instant>,
-    /// Errors of the run itself. Its lock also serialises the updates of the list of long tests.
+    /// Errors of the test runner itself. This lock also serialises updates to the list of long tests.
     errors: Mutex<Vec<String>>,
 }
 
-/// The command: `test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]`.
+/// Runs the command `test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]`.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if args == ["--ci"] {
-        return Err(Cmd::new(project.path(".ci/run")).replace_us());
+        return Err(Cmd::new(project.path(".ci/run")).exec());
     }
     let selection = Selection::from_args(args, &long_tests::read(project)?, VERSION)?;
-    tool::need("git", "git")?;
-    tool::need("timeout", "coreutils")?;
-    tool::need("setpriv", "util-linux")?;
+    tool::require("git", "git")?;
+    tool::require("timeout", "coreutils")?;
+    tool::require("setpriv", "util-linux")?;
     let logs = project.target().join("test-logs");
-    fs::create_dir_all(&logs).with_context(|| format!("can't make {}", logs.display()))?;
+    fs::create_dir_all(&logs).with_context(|| format!("can't create {}", logs.display()))?;
     let start = Instant::now();
     let names: Vec<&str> = selection.jobs.iter().map(|job| job.name.as_str()).collect();
     println!("running {} tests: {}\nlogs are in {}", names.len(), names.join(", "), logs.display());
     selection.notes.iter().for_each(|note| println!("{note}"));
     let needs_labs = selection.jobs.iter().any(|job| job.lane == Lane::Lab);
     if needs_labs {
-        tool::for_lab()
-            .context("tests on nodes can't run; `cargo xtask test unit action` needs no Docker")?;
-        let (first, second) = (lab_number::number(), lab_number::beside());
-        println!("the nodes of labs {first} and {second} are replaced, and removed at the end");
+        tool::require_lab_tools()
+            .context("can't run the tests that need nodes (`cargo xtask test unit action` works without Docker)")?;
+        let (first, second) = (lab_number::number(), lab_number::second_lab());
+        println!("the nodes of labs {first} and {second} will be replaced, and removed at the end");
     }
     let run = Run {
         project,
@@ -85,20 +86,20 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let left_over = labs.filter_map(|lab| run.take_down(lab).err());
     let mut errors: Vec<String> = left_over.map(|error| format!("can't remove a lab: {error:#}")).collect();
     errors.extend(run.errors.into_inner().unwrap_or_else(PoisonError::into_inner));
-    println!("in {}\n{}", clock(start.elapsed()), verdict::summary(&verdicts));
+    println!("finished in {}\n{}", format_duration(start.elapsed()), verdict::summary(&verdicts));
     ensure!(errors.is_empty(), "{}", errors.join("\n"));
     let has_failed = verdicts.iter().any(|(_, verdict)| *verdict == Verdict::Failed);
-    ensure!(!has_failed, "not everything passed: see {}", run.logs.display());
+    ensure!(!has_failed, "some tests failed: see {}", run.logs.display());
     Ok(())
 }
 
-/// The command: `layer NAME`, one test with its output on the terminal.
+/// Runs the command `layer NAME`, which runs one test with its output on the terminal.
 pub fn run_one(project: &Project, args: &[String]) -> Result<()> {
     let [name] = args else { bail!("usage: cargo xtask layer NAME") };
     match (Layer::named(name), name.strip_prefix("faults-")) {
         (Some(layer), _) => (layer.run)(project),
-        (None, Some(row)) => proof::become_it(project, &["faults", "--workers", "2", &format!("{row}/")]),
-        (None, None) => proof::become_it(project, &["acceptance", name]),
+        (None, Some(row)) => proof::exec(project, &["faults", "--workers", "2", &format!("{row}/")]),
+        (None, None) => proof::exec(project, &["acceptance", name]),
     }
 }
 
@@ -107,7 +108,7 @@ impl Runner for Run<'_> {
         if job.is_long && !matches!(place, Place::Retry(_)) {
             let elapsed = self.long_tests_started.get_or_init(Instant::now).elapsed();
             if self.selection.time_limit.is_some_and(|limit| elapsed >= limit) {
-                report(job, Verdict::NotRun, None, "the time is up");
+                report(job, Verdict::NotRun, None, "the time limit was reached");
                 return Verdict::NotRun;
             }
         }
@@ -119,11 +120,11 @@ impl Runner for Run<'_> {
 
     fn finish(&self, job: &Job, verdict: Verdict, missing: Option<&str>) {
         if let Some(need) = missing {
-            report(job, verdict, None, &format!("needs {need}"));
+            report(job, verdict, None, &format!("requires {need}"));
         }
         if verdict == Verdict::Flaky {
             let log = self.logs.join(format!("{}.first.log", job.name));
-            report(job, verdict, None, &format!("its first attempt failed, see {}", log.display()));
+            report(job, verdict, None, &format!("the first attempt failed, see {}", log.display()));
         }
         let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
         if job.is_long
@@ -135,24 +136,24 @@ impl Runner for Run<'_> {
 }
 
 impl Run<'_> {
-    /// Gets the test's lab ready, if it has one, and returns it.
+    /// Prepares and returns the test's lab, if it needs one.
     fn prepare(&self, job: &Job, place: Place) -> Result<Option<Lab>> {
         match place {
             Place::Local => Ok(None),
             Place::SameNodes(lab) => Ok(Some(lab)),
             Place::NewNodes(lab) => self.take_down(lab).map(|()| Some(lab)),
             Place::Retry(lab) => {
-                println!("{} is repeated once on new nodes", job.name);
+                println!("retrying {} once on new nodes", job.name);
                 self.keep_first_logs(&job.name)?;
                 self.prepare(job, Place::NewNodes(lab))
             }
         }
     }
 
-    /// Renames the logs of a failed attempt, which the next one would overwrite.
+    /// Renames the logs of a failed attempt, so that the retry does not overwrite them.
     fn keep_first_logs(&self, name: &str) -> Result<()> {
-        for (dir, ending) in [(self.logs.clone(), ".log"), (self.project.target().join("acceptance"), "")] {
-            let (from, to) = (dir.join(format!("{name}{ending}")), dir.join(format!("{name}.first{ending}")));
+        for (dir, extension) in [(self.logs.clone(), ".log"), (self.project.target().join("acceptance"), "")] {
+            let (from, to) = (dir.join(format!("{name}{extension}")), dir.join(format!("{name}.first{extension}")));
             if from.exists() {
                 if to.is_dir() {
                     tree::remove(&to)?;
@@ -167,26 +168,27 @@ impl Run<'_> {
         let path = self.logs.join(format!("{}.log", job.name));
         let log = File::create(&path).with_context(|| format!("can't write {}", path.display()))?;
         let start = Instant::now();
-        let shown = self.progress.begin(&job.name, &path);
-        // timeout leads a process group of its own, so setpriv must end it when this process is interrupted.
+        let progress_guard = self.progress.begin(&job.name, &path);
+        // `timeout` runs in its own process group, so `setpriv` is needed to terminate it when this process is
+        // interrupted.
         let status = Cmd::new("setpriv")
             .args(["--pdeathsig", "TERM"])
-            .args(["timeout", "--kill-after", GRACE, &job.timeout.as_secs().to_string()])
-            .args([&myself(), "layer", &job.name])
+            .args(["timeout", "--kill-after", GRACE_SECONDS, &job.timeout.as_secs().to_string()])
+            .args([&own_executable(), "layer", &job.name])
             .env("CARGO_TERM_COLOR", "never")
             .env("NO_COLOR", "1")
             .env("TERM", "dumb")
             .envs(self.environment(lab, job.needs.contains(&"build")))
             .dir(self.project.root())
             .log(&log)?;
-        drop(shown);
+        drop(progress_guard);
         let passed = Verdict::Passed(start.elapsed());
         let printed = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
         let (verdict, detail) = match status.code() {
-            Some(0) if job.what.is_empty() => (passed, tally::last_line(&printed).to_owned()),
+            Some(0) if job.description.is_empty() => (passed, tally::last_line(&printed).to_owned()),
             Some(0) => (passed, tally::summary(&printed)),
-            Some(124 | 137) => (Verdict::Failed, format!("not done after {}", clock(start.elapsed()))),
-            Some(code) if code == i32::from(unable::STATUS) => {
+            Some(124 | 137) => (Verdict::Failed, format!("timed out after {}", format_duration(start.elapsed()))),
+            Some(code) if code == i32::from(cannot_run::STATUS) => {
                 (Verdict::NotRun, tally::last_line(&printed).to_owned())
             }
             _ => (Verdict::Failed, Tally::read(&printed).to_string()),
@@ -205,31 +207,32 @@ impl Run<'_> {
     }
 
     fn take_down(&self, lab: Lab) -> Result<()> {
-        Cmd::new(myself()).args(["lab", "down"]).envs(self.environment(Some(lab), true)).read().map(drop)
+        Cmd::new(own_executable()).args(["lab", "down"]).envs(self.environment(Some(lab), true)).read().map(drop)
     }
 
-    /// `is_built` says that the layer `build` has passed, so that cargo need not be asked again.
+    /// Returns the environment variables for a test. `is_built` means that the `build` layer has passed, so cargo need
+    /// not run again.
     fn environment(&self, lab: Option<Lab>, is_built: bool) -> Vec<(&'static str, OsString)> {
-        let number = (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::beside().into()));
-        let staged = is_built.then(|| (build::STAGED, self.project.root().into()));
+        let number = (lab == Some(Lab::Second)).then(|| (lab_number::VARIABLE, lab_number::second_lab().into()));
+        let staged = is_built.then(|| (build::STAGED_VARIABLE, self.project.root().into()));
         let manifest = self.project.path("xtask").into_os_string();
         number.into_iter().chain(staged).chain([("CARGO_MANIFEST_DIR", manifest)]).collect()
     }
 }
 
-/// The path of this program by way of its process, because cargo may replace the file while the tests run.
-fn myself() -> String {
+/// Returns the path of this binary under /proc, because cargo may replace the file while the tests run.
+fn own_executable() -> String {
     format!("/proc/{}/exe", std::process::id())
 }
 
 fn report(job: &Job, verdict: Verdict, elapsed: Option<Duration>, detail: &str) {
-    let word = match verdict {
+    let label = match verdict {
         Verdict::Passed(_) => "ok",
         Verdict::Flaky => "FLAKY",
         Verdict::Failed => "FAILED",
         Verdict::NotRun => "not run",
     };
-    let elapsed = elapsed.map(clock).unwrap_or_default();
-    let parts: Vec<&str> = [job.what, detail].into_iter().filter(|part| !part.is_empty()).collect();
-    println!("{:24} {word:7} {elapsed:>8}  {}", job.name, parts.join(": "));
+    let elapsed = elapsed.map(format_duration).unwrap_or_default();
+    let parts: Vec<&str> = [job.description, detail].into_iter().filter(|part| !part.is_empty()).collect();
+    println!("{:24} {label:7} {elapsed:>8}  {}", job.name, parts.join(": "));
 }

@@ -1,5 +1,5 @@
-//! A directory tree as it should be, compared with what is there and put there in one step.
-//! Knows nothing about collections.
+//! Describes a desired directory tree, compares it with the file system, and installs it in one step. Not specific to
+//! collections.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,35 +8,35 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-/// One entry of a tree; directories follow from the paths.
+/// An entry of a tree. Directories are implied by the paths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
     /// A copy of a file, with its mode.
     File {
-        /// The original.
+        /// The file to copy.
         source: PathBuf,
         /// Permission bits.
         mode: u32,
     },
-    /// A file with this text, readable by all.
+    /// A world-readable file with this content.
     Text(String),
-    /// A symbolic link with this text.
+    /// A symbolic link with this target.
     Link(PathBuf),
 }
 
-/// Paths relative to the tree's root, with what belongs there.
+/// Maps paths, relative to the tree's root, to their entries.
 #[derive(Debug, Default)]
 pub struct Tree {
     entries: BTreeMap<PathBuf, Entry>,
 }
 
 impl Tree {
-    /// Puts an entry at a path, in place of what was there.
+    /// Adds an entry, replacing any existing entry at that path.
     pub fn put(&mut self, at: impl Into<PathBuf>, entry: Entry) {
         self.entries.insert(at.into(), entry);
     }
 
-    /// Puts a file at a path, readable by all, executable if the original is.
+    /// Adds a copy of a file. The copy is world-readable, and executable if the source is.
     pub fn put_file(&mut self, at: impl Into<PathBuf>, source: &Path) -> Result<()> {
         let found = fs::metadata(source).with_context(|| format!("can't read {}", source.display()))?;
         let mode = if found.mode() & 0o100 != 0 { 0o755 } else { 0o644 };
@@ -44,7 +44,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Puts everything below a directory; caches of interpreters and editors are left out.
+    /// Adds everything below a directory, except the caches of interpreters and editors.
     pub fn put_directory(&mut self, at: &Path, source: &Path) -> Result<()> {
         for path in list(source)? {
             let relative = path.strip_prefix(source).expect("list returns paths below its argument");
@@ -59,42 +59,42 @@ impl Tree {
         Ok(())
     }
 
-    /// The paths of the tree.
+    /// Returns the paths of all entries.
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
         self.entries.keys().map(PathBuf::as_path)
     }
 
-    /// Whether a directory holds exactly this tree; what interpreters and linters left there is not looked at.
-    pub fn is_at(&self, root: &Path) -> bool {
+    /// Returns whether a directory contains exactly this tree, ignoring the caches of interpreters and linters.
+    pub fn matches(&self, root: &Path) -> bool {
         let Ok(found) = list(root) else { return false };
         let found =
             found.iter().filter_map(|path| path.strip_prefix(root).ok()).filter(|path| !is_cache(path));
-        found.eq(self.paths()) && self.entries.iter().all(|(at, entry)| entry.is_at(&root.join(at)))
+        found.eq(self.paths()) && self.entries.iter().all(|(at, entry)| entry.matches(&root.join(at)))
     }
 
-    /// Makes the tree beside `root`, then swaps it in: whoever looks sees the old one or the new one.
-    pub fn place(&self, root: &Path) -> Result<()> {
-        let aside = |suffix: &str| {
+    /// Writes the tree next to `root` and then swaps it in, so that readers never see a partially written tree.
+    pub fn install(&self, root: &Path) -> Result<()> {
+        let sibling = |suffix: &str| {
             let mut name = root.file_name().unwrap_or_default().to_owned();
             name.push(suffix);
             root.with_file_name(name)
         };
-        let (new, old) = (aside(".new"), aside(".old"));
+        let (new, old) = (sibling(".new"), sibling(".old"));
         remove(&new)?;
         for (at, entry) in &self.entries {
-            entry.make(&new.join(at))?;
+            entry.write(&new.join(at))?;
         }
         remove(&old)?;
         if root.exists() {
             fs::rename(root, &old).with_context(|| format!("can't move {} aside", root.display()))?;
         }
-        fs::rename(&new, root).with_context(|| format!("can't put {} in place", root.display()))?;
+        fs::rename(&new, root).with_context(|| format!("can't move the new tree to {}", root.display()))?;
         remove(&old)
     }
 }
 
 impl Entry {
-    fn is_at(&self, path: &Path) -> bool {
+    fn matches(&self, path: &Path) -> bool {
         match self {
             Entry::Text(text) => {
                 fs::symlink_metadata(path).is_ok_and(|found| found.is_file() && found.mode() & 0o777 == 0o644)
@@ -111,9 +111,9 @@ impl Entry {
         }
     }
 
-    fn make(&self, path: &Path) -> Result<()> {
+    fn write(&self, path: &Path) -> Result<()> {
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).with_context(|| format!("can't make {}", parent.display()))?;
+            fs::create_dir_all(parent).with_context(|| format!("can't create {}", parent.display()))?;
         }
         match self {
             Entry::Text(text) => {
@@ -121,7 +121,7 @@ impl Entry {
                 Ok(fs::set_permissions(path, fs::Permissions::from_mode(0o644))?)
             }
             Entry::Link(text) => {
-                symlink(text, path).with_context(|| format!("can't link {}", path.display()))
+                symlink(text, path).with_context(|| format!("can't create the link {}", path.display()))
             }
             Entry::File { source, mode } => {
                 fs::copy(source, path).with_context(|| format!("can't copy {}", source.display()))?;
@@ -131,7 +131,7 @@ impl Entry {
     }
 }
 
-/// All files and links below a directory, sorted.
+/// Returns all files and links below a directory, sorted by path.
 pub fn list(root: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut pending = vec![root.to_owned()];
@@ -154,7 +154,7 @@ fn is_cache(path: &Path) -> bool {
         || path.extension().is_some_and(|e| e == "pyc")
 }
 
-/// Removes a directory with all that is in it, if it is there.
+/// Removes a directory recursively if it exists.
 pub fn remove(path: &Path) -> Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -180,27 +180,27 @@ mod tests {
     }
 
     #[test]
-    fn a_placed_tree_is_there_and_any_change_is_noticed() {
+    fn an_installed_tree_matches_until_anything_changes() {
         let dir = tempfile::tempdir().unwrap();
         let tree = sample(dir.path());
         let root = dir.path().join("out");
-        assert!(!tree.is_at(&root));
-        tree.place(&root).unwrap();
-        assert!(tree.is_at(&root));
+        assert!(!tree.matches(&root));
+        tree.install(&root).unwrap();
+        assert!(tree.matches(&root));
         assert!(!root.join("x/__pycache__").exists());
         assert_eq!(fs::read_to_string(root.join("x/link")).unwrap(), "a");
         fs::write(root.join("x/text"), "other").unwrap();
-        assert!(!tree.is_at(&root), "changed text");
-        tree.place(&root).unwrap();
+        assert!(!tree.matches(&root), "changed text");
+        tree.install(&root).unwrap();
 
         fs::write(root.join("x/a.txt"), "b").unwrap();
-        assert!(!tree.is_at(&root), "changed content");
-        tree.place(&root).unwrap();
+        assert!(!tree.matches(&root), "changed content");
+        tree.install(&root).unwrap();
         fs::write(root.join("x/extra"), "").unwrap();
-        assert!(!tree.is_at(&root), "extra file");
-        tree.place(&root).unwrap();
-        assert!(tree.is_at(&root), "replaced as a whole");
+        assert!(!tree.matches(&root), "extra file");
+        tree.install(&root).unwrap();
+        assert!(tree.matches(&root), "the whole tree is replaced");
         fs::set_permissions(root.join("x/a.txt"), fs::Permissions::from_mode(0o755)).unwrap();
-        assert!(!tree.is_at(&root), "changed mode");
+        assert!(!tree.matches(&root), "changed mode");
     }
 }

@@ -1,5 +1,5 @@
-//! `cargo xtask venv`: ansible-core, Molecule and the linters in `target/venv`, from exact versions.
-//! Made anew when the list of versions changes.
+//! `cargo xtask venv`: installs pinned versions of ansible-core, Molecule and the linters in `target/venv`. The
+//! environment is recreated when the requirements change.
 
 use std::fs;
 
@@ -17,25 +17,25 @@ const ALWAYS_IMPORTED: [&str; 5] = ["ansible", "cryptography", "jinja2", "packag
 const COMPILE: &str = "import compileall, sys, sysconfig; site = sysconfig.get_path('purelib'); \
                        sys.exit(not all(compileall.compile_dir(f'{site}/{name}', quiet=1) for name in sys.argv[1:]))";
 
-/// Every ansible-core that the tests play with, the oldest first: that is the one of `target/venv`.
+/// The ansible-core versions that are tested, oldest first. `target/venv` uses the oldest.
 pub const TESTED: [&str; 3] = ["2.19.14", "2.20.10", "2.21.5"];
 
-/// The command.
+/// Runs the command `venv`.
 pub fn run(project: &Project, _args: &[String]) -> Result<()> {
     ensure(project)
 }
 
-/// Makes the environment unless it is there and made from the same list.
+/// Creates the environment, unless it already exists and was created from the same requirements.
 pub fn ensure(project: &Project) -> Result<()> {
-    let wanted = fs::read_to_string(project.path(REQUIREMENTS)).context(REQUIREMENTS)?;
+    let requirements = fs::read_to_string(project.path(REQUIREMENTS)).context(REQUIREMENTS)?;
     let venv = project.venv();
-    // Written last: an environment without it is one whose making was interrupted.
+    // The marker is written last, so it is missing if the creation of the environment was interrupted.
     let marker = venv.join("made-from.txt");
-    if fs::read_to_string(&marker).is_ok_and(|made| made == wanted) && venv.join("bin/python").exists() {
+    if fs::read_to_string(&marker).is_ok_and(|installed| installed == requirements) && venv.join("bin/python").exists() {
         return Ok(());
     }
     let python = tool::python()?;
-    eprintln!("making {} from {REQUIREMENTS} (about a minute)", venv.display());
+    eprintln!("creating {} from {REQUIREMENTS} (takes about a minute)", venv.display());
     Cmd::new(python).args(["-m", "venv", "--clear"]).arg(&venv).run()?;
     Cmd::new(project.venv_program("python"))
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"])
@@ -44,10 +44,11 @@ pub fn ensure(project: &Project) -> Result<()> {
         .arg(project.path(REQUIREMENTS))
         .run()?;
     Cmd::new(project.venv_program("python")).args(["-c", COMPILE]).args(ALWAYS_IMPORTED).run()?;
-    fs::write(&marker, wanted).with_context(|| format!("can't write {}", marker.display()))
+    fs::write(&marker, requirements).with_context(|| format!("can't write {}", marker.display()))
 }
 
-/// A program of the environment, run with the environment first on PATH and from the top of the checkout.
+/// Returns a command for a program in the environment. It runs in the root of the checkout, with the environment first
+/// on `PATH`.
 pub fn program(project: &Project, name: &str) -> Cmd {
     let path = std::env::var("PATH").unwrap_or_default();
     Cmd::new(project.venv_program(name))
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_environment_has_the_oldest_version() {
+    fn the_environment_uses_the_oldest_tested_version() {
         let requirements = include_str!("../requirements.txt");
         assert!(requirements.contains(&format!("\nansible-core=={}\n", TESTED[0])));
     }

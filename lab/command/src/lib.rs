@@ -1,5 +1,5 @@
-//! The one seam through which our tools start other programs: says what it runs, and turns a failure into an
-//! error that names the command and the end of what it printed.
+//! The single interface through which the project's tools start other programs. It prints the command that it runs, and
+//! turns a failure into an error that contains the command and the end of its output.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -9,8 +9,8 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Error, Result, bail};
 
-/// Lines of a failed command's output that its error repeats.
-const TAIL: usize = 20;
+/// Number of trailing output lines that are included in the error of a failed command.
+const TAIL_LINES: usize = 20;
 
 /// A program to run, with its arguments.
 pub struct Cmd {
@@ -19,7 +19,7 @@ pub struct Cmd {
 }
 
 impl Cmd {
-    /// A program that is found on PATH, or by its path.
+    /// Creates a command for a program, given as a path or as a name on `PATH`.
     pub fn new(program: impl AsRef<OsStr>) -> Cmd {
         let program = program.as_ref();
         let mut command = Command::new(program);
@@ -27,57 +27,58 @@ impl Cmd {
         Cmd { command, shown: vec![program.to_owned()] }
     }
 
-    /// The cargo that started us.
+    /// Creates a command for the cargo executable that started this process.
     pub fn cargo() -> Cmd {
         let mut cmd = Cmd::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cmd.shown[0] = "cargo".into();
-        // Cargo sets these for us, the child's own package must not see them.
+        // Cargo sets these variables for our package. The package that the child builds must not see them.
         cmd.command.env_remove("CARGO_MANIFEST_DIR").env_remove("CARGO_PKG_NAME");
-        // ring's build script watches them: all that uses it would be compiled again after a plain `cargo`.
+        // The build script of ring watches these variables, so everything that depends on ring would be recompiled
+        // after a plain `cargo` run.
         for part in ["MAJOR", "MINOR", "PATCH", "PRE"] {
             cmd.command.env_remove(format!("CARGO_PKG_VERSION_{part}"));
         }
-        // No date is compiled in, and all C code would be compiled again for each.
+        // No date is compiled in, but every change of this variable would recompile all C code.
         cmd.command.env_remove("SOURCE_DATE_EPOCH");
         cmd
     }
 
-    /// One more argument.
+    /// Appends an argument.
     pub fn arg(mut self, arg: impl AsRef<OsStr>) -> Cmd {
         self.shown.push(arg.as_ref().to_owned());
         self.command.arg(arg);
         self
     }
 
-    /// More arguments.
+    /// Appends several arguments.
     pub fn args<S: AsRef<OsStr>>(self, args: impl IntoIterator<Item = S>) -> Cmd {
         args.into_iter().fold(self, Cmd::arg)
     }
 
-    /// Sets a variable of the environment.
+    /// Sets an environment variable.
     pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Cmd {
         self.command.env(name, value);
         self
     }
 
-    /// Variables of the environment.
+    /// Sets several environment variables.
     pub fn envs(self, variables: impl IntoIterator<Item = (&'static str, OsString)>) -> Cmd {
         variables.into_iter().fold(self, |cmd, (name, value)| cmd.env(name, value))
     }
 
-    /// Removes a variable of the environment.
+    /// Removes an environment variable.
     pub fn env_remove(mut self, name: &str) -> Cmd {
         self.command.env_remove(name);
         self
     }
 
-    /// The directory to run in.
+    /// Sets the working directory.
     pub fn dir(mut self, dir: impl AsRef<Path>) -> Cmd {
         self.command.current_dir(dir);
         self
     }
 
-    /// Runs it with its output on the terminal.
+    /// Prints the command and runs it with its output on the terminal. Fails on a non-zero exit status.
     pub fn run(mut self) -> Result<()> {
         eprintln!("$ {self}");
         let status = self.command.status().with_context(|| format!("can't start {self}"))?;
@@ -87,7 +88,7 @@ impl Cmd {
         Ok(())
     }
 
-    /// Runs it quietly; returns what it wrote to standard output.
+    /// Runs the command and returns its standard output. Fails on a non-zero exit status.
     pub fn read(self) -> Result<String> {
         let shown = self.to_string();
         let output = self.output()?;
@@ -95,39 +96,41 @@ impl Cmd {
             let printed = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
             bail!("{shown}: {}\n{}", output.status, tail(&String::from_utf8_lossy(&printed)));
         }
-        String::from_utf8(output.stdout).with_context(|| format!("{shown}: output is not UTF-8"))
+        String::from_utf8(output.stdout).with_context(|| format!("{shown}: the output is not valid UTF-8"))
     }
 
-    /// Runs it quietly; its exit status is the caller's to judge.
+    /// Runs the command and captures its output. The caller must check the exit status.
     pub fn output(mut self) -> Result<Output> {
         self.command.output().with_context(|| format!("can't start {self}"))
     }
 
-    /// Runs it with what it prints going to a file; its exit status is the caller's to judge.
+    /// Runs the command with standard output and standard error redirected to `file`. The caller must check the exit
+    /// status.
     pub fn log(mut self, file: &std::fs::File) -> Result<std::process::ExitStatus> {
         self.command.stdout(file.try_clone()?).stderr(file.try_clone()?);
         self.command.status().with_context(|| format!("can't start {self}"))
     }
 
-    /// Runs it quietly, with its standard output going to a file.
+    /// Runs the command with standard output redirected to `file`. Fails on a non-zero exit status.
     pub fn write_to(mut self, file: std::fs::File) -> Result<()> {
         self.command.stdout(file);
         self.read().map(drop)
     }
 
-    /// Has errors call it so, where its words are too many.
+    /// Sets the text that errors show in place of the command line. Useful for very long commands.
     pub fn shown_as(mut self, what: &str) -> Cmd {
         self.shown = what.split(' ').map(OsString::from).collect();
         self
     }
 
-    /// Runs it in our place, with our terminal; returns only why it can't be started.
-    pub fn replace_us(mut self) -> Error {
+    /// Replaces the current process with the command, which inherits the terminal. Returns only if the command cannot
+    /// be started.
+    pub fn exec(mut self) -> Error {
         let error = self.command.stdin(Stdio::inherit()).exec();
         Error::new(error).context(format!("can't start {self}"))
     }
 
-    /// Whether it starts and succeeds; says nothing.
+    /// Runs the command with its output discarded, and returns whether it started and succeeded.
     pub fn succeeds(mut self) -> bool {
         self.command.stdout(Stdio::null()).stderr(Stdio::null());
         self.command.status().is_ok_and(|status| status.success())
@@ -149,10 +152,10 @@ impl fmt::Display for Cmd {
     }
 }
 
-/// The last lines of an output.
+/// Returns the last lines of `output`.
 pub fn tail(output: &str) -> String {
     let lines: Vec<&str> = output.trim_end().lines().collect();
-    lines[lines.len().saturating_sub(TAIL)..].join("\n")
+    lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
 }
 
 #[cfg(test)]
@@ -160,13 +163,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_command_is_named_with_the_end_of_its_output() {
+    fn the_error_of_a_failed_command_shows_the_command_and_the_end_of_its_output() {
         let error = Cmd::new("sh").args(["-c", "echo lost >&2; exit 3"]).read().unwrap_err().to_string();
         assert_eq!(error, "sh -c 'echo lost >&2; exit 3': exit status: 3\nlost");
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_named() {
+    fn the_error_for_a_missing_program_shows_the_command() {
         let error = Cmd::new("no-such-program").arg("x").read().unwrap_err().to_string();
         assert_eq!(error, "can't start no-such-program x");
     }

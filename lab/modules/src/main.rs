@@ -1,4 +1,5 @@
-//! The program of the machine that has the lab. It puts itself into the nodes' image, and there it is the emulator.
+//! The `pve-lab-host` binary, which runs on the lab host. It copies itself into the node image, where it acts as the
+//! emulator.
 
 use std::path::Path;
 use std::process::ExitCode;

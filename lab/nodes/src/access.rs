@@ -1,4 +1,4 @@
-//! How this machine reaches the nodes: the lab's own ssh key, the nodes' host keys, the inventory.
+//! SSH access from the lab host to the nodes: the lab's own key, the nodes' host keys and the inventory.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -8,56 +8,57 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Context, Result, ensure};
 
 use super::layout::{CLUSTER, LINKS, Node};
-use super::{engine, rights};
+use super::{engine, privileges};
 use command::Cmd;
 
-/// How the inventory begins.
-pub const HEADING: &str = "# The nodes of the lab of sddc.pve. Written whenever it starts.\n";
-/// The comment of the lab's key, by which its directory is known.
-const COMMENT: &str = "sddc-pve-lab";
+/// The first line of the inventory, which identifies it as written by the lab.
+pub const INVENTORY_HEADER: &str = "# The nodes of the lab of sddc.pve. Written whenever it starts.\n";
+/// The comment of the lab's SSH key, which identifies a directory as the lab's.
+const KEY_COMMENT: &str = "sddc-pve-lab";
 
-/// The lab's state on this machine.
+/// The files on the lab host that give access to the nodes.
 pub struct Access {
     dir: PathBuf,
     inventory: PathBuf,
 }
 
 impl Access {
-    /// As it is in a folder.
+    /// Refers to the files in `dir` without creating anything.
     pub fn at(dir: &Path) -> Access {
         Access { dir: dir.to_owned(), inventory: dir.join("inventory.ini") }
     }
 
-    /// The inventory of all nodes.
+    /// Returns the path of the inventory that lists all nodes.
     pub fn inventory(&self) -> &Path {
         &self.inventory
     }
 
-    /// Refuses a folder that has files of somebody else: the lab overwrites and removes some of the commonest names.
-    pub fn check_ours(&self) -> Result<()> {
+    /// Fails if the directory contains files that do not belong to the lab, because the lab overwrites and removes
+    /// files with very common names.
+    pub fn check_ownership(&self) -> Result<()> {
         let key = fs::read_to_string(self.key().with_extension("pub")).unwrap_or_default();
         let mut entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let is_unused = entries.all(|entry| entry.file_name() == super::lock::FILE);
-        let is_of_lab = key.split_whitespace().nth(2) == Some(COMMENT)
-            && (!self.inventory.exists() || fs::read_to_string(&self.inventory)?.starts_with(HEADING));
+        let is_lab_dir = key.split_whitespace().nth(2) == Some(KEY_COMMENT)
+            && (!self.inventory.exists() || fs::read_to_string(&self.inventory)?.starts_with(INVENTORY_HEADER));
         ensure!(
-            is_unused || is_of_lab,
-            "{} has files that the lab did not make: set \"directory\" to one that is new or empty",
+            is_unused || is_lab_dir,
+            "{} contains files that the lab did not create: set \"directory\" to a new or empty directory",
             self.dir.display()
         );
         Ok(())
     }
 
-    /// Makes the lab's key unless it is there.
+    /// Creates the directory and the lab's SSH key if they do not exist.
     pub fn prepare(dir: &Path) -> Result<Access> {
         let access = Access::at(dir);
-        fs::create_dir_all(&access.dir).with_context(|| format!("can't make {}", access.dir.display()))?;
-        rights::need("ssh", "openssh-client")?;
+        fs::create_dir_all(&access.dir).with_context(|| format!("can't create {}", access.dir.display()))?;
+        privileges::require_program("ssh", "openssh-client")?;
         let key = access.key();
         if !key.exists() {
-            let mut making = Cmd::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", COMMENT]);
-            making = making.arg("-f").arg(&key);
-            making.read()?;
+            let mut keygen = Cmd::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", KEY_COMMENT]);
+            keygen = keygen.arg("-f").arg(&key);
+            keygen.read()?;
         }
         let authorized = access.authorized_keys();
         fs::copy(key.with_extension("pub"), &authorized)?;
@@ -65,32 +66,33 @@ impl Access {
         Ok(access)
     }
 
-    /// The private key.
+    /// Returns the path of the private key.
     pub fn key(&self) -> PathBuf {
         self.dir.join("id_ed25519")
     }
 
-    /// What a node's root is given as authorized_keys.
+    /// Returns the path of the file that is installed as root's `authorized_keys` on each node.
     pub fn authorized_keys(&self) -> PathBuf {
         self.dir.join("authorized_keys")
     }
 
-    /// The public key itself, to distinguish this checkout's lab from another's.
+    /// Returns the public key data, which distinguishes this checkout's lab from that of another checkout.
     pub fn public_key(&self) -> Result<String> {
         let text = fs::read_to_string(self.authorized_keys())?;
-        text.split_whitespace().nth(1).map(str::to_owned).context("the lab's public key is damaged")
+        text.split_whitespace().nth(1).map(str::to_owned).context("the lab's public key is corrupt")
     }
 
     fn known_hosts(&self) -> PathBuf {
         self.dir.join("known_hosts")
     }
 
-    /// Where Ansible keeps its open connections to a node: apart from the others', to end them alone.
-    fn sockets(&self, node: Node) -> PathBuf {
+    /// Returns the directory for Ansible's SSH control sockets to a node. Each node has its own, so that its
+    /// connections can be closed separately.
+    fn socket_dir(&self, node: Node) -> PathBuf {
         self.dir.join("cp").join(node.name())
     }
 
-    /// Options of ssh: the lab's key and no other, the nodes' keys as read from the nodes and no other.
+    /// Returns `ssh` options that use only the lab's key and trust only the host keys that were read from the nodes.
     pub fn ssh_options(&self) -> Vec<String> {
         vec![
             format!("-oIdentityFile={}", self.key().display()),
@@ -99,21 +101,21 @@ impl Access {
             "-oIdentitiesOnly=yes".to_owned(),
             "-oStrictHostKeyChecking=yes".to_owned(),
             "-oConnectTimeout=5".to_owned(),
-            // A node that lost power or network is noticed after 15 s, not after TCP's quarter of an hour.
+            // Detects a node that has lost power or network after 15 s, instead of after the TCP timeout of 15 minutes.
             "-oServerAliveInterval=5".to_owned(),
             "-oServerAliveCountMax=3".to_owned(),
         ]
     }
 
-    /// ssh to a node, as root.
+    /// Returns an `ssh` command that connects to a node as root.
     pub fn ssh(&self, node: Node) -> Cmd {
         Cmd::new("ssh").args(self.ssh_options()).arg(format!("root@{}", node.address(LINKS[0])))
     }
 
-    /// Reads the host keys of these nodes and writes known_hosts and the inventory.
-    /// A node that does not run keeps the keys that were read while it did.
+    /// Reads the host keys of `nodes`, and writes `known_hosts` and the inventory. A node that is not running keeps the
+    /// keys that were last read from it.
     pub fn write(&self, nodes: &[Node]) -> Result<()> {
-        // Nodes may be recreated side by side, while others are logged in to.
+        // Nodes may be recreated concurrently, and while logins to other nodes are in progress.
         static WRITING: Mutex<()> = Mutex::new(());
         let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
         let before = fs::read_to_string(self.known_hosts()).unwrap_or_default();
@@ -134,13 +136,13 @@ impl Access {
     }
 
     fn inventory_text(&self, nodes: &[Node]) -> String {
-        let mut text = format!("{HEADING}[proxmox_nodes]\n");
+        let mut text = format!("{INVENTORY_HEADER}[proxmox_nodes]\n");
         for node in nodes {
             text.push_str(&format!("{node} ansible_host={}", node.address(LINKS[0])));
             for link in LINKS {
                 text.push_str(&format!(" pve_link{}={}", link.0, node.address(link)));
             }
-            text.push_str(&format!(" ansible_control_path_dir={}\n", self.sockets(*node).display()));
+            text.push_str(&format!(" ansible_control_path_dir={}\n", self.socket_dir(*node).display()));
         }
         text.push_str(&format!(
             "\n[proxmox_nodes:vars]\n\
@@ -153,19 +155,20 @@ impl Access {
         text
     }
 
-    /// Ends the ssh connections to a node that Ansible keeps open: to a node that is gone they would hang.
+    /// Closes the SSH connections that Ansible keeps open to a node. They would hang once the node is gone.
     pub fn close_connections(&self, node: Node) -> Result<()> {
-        // No directory: Ansible never connected.
-        for socket in fs::read_dir(self.sockets(node)).into_iter().flatten() {
+        // The directory does not exist if Ansible has never connected.
+        for socket in fs::read_dir(self.socket_dir(node)).into_iter().flatten() {
             let socket = socket?.path();
-            // A socket that nobody listens on any more refuses: it only has to go.
+            // This fails if no process listens on the socket any more. In that case, removing the socket is enough.
             Cmd::new("timeout").args(["5", "ssh", "-O", "exit", "-S"]).arg(&socket).arg("lab").succeeds();
             let _ = fs::remove_file(&socket);
         }
         Ok(())
     }
 
-    /// Forgets the nodes; the key stays, so that a later lab lets in who was let in before.
+    /// Closes the connections to the nodes, and removes `known_hosts` and the inventory. The key is kept, so that a
+    /// later lab accepts the same clients.
     pub fn forget(&self, nodes: &[Node]) -> Result<()> {
         for node in nodes {
             self.close_connections(*node)?;
@@ -179,18 +182,18 @@ impl Access {
     }
 }
 
-/// Writes a file as a whole: somebody may be reading it.
+/// Replaces a file atomically, because another process may be reading it.
 pub fn replace(path: &Path, text: &str) -> Result<()> {
-    let aside = path.with_extension(format!("{}~", std::process::id()));
-    fs::write(&aside, text)
-        .and_then(|()| fs::rename(&aside, path))
+    let temporary = path.with_extension(format!("{}~", std::process::id()));
+    fs::write(&temporary, text)
+        .and_then(|()| fs::rename(&temporary, path))
         .with_context(|| format!("can't write {}", path.display()))
 }
 
 fn host_lines(hosts: &str, keys: &str) -> String {
     let line = |key: &str| {
-        let mut words = key.split_whitespace();
-        Some(format!("{hosts} {} {}\n", words.next()?, words.next()?))
+        let mut fields = key.split_whitespace();
+        Some(format!("{hosts} {} {}\n", fields.next()?, fields.next()?))
     };
     keys.lines().filter_map(line).collect()
 }
@@ -200,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_known_host_is_address_and_name_without_the_comment() {
+    fn a_known_hosts_line_has_the_address_and_name_but_no_comment() {
         let keys = "ssh-ed25519 AAAA root@pve1\nssh-rsa BBBB root@pve1\n";
         assert_eq!(
             host_lines("10.88.0.11,pve1", keys),
@@ -209,25 +212,25 @@ mod tests {
     }
 
     #[test]
-    fn only_an_empty_folder_or_one_with_the_labs_key_is_taken() {
+    fn only_an_empty_directory_or_one_with_the_lab_key_is_accepted() {
         let own = ("id_ed25519.pub", "ssh-ed25519 AAAA sddc-pve-lab\n");
-        for (files, is_taken) in [
+        for (files, is_accepted) in [
             (&[][..], true),
             (&[("lock", "")], true),
-            (&[own, ("inventory.ini", HEADING)], true),
+            (&[own, ("inventory.ini", INVENTORY_HEADER)], true),
             (&[own, ("inventory.ini", "[proxmox_nodes]")], false),
             (&[("id_ed25519.pub", "ssh-ed25519 AAAA jane@work\n"), ("authorized_keys", "")], false),
             (&[("disks", "")], false),
         ] {
             let dir = tempfile::tempdir().unwrap();
             files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
-            assert_eq!(Access::at(dir.path()).check_ours().is_ok(), is_taken, "{files:?}");
+            assert_eq!(Access::at(dir.path()).check_ownership().is_ok(), is_accepted, "{files:?}");
         }
-        assert!(Access::at(Path::new("/no/such/lab")).check_ours().is_ok());
+        assert!(Access::at(Path::new("/no/such/lab")).check_ownership().is_ok());
     }
 
     #[test]
-    fn the_inventory_names_every_node_with_its_links() {
+    fn the_inventory_lists_every_node_with_its_links() {
         let access = Access::at(Path::new("/lab"));
         let text = access.inventory_text(&Node::first(2));
         assert!(text.contains("pve2 ansible_host=10.88.0.12 pve_link0=10.88.0.12 pve_link1=10.89.0.12 "));

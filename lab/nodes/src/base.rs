@@ -1,5 +1,5 @@
-//! The lower layer of the image: Debian with a list of packages, made by mmdebstrap. Slow, and made again only when the list
-//! changes. Knows nothing of Proxmox VE.
+//! The base layer of the node image: Debian with a list of packages, built by mmdebstrap. The build is slow, so it is
+//! repeated only when the list changes. This layer contains nothing specific to Proxmox VE.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -9,21 +9,22 @@ use command::Cmd;
 use sha2::{Digest, Sha256};
 
 use crate::engine::{self, client};
-use crate::{rights, say};
+use crate::{privileges, log_progress};
 
-/// The release of Debian.
+/// The Debian release.
 pub const SUITE: &str = "trixie";
-/// Where this machine has Debian's keys, if it makes the layer itself.
+/// The Debian archive keyring, which is used when the lab host builds the layer itself.
 pub const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
-/// The layer that labs share.
+/// The image name of the base layer, which all labs share.
 const NAME: &str = "sddc-pve-base";
 
-/// Arguments of mmdebstrap besides packages, suite, output and mirror.
+/// Arguments for mmdebstrap, other than the packages, suite, output and mirror.
 const ARGUMENTS: &[&str] = &[
-    // A fresh node can make no OSD: `pveceph install` finds what it lacks on the node, as there is no mirror.
+    // A freshly installed node cannot create OSDs. There is no mirror, so `pveceph install` takes the missing packages
+    // from a repository on the node.
     "--customize-hook=[ ! -e \"$1\"/usr/sbin/ceph-volume ] || chroot \"$1\" sh -ec 'mkdir /srv/repository; cd \
      /srv/repository; apt-get download ceph ceph-osd ceph-volume; dpkg --purge ceph ceph-osd ceph-volume'",
-    // How the machine's apt reaches its mirror must not stay in the image.
+    // The apt mirror settings of the lab host must not remain in the image.
     "--customize-hook=rm -f \"$1\"/etc/apt/apt.conf.d/99mmdebstrap \"$1\"/etc/apt/sources.list \
      \"$1\"/etc/apt/sources.list.d/*",
     "--variant=minbase",
@@ -35,8 +36,9 @@ const ARGUMENTS: &[&str] = &[
     "--dpkgopt=path-exclude=/usr/share/locale/*",
 ];
 
-/// Runs mmdebstrap in a container with Debian, with the mirror of that container's apt. The archive goes to standard output.
-const IN_CONTAINER: &str = r#"
+/// Script that runs mmdebstrap in a Debian container, using that container's apt mirror. It writes the archive to
+/// standard output.
+const CONTAINER_SCRIPT: &str = r#"
     suite=$1; shift
     { apt-get update -qq; apt-get install -qq --no-install-recommends mmdebstrap; } >&2
     mirror=$(apt-get indextargets --format '$(SITE)' 'Created-By: Packages' "Codename: $suite" | head -n 1)
@@ -45,18 +47,20 @@ const IN_CONTAINER: &str = r#"
     exec mmdebstrap --quiet --format=tar "$@" --aptopt=/tmp/apt.conf "$suite" - "$mirror"
 "#;
 
-/// The layer's name, by the arguments that give mmdebstrap its packages.
+/// Returns the name of the layer, tagged with a hash of the mmdebstrap arguments. `packages` are the arguments that
+/// select the packages.
 pub(crate) fn name(packages: &[String]) -> String {
     let mut hash = Sha256::new();
-    for word in ARGUMENTS.iter().copied().chain([SUITE]).chain(packages.iter().map(String::as_str)) {
-        hash.update(word);
+    for argument in ARGUMENTS.iter().copied().chain([SUITE]).chain(packages.iter().map(String::as_str)) {
+        hash.update(argument);
         hash.update([0]);
     }
-    format!("{NAME}:{}", short(hash))
+    format!("{NAME}:{}", short_digest(hash))
 }
 
-/// Gives the engine the layer, unless it has it. `dir` is for files on the way, `cache` keeps the layer for engines that begin
-/// empty, and `debian` is the image in which it is made.
+/// Builds the layer and imports it into the container engine, unless the engine already has it. `dir` holds temporary
+/// files, `cache` keeps the layer for engines that start without images, and `debian` is the image in which the layer
+/// is built.
 pub(crate) fn ensure(
     dir: &Path,
     cache: Option<&Path>,
@@ -67,32 +71,33 @@ pub(crate) fn ensure(
     if engine::exists("image", &name) {
         return Ok(());
     }
-    let folder = cache.unwrap_or(dir);
-    let archive = folder.join(format!("{}.tar", name.replace(':', "-")));
+    let archive_dir = cache.unwrap_or(dir);
+    let archive = archive_dir.join(format!("{}.tar", name.replace(':', "-")));
     if !archive.exists() {
-        say(&format!("making the base layer {name}: Debian {SUITE}"));
-        fs::create_dir_all(folder).with_context(|| format!("can't make {}", folder.display()))?;
-        let draft = archive.with_extension("part");
-        let file = File::create(&draft).with_context(|| format!("can't write {}", draft.display()))?;
-        let made = mmdebstrap(dir, debian, packages).and_then(|cmd| cmd.write_to(file));
-        made.inspect_err(|_| drop(fs::remove_file(&draft))).context("can't make the nodes' image")?;
-        fs::rename(&draft, &archive)?;
+        log_progress(&format!("building the base layer {name} from Debian {SUITE}"));
+        fs::create_dir_all(archive_dir).with_context(|| format!("can't create {}", archive_dir.display()))?;
+        let partial = archive.with_extension("part");
+        let file = File::create(&partial).with_context(|| format!("can't write {}", partial.display()))?;
+        let result = mmdebstrap(dir, debian, packages).and_then(|cmd| cmd.write_to(file));
+        result.inspect_err(|_| drop(fs::remove_file(&partial))).context("can't build the node image")?;
+        fs::rename(&partial, &archive)?;
     }
     client(["import", "--change", "ENV container=docker", "--change", "CMD [\"/sbin/init\"]"])
         .arg(&archive)
         .arg(&name)
         .read()
-        .with_context(|| format!("can't load {}: if it is damaged, remove it", archive.display()))?;
+        .with_context(|| format!("can't import {}: remove the file if it is corrupt", archive.display()))?;
     if cache.is_none() {
         fs::remove_file(&archive)?;
     }
     Ok(())
 }
 
-/// This machine's own where it has one, which needs no registry.
+/// Returns the mmdebstrap command. It runs directly on the lab host if possible, which needs no registry, and in a
+/// container otherwise.
 fn mmdebstrap(dir: &Path, debian: Option<&str>, packages: &[String]) -> Result<Cmd> {
-    let is_able = rights::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
-    if let (true, None, Ok(mirror)) = (is_able, debian, mirror()) {
+    let can_run_on_host = privileges::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
+    if let (true, None, Ok(mirror)) = (can_run_on_host, debian, mirror()) {
         let options = dir.join("apt.conf");
         fs::write(&options, apt_options()?)?;
         let cmd = Cmd::new("mmdebstrap").args(["--quiet", "--format=tar", &format!("--keyring={KEYRING}")]);
@@ -108,13 +113,14 @@ fn mmdebstrap(dir: &Path, debian: Option<&str>, packages: &[String]) -> Result<C
             "--env=DEBIAN_FRONTEND=noninteractive",
         ])
         .args(["--env=http_proxy", "--env=https_proxy", "--env=no_proxy"])
-        .args(["--", &debian, "sh", "-ec", IN_CONTAINER, "sh", SUITE])
+        .args(["--", &debian, "sh", "-ec", CONTAINER_SCRIPT, "sh", SUITE])
         .args(packages)
         .args(ARGUMENTS)
-        .shown_as(&format!("mmdebstrap in a container of {debian}")))
+        .shown_as(&format!("mmdebstrap in a {debian} container")))
 }
 
-/// The Debian mirror that this machine's apt uses, or the variable SDDC_LAB_MIRROR.
+/// Returns the Debian mirror from `SDDC_LAB_MIRROR`, or the one that apt on the lab host uses if that variable is not
+/// set.
 pub fn mirror() -> Result<String> {
     if let Ok(mirror) = std::env::var("SDDC_LAB_MIRROR") {
         return Ok(mirror);
@@ -123,11 +129,13 @@ pub fn mirror() -> Result<String> {
     let targets = Cmd::new("apt-get").args(["indextargets", "--format", format]).read()?;
     match debian_site(&targets) {
         Some(site) => Ok(site),
-        None => bail!("apt on this machine knows no Debian mirror: name one in the variable SDDC_LAB_MIRROR"),
+        None => bail!("apt on this host has no Debian mirror configured: specify one in the environment variable \
+             SDDC_LAB_MIRROR"),
     }
 }
 
-/// The site of a plain release: `-security` and `-updates` hold parts only.
+/// Returns the mirror URL of a main Debian suite. The `-security` and `-updates` suites contain only some of the
+/// packages.
 fn debian_site(targets: &str) -> Option<String> {
     targets.lines().find_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
         ["Packages", codename, "main", site] if !codename.contains('-') && site.contains("debian") => {
@@ -137,17 +145,17 @@ fn debian_site(targets: &str) -> Option<String> {
     })
 }
 
-/// How this machine's apt reaches its mirror: proxy, certificates, checks of dates.
+/// Returns the settings that apt on the lab host uses to reach its mirror: proxy, certificates and date checks.
 pub fn apt_options() -> Result<String> {
     let dump = Cmd::new("apt-config").arg("dump").read()?;
-    let wanted = |line: &&str| {
+    let is_relevant = |line: &&str| {
         let key = line.to_ascii_lowercase();
         ["acquire::http", "acquire::check-"].iter().any(|start| key.starts_with(start))
     };
-    Ok(dump.lines().filter(wanted).map(|line| format!("{line}\n")).collect())
+    Ok(dump.lines().filter(is_relevant).map(|line| format!("{line}\n")).collect())
 }
 
-pub(crate) fn short(hash: Sha256) -> String {
+pub(crate) fn short_digest(hash: Sha256) -> String {
     hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -156,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mirror_is_that_of_a_plain_debian_release() {
+    fn the_mirror_is_taken_from_a_main_debian_suite() {
         let targets = "Packages bookworm-security main http://m.example/debian-security\n\
                        Packages cloud main http://m.example/cloud\n\
                        DEP-11 bookworm main http://m.example/no\n\
@@ -166,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_package_list_is_another_base_layer() {
+    fn a_changed_package_list_changes_the_name_of_the_base_layer() {
         let one = name(&["chrony".to_owned()]);
         assert_eq!(one, name(&["chrony".to_owned()]));
         assert_ne!(one, name(&["corosync".to_owned()]));

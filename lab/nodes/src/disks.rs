@@ -1,5 +1,5 @@
-//! The nodes' disks: sparse files behind loop devices of this machine, each with a number of its own, so that whatever
-//! a crash left is found again. Knows nothing of what a node writes on them.
+//! The nodes' disks: sparse files attached to loop devices on the lab host. Each disk has a fixed device number, so
+//! that leftovers from a crash can be found again. The contents of the disks are not interpreted here.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -8,53 +8,53 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 
 use super::layout::{self, Node};
-use super::rights::as_root;
-use super::{ready, say};
+use super::privileges::as_root;
+use super::{ready, log_progress};
 
-/// Size of a disk. Only what is written takes room on this machine.
+/// Size of each disk. Only the data that is written uses space on the lab host.
 const SIZE: u64 = 8 << 30;
-/// Most disks of a node.
-pub const MOST: u8 = 9;
-/// How long the kernel may need to let go of a device that a process has just closed.
-const RELEASE: Duration = Duration::from_secs(30);
+/// Maximum number of disks per node.
+pub const MAX_PER_NODE: u8 = 9;
+/// Timeout for the kernel to release a device that a process has just closed.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Disks of nodes: their files lie in one folder.
+/// The disks of all nodes. Their backing files are stored in one directory.
 pub struct Disks {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Disks {
-    /// The disks of this machine's lab.
+    /// Returns the disks of the lab whose state is stored in `dir`.
     pub fn of(dir: &Path) -> Disks {
-        Disks { folder: dir.join("disks") }
+        Disks { directory: dir.join("disks") }
     }
 
-    /// How many disks a node has.
+    /// Returns the number of disks that a node has.
     pub fn count(&self, node: Node) -> u8 {
-        (1..=MOST).take_while(|number| self.file(node, *number).exists()).fold(0, |_, number| number)
+        (1..=MAX_PER_NODE).take_while(|number| self.file(node, *number).exists()).fold(0, |_, number| number)
     }
 
-    /// Makes so many empty disks for a node, in place of those that it had. Returns their devices.
-    pub fn make(&self, node: Node, count: u8) -> Result<Vec<PathBuf>> {
-        ensure!(count <= MOST, "a node has at most {MOST} disks, not {count}");
+    /// Replaces a node's disks with `count` empty ones, and returns their devices.
+    pub fn create(&self, node: Node, count: u8) -> Result<Vec<PathBuf>> {
+        ensure!(count <= MAX_PER_NODE, "a node can have at most {MAX_PER_NODE} disks, but {count} were requested");
         self.remove(node)?;
         for number in 1..=count {
-            fs::create_dir_all(&self.folder)?;
+            fs::create_dir_all(&self.directory)?;
             let file = self.file(node, number);
             File::create(&file)
                 .and_then(|disk| disk.set_len(SIZE))
-                .with_context(|| format!("can't make {}", file.display()))?;
+                .with_context(|| format!("can't create {}", file.display()))?;
         }
-        self.plug_in(node)
+        self.attach(node)
     }
 
-    /// Sees to it that a node's disks are there, as after this machine's own boot. Returns their devices.
-    pub fn plug_in(&self, node: Node) -> Result<Vec<PathBuf>> {
+    /// Ensures that a node's disks are attached, for example after a reboot of the lab host. Returns their devices.
+    pub fn attach(&self, node: Node) -> Result<Vec<PathBuf>> {
         let plug = |number| {
             let (device, file) = (device(node, number), self.file(node, number));
-            match behind(&device)? {
-                Some(there) if Path::new(&there) == file => {}
-                Some(other) => bail!("{} belongs to {other}: free it with losetup -d", device.display()),
+            match backing_file(&device)? {
+                Some(current) if Path::new(&current) == file => {}
+                Some(other) => bail!("{} is already attached to {other}: detach it with losetup -d", device.display()),
                 None => {
                     as_root("losetup").arg(&device).arg(&file).read()?;
                 }
@@ -64,86 +64,88 @@ impl Disks {
         (1..=self.count(node)).map(plug).collect()
     }
 
-    /// Removes a node's disks; the node must be gone.
+    /// Removes a node's disks. The node must have been removed first.
     pub fn remove(&self, node: Node) -> Result<()> {
-        for number in 1..=MOST {
-            unplug(&device(node, number))?;
+        for number in 1..=MAX_PER_NODE {
+            detach(&device(node, number))?;
             let file = self.file(node, number);
             if file.exists() {
-                set_frozen(&file, false)?;
+                set_immutable(&file, false)?;
                 fs::remove_file(&file).with_context(|| format!("can't remove {}", file.display()))?;
             }
         }
         Ok(())
     }
 
-    /// Removes all disks of the lab, also those whose node or file a crash has taken.
+    /// Removes all disks of the lab, including those whose node or backing file was lost in a crash.
     pub fn remove_all(&self) -> Result<()> {
         for entry in fs::read_dir("/sys/block")? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             let number = name.strip_prefix("loop").and_then(|number| number.parse().ok());
-            if number.is_some_and(|number: u32| (first()..first() + 1000).contains(&number)) {
-                unplug(&Path::new("/dev").join(name))?;
+            if number.is_some_and(|number: u32| (first_device_number()..first_device_number() + 1000).contains(&number)) {
+                detach(&Path::new("/dev").join(name))?;
             }
         }
         for file in self.files() {
-            set_frozen(&file, false)?;
+            set_immutable(&file, false)?;
             fs::remove_file(&file).with_context(|| format!("can't remove {}", file.display()))?;
         }
-        if fs::read_dir(&self.folder).is_ok_and(|mut left| left.next().is_none()) {
-            fs::remove_dir(&self.folder)
-                .with_context(|| format!("can't remove {}", self.folder.display()))?;
+        if fs::read_dir(&self.directory).is_ok_and(|mut left| left.next().is_none()) {
+            fs::remove_dir(&self.directory)
+                .with_context(|| format!("can't remove {}", self.directory.display()))?;
         }
         Ok(())
     }
 
-    /// The files of all disks, and no others.
+    /// Returns the backing files of all disks, ignoring any other files in the directory.
     fn files(&self) -> Vec<PathBuf> {
-        let of = |node| (1..=MOST).map(move |number| self.file(node, number));
-        Node::first(99).into_iter().flat_map(of).filter(|file| file.exists()).collect()
+        let files_of = |node| (1..=MAX_PER_NODE).map(move |number| self.file(node, number));
+        Node::first(99).into_iter().flat_map(files_of).filter(|file| file.exists()).collect()
     }
 
-    /// Whether a disk answers with I/O errors.
+    /// Returns whether a disk is set to return I/O errors.
     pub fn is_failed(&self, node: Node, number: u8) -> Result<bool> {
-        let has = self.count(node);
-        ensure!((1..=has).contains(&number), "{node} has no disk {number}: it has {has}");
+        let disk_count = self.count(node);
+        ensure!((1..=disk_count).contains(&number), "{node} has no disk {number}: its disk count is {disk_count}");
         let name = device(node, number).file_name().unwrap_or_default().to_owned();
         let offset = Path::new("/sys/block").join(name).join("loop/offset");
         Ok(fs::read_to_string(&offset).with_context(|| format!("can't read {}", offset.display()))?.trim()
             != "0")
     }
 
-    /// From now on a disk answers every access with an I/O error, or no longer. What is on it stays.
+    /// Makes every access to a disk fail with an I/O error, or restores normal operation. The data on the disk is
+    /// preserved.
     pub fn set_failed(&self, node: Node, number: u8, is_failed: bool) -> Result<()> {
-        let has = self.count(node);
-        ensure!((1..=has).contains(&number), "{node} has no disk {number}: it has {has}");
+        let disk_count = self.count(node);
+        ensure!((1..=disk_count).contains(&number), "{node} has no disk {number}: its disk count is {disk_count}");
         let file = self.file(node, number);
         let resize = |size| File::options().write(true).open(&file).and_then(|disk| disk.set_len(size));
-        set_frozen(&file, false)?;
-        begin_at(&device(node, number), 0)?;
+        set_immutable(&file, false)?;
+        set_offset(&device(node, number), 0)?;
         if is_failed {
-            // The device moves behind the end of its file, where nothing can be read, and the file takes no more writes.
+            // Moving the device past the end of its file makes reads fail, and making the file immutable makes writes
+            // fail.
             resize(2 * SIZE)?;
-            begin_at(&device(node, number), SIZE)?;
+            set_offset(&device(node, number), SIZE)?;
             resize(SIZE)?;
-            set_frozen(&file, true)?;
+            set_immutable(&file, true)?;
         }
-        say(&format!("disk {number} of {node} {}", if is_failed { "fails" } else { "works" }));
+        log_progress(&format!("disk {number} of {node} is {}", if is_failed { "failing" } else { "working" }));
         Ok(())
     }
 
     fn file(&self, node: Node, number: u8) -> PathBuf {
-        self.folder.join(format!("{node}-disk{number}"))
+        self.directory.join(format!("{node}-disk{number}"))
     }
 }
 
-/// Whether a file refuses changes, its removal too.
-fn set_frozen(file: &Path, is_frozen: bool) -> Result<()> {
-    as_root("chattr").arg(if is_frozen { "+i" } else { "-i" }).arg(file).read().map(drop)
+/// Sets or clears a file's immutable attribute, which also prevents its removal.
+fn set_immutable(file: &Path, is_immutable: bool) -> Result<()> {
+    as_root("chattr").arg(if is_immutable { "+i" } else { "-i" }).arg(file).read().map(drop)
 }
 
-/// Has a device in use begin at another place of its file, which losetup(8) can't.
-fn begin_at(device: &Path, offset: u64) -> Result<()> {
+/// Changes the offset into the backing file of a loop device that is in use, which losetup(8) cannot do.
+fn set_offset(device: &Path, offset: u64) -> Result<()> {
     const MOVE: &str = "import fcntl, struct, sys\n\
         with open(sys.argv[1], 'rb') as device:\n\
         \x20   status = bytearray(232)\n\
@@ -153,33 +155,33 @@ fn begin_at(device: &Path, offset: u64) -> Result<()> {
     as_root("python3").args(["-I", "-c", MOVE]).arg(device).arg(offset.to_string()).read().map(drop)
 }
 
-/// The number of the lab's first device; the next thousand are its own.
-fn first() -> u32 {
+/// Returns the number of the lab's first loop device. Each lab owns a range of 1000 devices.
+fn first_device_number() -> u32 {
     10_000 + 1000 * u32::from(layout::number())
 }
 
-/// The device of a node's disk.
+/// Returns the loop device of a node's disk.
 fn device(node: Node, number: u8) -> PathBuf {
-    PathBuf::from(format!("/dev/loop{}", first() + 10 * u32::from(node.number()) + u32::from(number)))
+    PathBuf::from(format!("/dev/loop{}", first_device_number() + 10 * u32::from(node.number()) + u32::from(number)))
 }
 
-/// The file that a loop device shows, if any.
-fn behind(device: &Path) -> Result<Option<String>> {
+/// Returns the backing file of a loop device, if it has one.
+fn backing_file(device: &Path) -> Result<Option<String>> {
     let name = device.file_name().unwrap_or_default().to_string_lossy();
     match fs::read_to_string(format!("/sys/block/{name}/loop/backing_file")) {
         Ok(file) => Ok(Some(file.trim_end().to_owned())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("can't see what is behind {}", device.display())),
+        Err(error) => Err(error).with_context(|| format!("can't determine the backing file of {}", device.display())),
     }
 }
 
-fn unplug(device: &Path) -> Result<()> {
-    if behind(device)?.is_none() {
+fn detach(device: &Path) -> Result<()> {
+    if backing_file(device)?.is_none() {
         return Ok(());
     }
     as_root("losetup").arg("--detach").arg(device).read()?;
-    ready::wait(&format!("{} is free", device.display()), RELEASE, || {
-        Ok(behind(device)?.map_or(Ok(()), |file| Err(format!("it still shows {file}"))))
+    ready::wait(&format!("{} is detached", device.display()), RELEASE_TIMEOUT, || {
+        Ok(backing_file(device)?.map_or(Ok(()), |file| Err(format!("it is still attached to {file}"))))
     })
 }
 
@@ -188,9 +190,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_as_many_disks_as_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let disks = Disks { folder: folder.path().to_owned() };
+    fn the_disk_count_is_the_number_of_backing_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let disks = Disks { directory: dir.path().to_owned() };
         let node: Node = "pve3".parse().unwrap();
         assert_eq!(disks.count(node), 0);
         for number in 1..=2 {
@@ -202,19 +204,19 @@ mod tests {
 
     #[test]
     fn no_two_disks_share_a_device() {
-        let last = device("pve99".parse().unwrap(), MOST);
-        assert_eq!(last, PathBuf::from(format!("/dev/loop{}", first() + 999)));
+        let last = device("pve99".parse().unwrap(), MAX_PER_NODE);
+        assert_eq!(last, PathBuf::from(format!("/dev/loop{}", first_device_number() + 999)));
         assert_ne!(device("pve1".parse().unwrap(), 9), device("pve2".parse().unwrap(), 1));
     }
 
     #[test]
-    fn a_file_of_somebody_else_is_no_disk() {
+    fn unrelated_files_are_not_treated_as_disks() {
         let dir = tempfile::tempdir().unwrap();
         let disks = Disks::of(dir.path());
-        fs::create_dir(&disks.folder).unwrap();
+        fs::create_dir(&disks.directory).unwrap();
         for name in ["win.qcow2", "pve1-disk1.copy", "pve12-disk3"] {
-            File::create(disks.folder.join(name)).unwrap();
+            File::create(disks.directory.join(name)).unwrap();
         }
-        assert_eq!(disks.files(), [disks.folder.join("pve12-disk3")]);
+        assert_eq!(disks.files(), [disks.directory.join("pve12-disk3")]);
     }
 }

@@ -1,4 +1,4 @@
-//! What the lab asks of Docker or Podman, one function a question. Knows nothing of PVE.
+//! The Docker and Podman operations that the lab uses, one function each. Contains nothing specific to Proxmox VE.
 
 use std::ffi::OsStr;
 use std::process::Output;
@@ -8,91 +8,94 @@ use anyhow::{Result, bail, ensure};
 use command::Cmd;
 
 use super::layout::{Link, prefix};
-use super::{rights, say};
+use super::{privileges, log_progress};
 
-/// What runs containers.
+/// A container engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
-    /// As a user who may talk to its daemon.
+    /// Docker, run as a user who has access to its daemon.
     Docker,
-    /// As root: this machine can't reach the containers of other users at their addresses.
+    /// Podman, run as root, because the lab host cannot reach the addresses of rootless containers.
     Podman,
 }
 
-static CHOSEN: OnceLock<Engine> = OnceLock::new();
+static SELECTED: OnceLock<Engine> = OnceLock::new();
 
-/// Has this process use an engine: the wanted one, or else the first that answers. Docker, where nobody chooses.
-pub fn choose(wanted: Option<Engine>) -> Result<Engine> {
+/// Selects the engine for this process: the requested one, or the first one that responds. Docker is used if this is
+/// never called.
+pub fn select(requested: Option<Engine>) -> Result<Engine> {
     let mut reasons = Vec::new();
     for engine in [Engine::Docker, Engine::Podman] {
-        if wanted.is_none_or(|wanted| wanted == engine) {
-            match answers(engine) {
-                Ok(()) => return Ok(*CHOSEN.get_or_init(|| engine)),
+        if requested.is_none_or(|requested| requested == engine) {
+            match check_available(engine) {
+                Ok(()) => return Ok(*SELECTED.get_or_init(|| engine)),
                 Err(error) => reasons.push(format!("{error:#}")),
             }
         }
     }
-    bail!("this machine can't run containers:\n  {}", reasons.join("\n  "))
+    bail!("no usable container engine was found on this host:\n  {}", reasons.join("\n  "))
 }
 
-fn answers(engine: Engine) -> Result<()> {
+fn check_available(engine: Engine) -> Result<()> {
     if engine == Engine::Podman {
-        rights::need("podman", "podman")?;
-        rights::need_root("Podman for the lab")?;
-        return rights::as_root("podman").arg("info").read().map(drop);
+        privileges::require_program("podman", "podman")?;
+        privileges::require_root("Podman for the lab")?;
+        return privileges::as_root("podman").arg("info").read().map(drop);
     }
-    rights::need("docker", "docker.io")?;
+    privileges::require_program("docker", "docker.io")?;
     let version = Cmd::new("docker").arg("--version").read()?;
-    ensure!(!version.contains("podman"), "docker is only another name of podman");
+    ensure!(!version.contains("podman"), "docker is only an alias for podman");
     let Ok(info) =
         Cmd::new("docker").args(["info", "--format", "{{.OperatingSystem}} {{.SecurityOptions}}"]).read()
     else {
-        bail!("Docker does not answer: start it, and be root or in the group docker");
+        bail!("Docker does not respond: start it, and run this as root or as a member of the docker group");
     };
     ensure!(
         !info.contains("Docker Desktop") && !info.contains("name=rootless"),
-        "containers of Docker Desktop and of rootless Docker can't be reached at their addresses: use Docker Engine"
+        "the addresses of containers are not reachable with Docker Desktop or rootless Docker: use Docker Engine"
     );
     Ok(())
 }
 
 fn is_podman() -> bool {
-    CHOSEN.get() == Some(&Engine::Podman)
+    SELECTED.get() == Some(&Engine::Podman)
 }
 
-/// The words that start the engine's client.
-pub(crate) fn words() -> Vec<&'static str> {
-    if is_podman() { [rights::sudo(), &["podman"]].concat() } else { vec!["docker"] }
+/// Returns the command line that starts the engine's client.
+pub(crate) fn client_argv() -> Vec<&'static str> {
+    if is_podman() { [privileges::sudo(), &["podman"]].concat() } else { vec!["docker"] }
 }
 
-/// The engine's client with these arguments.
+/// Returns a command that runs the engine's client with `args`.
 pub fn client<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Cmd {
-    let words = words();
-    Cmd::new(words[0]).args(&words[1..]).args(args)
+    let argv = client_argv();
+    Cmd::new(argv[0]).args(&argv[1..]).args(args)
 }
 
-/// Makes a link's network. The nodes have a way out, as hosts have, that leads nowhere: nothing can be fetched.
-pub(crate) fn make_network(link: Link) -> Result<()> {
+/// Creates the network of a link. The nodes have a gateway like real hosts, but it leads nowhere, so they cannot
+/// download anything.
+pub(crate) fn create_network(link: Link) -> Result<()> {
     let bridge = format!("--opt=com.docker.network.bridge.name={}", link.bridge());
-    let closed = match is_podman() {
+    let isolation = match is_podman() {
         true => ["--internal", "--disable-dns"],
         false => ["--opt=com.docker.network.bridge.enable_ip_masquerade=false", &bridge],
     };
     let addresses = ["--subnet", &link.subnet(), "--gateway", &link.gateway(), &link.network()];
-    client(["network", "create"]).args(closed).args(addresses).read().map(drop)
+    client(["network", "create"]).args(isolation).args(addresses).read().map(drop)
 }
 
-/// Lets the nodes of a link reach each other through this machine's packet filter, or takes that rule away. Docker has it drop
-/// what is forwarded, also within a bridge, and makes such a rule itself. Podman makes none for a network without a way out.
-pub(crate) fn let_through(link: Link, is_wanted: bool) -> Result<()> {
-    let iptables = |verb: &str| rights::as_root("iptables").args(["--wait", verb, "FORWARD"]);
+/// Adds or removes the rule that lets the nodes on a link reach each other through the lab host's packet filter. Docker
+/// configures the filter to drop forwarded traffic, even within a bridge, and adds such a rule itself. Podman does not
+/// add one for an internal network.
+pub(crate) fn allow_forwarding(link: Link, is_allowed: bool) -> Result<()> {
+    let iptables = |verb: &str| privileges::as_root("iptables").args(["--wait", verb, "FORWARD"]);
     let rule = |verb: &str| iptables(verb).args(["-s", &link.subnet(), "-d", &link.subnet(), "-j", "ACCEPT"]);
-    if !is_podman() || rule("--check").succeeds() == is_wanted {
+    if !is_podman() || rule("--check").succeeds() == is_allowed {
         return Ok(());
     }
-    // A machine without iptables drops nothing by it.
+    // On a host without iptables, the command fails and no rule is needed.
     let is_dropping = || iptables("--list-rules").read().is_ok_and(|rules| rules.contains("-P FORWARD DROP"));
-    match is_wanted {
+    match is_allowed {
         true if !is_dropping() => Ok(()),
         true => rule("--insert").read().map(drop),
         false => rule("--delete").read().map(drop),
@@ -102,22 +105,22 @@ pub(crate) fn let_through(link: Link, is_wanted: bool) -> Result<()> {
 /// A container of the lab.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Container {
-    /// Its name.
+    /// The container name.
     pub name: String,
-    /// `running`, `exited`, `created`, …
+    /// The state that the engine reports, such as `running`, `exited` or `created`.
     pub state: String,
-    /// The image that it was made of, as named then.
+    /// The name that the image had when the container was created.
     pub image: String,
-    /// The key that its root lets in.
+    /// The public SSH key that is authorised for root.
     pub key: String,
 }
 
-/// The label that reports which key a container lets in.
+/// The container label that records the authorised SSH key.
 pub const KEY_LABEL: &str = "sddc-pve.key";
 
-/// Every container of the lab.
+/// Lists all containers of the lab.
 pub fn containers() -> Result<Vec<Container>> {
-    // Podman's own `.State` is a sentence for people.
+    // Podman's top-level `.State` is a human-readable sentence.
     let (state, label) =
         if is_podman() { (".ListContainer.State", "index .Labels") } else { (".State", ".Label") };
     let format = format!("{{{{.Names}}}} {{{{{state}}}}} {{{{.Image}}}} {{{{{label} \"{KEY_LABEL}\"}}}}");
@@ -127,39 +130,40 @@ pub fn containers() -> Result<Vec<Container>> {
 }
 
 fn parse_container(line: &str) -> Option<Container> {
-    let mut words = line.split(' ');
-    let mut next = || words.next().map(str::to_owned);
-    Some(Container { name: next()?, state: next()?, image: bare(&next()?), key: next().unwrap_or_default() })
+    let mut fields = line.split(' ');
+    let mut next = || fields.next().map(str::to_owned);
+    Some(Container { name: next()?, state: next()?, image: without_registry(&next()?), key: next().unwrap_or_default() })
 }
 
-/// Podman puts a registry before the name of an image.
-fn bare(image: &str) -> String {
+/// Strips the registry that Podman prepends to image names.
+fn without_registry(image: &str) -> String {
     image.rsplit('/').next().unwrap_or(image).to_owned()
 }
 
-/// The names that a listing command (`network ls`, `volume ls`) gives for the lab.
+/// Lists the names of the lab's objects of one kind, `network` or `volume`.
 pub fn names(kind: &str) -> Result<Vec<String>> {
-    let mut names = listed(&[kind, "ls", "--format", "{{.Name}}"])?;
-    names.retain(|name| super::layout::is_made(name));
+    let mut names = list_lab_objects(&[kind, "ls", "--format", "{{.Name}}"])?;
+    names.retain(|name| super::layout::belongs_to_lab(name));
     Ok(names)
 }
 
-/// The lab's images, as `repository:tag`.
+/// Lists the lab's images as `repository:tag`.
 pub fn images() -> Result<Vec<String>> {
-    listed(&["images", "--format", "{{.Repository}}:{{.Tag}}"])
+    list_lab_objects(&["images", "--format", "{{.Repository}}:{{.Tag}}"])
 }
 
-fn listed(args: &[&str]) -> Result<Vec<String>> {
-    Ok(client(args).read()?.lines().map(bare).filter(|name| name.starts_with(&prefix())).collect())
+fn list_lab_objects(args: &[&str]) -> Result<Vec<String>> {
+    Ok(client(args).read()?.lines().map(without_registry).filter(|name| name.starts_with(&prefix())).collect())
 }
 
-/// Begins the command that makes or runs a container. Podman would raise its limits, which small virtual machines refuse.
+/// Starts building a command that creates or runs a container. By default Podman raises the resource limits, which
+/// fails on small virtual machines.
 pub(crate) fn container(verb: &str) -> Cmd {
     let limits = ["--ulimit=nofile=16384", "--ulimit=nproc=16384"];
     client([verb]).args(limits.into_iter().filter(|_| is_podman()))
 }
 
-/// Removes containers at once: Podman would first give each ten seconds to shut down.
+/// Removes containers immediately. By default Podman gives each one ten seconds to shut down.
 pub(crate) fn remove(containers: &[String]) -> Result<()> {
     client(["rm", "--force", "--volumes"])
         .args(is_podman().then_some("--time=0"))
@@ -168,44 +172,46 @@ pub(crate) fn remove(containers: &[String]) -> Result<()> {
         .map(drop)
 }
 
-/// Whether an object is there.
+/// Returns whether the engine has an object of this kind and name.
 pub fn exists(kind: &str, name: &str) -> bool {
     client([kind, "inspect", name]).succeeds()
 }
 
-/// Frees a network of the lab from containers that are gone: the engine, when it removes several at once, now and then
-/// forgets to take one off, and then neither removes the network nor gives the address again.
-pub fn let_go(network: &str) -> Result<()> {
+/// Disconnects containers that no longer exist from a lab network. When the engine removes several containers
+/// concurrently, it occasionally fails to disconnect one, and then refuses to remove the network or to reuse the
+/// address.
+pub fn disconnect_stale(network: &str) -> Result<()> {
     if is_podman() {
         return Ok(());
     }
-    let there = containers()?;
+    let existing = containers()?;
     for name in attached(network)?.iter().filter(|name| name.starts_with(&prefix())) {
-        if !there.iter().any(|container| container.name == *name) {
-            say(&format!("taking {name}, which is gone, off {network}"));
+        if !existing.iter().any(|container| container.name == *name) {
+            log_progress(&format!("disconnecting the removed container {name} from {network}"));
             client(["network", "disconnect", "--force", network, name]).read()?;
         }
     }
     Ok(())
 }
 
-/// Removes a network of the lab. The engine may also have lost count of what was on it, and then refuses though nothing is:
-/// such a network is used again by the next lab.
+/// Removes a lab network. The engine can lose count of the attached containers and refuse to remove a network that is
+/// empty. Such a network is kept, and the next lab reuses it.
 pub fn remove_network(network: &str) -> Result<()> {
     if is_podman() {
         let bridge = client(["network", "inspect", "--format", "{{.NetworkInterface}}", network]).read()?;
         client(["network", "rm", network]).read()?;
-        // Podman may leave the bridge behind, and then refuses its addresses to the next lab.
+        // Podman may leave the bridge behind, and then refuses to assign its addresses to the next lab.
         if std::path::Path::new("/sys/class/net").join(bridge.trim()).join("bridge").exists() {
-            rights::as_root("ip").args(["link", "delete", bridge.trim()]).read()?;
+            privileges::as_root("ip").args(["link", "delete", bridge.trim()]).read()?;
         }
         return Ok(());
     }
-    let_go(network)?;
+    disconnect_stale(network)?;
     match client(["network", "rm", network]).read() {
         Err(error) if attached(network)?.is_empty() => {
-            say(&format!(
-                "{network} stays, though nothing is on it ({error:#}): the engine lets go of it when it is restarted"
+            log_progress(&format!(
+                "{network} could not be removed although it is empty ({error:#}): the engine releases it when it is \
+                 restarted"
             ));
             Ok(())
         }
@@ -213,26 +219,28 @@ pub fn remove_network(network: &str) -> Result<()> {
     }
 }
 
-/// Names of what is on a network.
+/// Returns the names of the containers that are attached to a network.
 fn attached(network: &str) -> Result<Vec<String>> {
     let format = "{{range .Containers}}{{.Name}}\n{{end}}";
     let listed = client(["network", "inspect", "--format", format, network]).read()?;
     Ok(listed.lines().filter(|name| !name.is_empty()).map(str::to_owned).collect())
 }
 
-/// Runs a program in a container; its exit status is the caller's to judge. 124: it took longer than `seconds`.
+/// Runs a program in a container. The caller must check the exit status, which is 124 if the program ran for longer
+/// than `seconds`.
 pub fn exec(container: &str, argv: &[&str], seconds: u64) -> Result<Output> {
-    Cmd::new("timeout").arg(seconds.to_string()).args(words()).args(["exec", container]).args(argv).output()
+    Cmd::new("timeout").arg(seconds.to_string()).args(client_argv()).args(["exec", container]).args(argv).output()
 }
 
-/// The same by way of the container's namespaces, a tenth of the cost: for who asks very often, on the engine's own machine.
+/// Like [`exec`], but enters the container's namespaces directly, at a tenth of the cost. Intended for frequent
+/// polling, and works only on the engine's own host.
 pub fn enter(container: &str, argv: &[&str], seconds: u64) -> Result<Output> {
-    let process = client(["inspect", "--format", "{{.State.Pid}}", container]).read()?;
-    let process = process.trim();
-    ensure!(process != "0", "{container} does not run");
+    let pid = client(["inspect", "--format", "{{.State.Pid}}", container]).read()?;
+    let pid = pid.trim();
+    ensure!(pid != "0", "{container} is not running");
     Cmd::new("timeout")
         .arg(seconds.to_string())
-        .args(["nsenter", "--target", process])
+        .args(["nsenter", "--target", pid])
         .args([
             "--mount",
             "--uts",
@@ -255,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_engines_list_a_container_alike() {
+    fn docker_and_podman_listings_parse_to_the_same_container() {
         let docker = parse_container("sddc-pve-pve2 exited sddc-pve-node:12 AB").unwrap();
         assert_eq!((docker.state.as_str(), docker.key.as_str()), ("exited", "AB"));
         assert_eq!(parse_container("sddc-pve-pve2 exited localhost/sddc-pve-node:12 AB"), Some(docker));

@@ -1,90 +1,91 @@
-//! The faults that a test can give a node and take away again, and whether a node has one now.
+//! Injects, clears and detects the faults that a test can cause on a node.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Map, Value};
 
 use super::layout::{FAULTS_FILE, LINKS, Link, Node};
-use super::{Lab, cable, rights};
+use super::{Lab, cable, privileges};
 
-/// The script of the image that fills a disk.
-const FILL: &str = "/usr/lib/pve-lab/fill";
-/// The key of the emulator's faults.
-const STUCK: &str = "migration_fails";
+/// The script in the image that simulates a full disk.
+const FILL_SCRIPT: &str = "/usr/lib/pve-lab/fill";
+/// The key in the emulator's fault file that lists the guests whose migration fails.
+const STUCK_GUESTS_KEY: &str = "migration_fails";
 
-/// What can be wrong with a node.
+/// A fault that can be injected into a node.
 #[derive(Debug, Clone)]
 pub enum Fault {
-    /// It has lost its power.
+    /// The node has lost power.
     PowerOff,
-    /// The cable of a link is out, or those of all.
+    /// The cable of one link is unplugged, or all cables if no link is given.
     CableOut(Option<Link>),
-    /// Nothing can be written below a folder.
+    /// All writes below a directory fail.
     DiskFull(String),
-    /// One of its disks answers with I/O errors.
+    /// The disk with this number returns I/O errors.
     DiskBroken(u8),
-    /// A guest's migration away from it is aborted.
+    /// Migrations of this guest away from the node are aborted.
     GuestStuck(u32),
 }
 
 impl Lab<'_> {
-    /// Whether a node has a fault wholly, or wholly not, as is wanted.
-    pub fn is_so(&self, node: Node, fault: &Fault, is_wanted: bool) -> Result<bool> {
+    /// Returns whether a fault is fully present, or fully absent if `is_present` is false. A partially applied fault is
+    /// neither.
+    pub fn fault_state_is(&self, node: Node, fault: &Fault, is_present: bool) -> Result<bool> {
         let is_on = Lab::running()?.contains(&node);
         ensure!(
             is_on || matches!(fault, Fault::PowerOff | Fault::DiskBroken(_)),
-            "{node} has no power: switch it on first"
+            "{node} is powered off: power it on first"
         );
-        let has = match fault {
+        let has_fault = match fault {
             Fault::PowerOff => !is_on,
             Fault::CableOut(link) => {
                 let links = LINKS.into_iter().filter(|one| link.is_none_or(|link| link == *one));
                 let plugged: Vec<bool> =
                     links.map(|link| cable::is_plugged(node, link)).collect::<Result<_>>()?;
-                return Ok(!plugged.contains(&is_wanted));
+                return Ok(!plugged.contains(&is_present));
             }
-            Fault::DiskFull(path) => self.succeed(node, &[FILL, "status", path])?.trim() == "full",
+            Fault::DiskFull(path) => self.exec_checked(node, &[FILL_SCRIPT, "status", path])?.trim() == "full",
             Fault::DiskBroken(number) => self.disks().is_failed(node, *number)?,
-            Fault::GuestStuck(vmid) => self.faults(node)?.1.contains(vmid),
+            Fault::GuestStuck(vmid) => self.read_emulator_faults(node)?.1.contains(vmid),
         };
-        Ok(has == is_wanted)
+        Ok(has_fault == is_present)
     }
 
-    /// Gives a node a fault that it does not have, or takes one away.
-    pub fn set(&self, node: Node, fault: &Fault, is_wanted: bool) -> Result<()> {
-        match (fault, is_wanted) {
+    /// Injects a fault that the node does not have yet, or clears one.
+    pub fn set_fault(&self, node: Node, fault: &Fault, is_present: bool) -> Result<()> {
+        match (fault, is_present) {
             (Fault::PowerOff, true) => self.kill(node),
             (Fault::PowerOff, false) => {
-                self.start(node).and_then(|()| self.lets_root_in(&[node], "after its boot"))
+                self.start(node).and_then(|()| self.verify_root_login(&[node], "after booting"))
             }
-            // An open connection would take its time to notice, or to recover.
-            (Fault::CableOut(link), true) => self.hang_up(node).and_then(|()| self.cut(node, *link)),
-            (Fault::CableOut(link), false) => self.heal(node, *link),
+            // An open connection would be slow to detect the outage and to recover from it.
+            (Fault::CableOut(link), true) => self.close_connections(node).and_then(|()| self.unplug(node, *link)),
+            (Fault::CableOut(link), false) => self.plug_in(node, *link),
             (Fault::DiskFull(path), _) => {
-                self.succeed(node, &[FILL, if is_wanted { "on" } else { "off" }, path]).map(drop)
+                self.exec_checked(node, &[FILL_SCRIPT, if is_present { "on" } else { "off" }, path]).map(drop)
             }
             (Fault::DiskBroken(number), _) => {
-                rights::need_root("disks")?;
-                self.set_disk_failed(node, *number, is_wanted)
+                privileges::require_root("disks")?;
+                self.set_disk_failed(node, *number, is_present)
             }
             (Fault::GuestStuck(vmid), _) => {
-                let (mut faults, mut stuck) = self.faults(node)?;
+                let (mut faults, mut stuck) = self.read_emulator_faults(node)?;
                 stuck.retain(|other| other != vmid);
-                stuck.extend(is_wanted.then_some(vmid));
-                faults.insert(STUCK.to_owned(), stuck.into());
-                self.fault(node, Some(&Value::from(faults).to_string()))
+                stuck.extend(is_present.then_some(vmid));
+                faults.insert(STUCK_GUESTS_KEY.to_owned(), stuck.into());
+                self.set_emulator_faults(node, Some(&Value::from(faults).to_string()))
             }
         }
     }
 
-    /// The faults of a node's emulator, and the guests that are stuck among them.
-    fn faults(&self, node: Node) -> Result<(Map<String, Value>, Vec<u32>)> {
-        let text = self.succeed(
+    /// Reads the emulator's faults on a node. Returns the stuck guests separately from all other faults.
+    fn read_emulator_faults(&self, node: Node) -> Result<(Map<String, Value>, Vec<u32>)> {
+        let text = self.exec_checked(
             node,
             &["sh", "-c", "if [ -e \"$0\" ]; then cat \"$0\"; else echo {}; fi", FAULTS_FILE],
         )?;
-        let damaged = || format!("{FAULTS_FILE} on {node} is damaged: remove it");
-        let mut faults: Map<String, Value> = serde_json::from_str(&text).with_context(damaged)?;
-        let stuck = faults.remove(STUCK).map(serde_json::from_value).transpose().with_context(damaged)?;
+        let corrupt = || format!("{FAULTS_FILE} on {node} is corrupt: remove it");
+        let mut faults: Map<String, Value> = serde_json::from_str(&text).with_context(corrupt)?;
+        let stuck = faults.remove(STUCK_GUESTS_KEY).map(serde_json::from_value).transpose().with_context(corrupt)?;
         Ok((faults, stuck.unwrap_or_default()))
     }
 }

@@ -1,5 +1,5 @@
-//! The node image: units, configuration and the emulator over a `base`. It is tagged with the hash of what went in. Nodes with
-//! disks have an image of their own, whose Debian has Ceph's packages too.
+//! Builds the node image, which adds units, configuration and the emulator to the `base` layer. The image is tagged
+//! with the hash of its inputs. Nodes with disks use a separate image whose base layer also contains the Ceph packages.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -8,68 +8,68 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 
-use crate::base::short;
+use crate::base::short_digest;
 use crate::engine::{self, client};
-use crate::{base, layout, say};
+use crate::{base, layout, log_progress};
 
-/// Where a node has the emulator.
+/// The path of the emulator on a node.
 pub const EMULATOR: &str = "/usr/lib/pve-lab/pve-lab";
-/// Path, mode and text of each file of `lab/image`.
+/// Path, mode and content of each file in `lab/image`.
 const FILES: &[(&str, u32, &str)] = include!(concat!(env!("OUT_DIR"), "/recipe.rs"));
 
-/// What goes into an image beside `lab/image`.
+/// The inputs of an image, in addition to `lab/image`.
 pub struct Recipe<'a> {
     /// Finds or builds the emulator.
     pub emulator: Box<dyn Fn() -> Result<PathBuf> + Send + Sync + 'a>,
-    /// Further packages of Debian.
+    /// Additional Debian packages.
     pub packages: Vec<String>,
-    /// A folder that keeps the base layer for engines that begin empty.
+    /// A directory that caches the base layer for engines that start without images.
     pub cache: Option<PathBuf>,
-    /// The image of Debian in which the base layer is made.
+    /// The Debian image in which the base layer is built.
     pub debian: Option<String>,
 }
 
 impl<'a> Recipe<'a> {
-    /// With nothing but an emulator.
+    /// Creates a recipe with the given emulator and no other settings.
     pub fn new(emulator: impl Fn() -> Result<PathBuf> + Send + Sync + 'a) -> Recipe<'a> {
         Recipe { emulator: Box::new(emulator), packages: Vec::new(), cache: None, debian: None }
     }
 
-    /// Refuses a package whose name Debian does not allow (Debian Policy 5.6.7).
+    /// Fails if a package name is not valid according to Debian Policy 5.6.7.
     pub fn check(&self) -> Result<()> {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "+-.".contains(c);
         for name in &self.packages {
             let is_name = name.starts_with(char::is_alphanumeric) && name.chars().all(is_allowed);
             ensure!(
                 is_name,
-                "{name:?} is not the name of a Debian package: give each name as an item of its own"
+                "{name:?} is not a valid Debian package name: specify each package as a separate list item"
             );
         }
         Ok(())
     }
 }
 
-/// What a node is made of.
+/// The variant of the image that a node is created from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A node that uses no storage of its own.
+    /// A node without storage disks.
     Plain,
-    /// A node with Ceph's packages.
+    /// A node with the Ceph packages.
     Ceph,
-    /// The same with a kernel of its own.
+    /// A node with the Ceph packages and its own kernel.
     Machine,
-    /// A server with plain Debian, and a repository that stands in for Proxmox's.
+    /// A plain Debian server, with a repository that stands in for the Proxmox one.
     Debian,
-    /// The same with a kernel of its own.
+    /// A plain Debian server with its own kernel.
     DebianMachine,
 }
 
 impl Kind {
-    /// Each of them.
+    /// All image variants.
     pub const ALL: [Kind; 5] = [Kind::Plain, Kind::Ceph, Kind::Machine, Kind::Debian, Kind::DebianMachine];
 
-    /// Files that list its Debian packages.
-    fn lists(self) -> &'static [&'static str] {
+    /// Returns the files that list the Debian packages of this variant.
+    fn package_lists(self) -> &'static [&'static str] {
         match self {
             Kind::Plain => &["packages.txt"],
             Kind::Ceph => &["packages.txt", "ceph-packages.txt"],
@@ -79,7 +79,7 @@ impl Kind {
         }
     }
 
-    /// Its name in the lab's files and in Docker.
+    /// Returns the name of this variant, as used in the lab's files and in Docker.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Plain => "node",
@@ -91,59 +91,59 @@ impl Kind {
     }
 }
 
-/// Builds what is missing and removes what is outdated. Returns the image's name. `dir` is for files on the way.
+/// Builds the image if it is missing, removes outdated ones, and returns the image name. `dir` holds temporary files.
 pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
     let files = content(&(recipe.emulator)()?)?;
     let packages = packages(recipe, kind);
     let base = base::name(&packages);
     let mut hash = Sha256::new();
-    hash.update(base.clone() + text("Dockerfile"));
+    hash.update(base.clone() + embedded_file("Dockerfile"));
     for (path, mode, bytes) in &files {
         hash.update(format!("{path} {mode:o} {}\0", bytes.len()));
         hash.update(bytes);
     }
     let repository = format!("{}{}:", layout::prefix(), kind.name());
-    let image = repository.clone() + &short(hash);
+    let image = repository.clone() + &short_digest(hash);
     if engine::exists("image", &image) {
         return Ok(image);
     }
-    fs::create_dir_all(dir).with_context(|| format!("can't make {}", dir.display()))?;
+    fs::create_dir_all(dir).with_context(|| format!("can't create {}", dir.display()))?;
     base::ensure(dir, recipe.cache.as_deref(), recipe.debian.as_deref(), &packages)?;
-    say(&format!("making the image {image}"));
+    log_progress(&format!("building the image {image}"));
     let context = tempfile::tempdir()?;
     write(context.path(), &files)?;
-    // The classic builder: it needs no plugin, and the engine of Debian 12 has no other.
+    // Use the classic builder. It needs no plugin, and it is the only one that the engine in Debian 12 has.
     client(["build", "--quiet", "--force-rm", "--network", "none", "--tag", &image])
         .arg(format!("--build-arg=BASE={base}"))
         .arg(context.path())
         .env("DOCKER_BUILDKIT", "0")
         .read()?;
-    // One that a container still uses refuses: it goes the next time.
+    // An image that a container still uses cannot be removed. The next build tries again.
     for old in engine::images()?.iter().filter(|old| old.starts_with(&repository) && **old != image) {
         if client(["rmi", old]).succeeds() {
-            say(&format!("removed the outdated image {old}"));
+            log_progress(&format!("removed the outdated image {old}"));
         }
     }
     Ok(image)
 }
 
-/// Makes only the layer below the image.
+/// Builds only the base layer of the image.
 pub(crate) fn build_base(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<()> {
     base::ensure(dir, recipe.cache.as_deref(), recipe.debian.as_deref(), &packages(recipe, kind))
 }
 
-fn text(name: &str) -> &'static str {
-    FILES.iter().find(|(path, ..)| *path == name).expect("lab/image has what this file names").2
+fn embedded_file(name: &str) -> &'static str {
+    FILES.iter().find(|(path, ..)| *path == name).expect("lab/image contains every file that this module refers to").2
 }
 
-/// The arguments by which mmdebstrap gets the packages of a kind of node.
+/// Returns the mmdebstrap arguments that select the packages of an image variant.
 fn packages(recipe: &Recipe<'_>, kind: Kind) -> Vec<String> {
     let listed = |kind: Kind| -> Vec<&str> {
-        let lines = kind.lists().iter().flat_map(|list| text(list).lines()).map(str::trim);
+        let lines = kind.package_lists().iter().flat_map(|list| embedded_file(list).lines()).map(str::trim);
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
     };
-    let own: std::collections::BTreeSet<&str> = recipe.packages.iter().map(String::as_str).collect();
-    let mut arguments = vec![format!("--include={}", [listed(kind), Vec::from_iter(own)].concat().join(" "))];
+    let additional: std::collections::BTreeSet<&str> = recipe.packages.iter().map(String::as_str).collect();
+    let mut arguments = vec![format!("--include={}", [listed(kind), Vec::from_iter(additional)].concat().join(" "))];
     if matches!(kind, Kind::Debian | Kind::DebianMachine) {
         arguments.push(format!(
             "--customize-hook=chroot \"$1\" sh -ec 'mkdir -p /srv/debian/partial; apt-get install --quiet=2 --download-only \
@@ -154,7 +154,7 @@ fn packages(recipe: &Recipe<'_>, kind: Kind) -> Vec<String> {
     arguments
 }
 
-/// What goes to the root of the image: `rootfs`, the emulator, and what the set-up reads.
+/// Returns the files to copy into the root of the image: `rootfs`, the emulator, and the inputs of the setup.
 fn content(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
     let placed = |(path, mode, text): &(&str, u32, &str)| {
         let path = path
@@ -164,23 +164,24 @@ fn content(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
     };
     let program =
         fs::read(emulator).with_context(|| format!("can't read the emulator {}", emulator.display()))?;
-    let more = [
+    let generated = [
         (EMULATOR[1..].to_owned(), 0o755, program),
         ("usr/lib/pve-lab/lab.env".to_owned(), 0o644, layout::environment().into_bytes()),
     ];
-    Ok(FILES.iter().map(placed).chain(more).collect())
+    Ok(FILES.iter().map(placed).chain(generated).collect())
 }
 
-/// Modes are set, whatever the umask: the image's own folders take them over.
+/// Writes the build context. Modes are set explicitly, regardless of the umask, because the directories in the image
+/// take them over.
 fn write(context: &Path, files: &[(String, u32, Vec<u8>)]) -> Result<()> {
-    fs::write(context.join("Dockerfile"), text("Dockerfile"))?;
+    fs::write(context.join("Dockerfile"), embedded_file("Dockerfile"))?;
     for (path, mode, bytes) in files {
         let path = context.join("root").join(path);
         fs::create_dir_all(path.parent().unwrap_or(context))?;
         fs::write(&path, bytes).with_context(|| format!("can't write {}", path.display()))?;
         fs::set_permissions(&path, Permissions::from_mode(*mode))?;
-        for folder in path.ancestors().skip(1).take_while(|folder| *folder != context) {
-            fs::set_permissions(folder, Permissions::from_mode(0o755))?;
+        for directory in path.ancestors().skip(1).take_while(|directory| *directory != context) {
+            fs::set_permissions(directory, Permissions::from_mode(0o755))?;
         }
     }
     Ok(())
@@ -190,24 +191,24 @@ fn write(context: &Path, files: &[(String, u32, Vec<u8>)]) -> Result<()> {
 mod tests {
     use super::*;
 
-    fn with(names: &[&str]) -> Recipe<'static> {
+    fn recipe_with(names: &[&str]) -> Recipe<'static> {
         let packages = names.iter().map(|name| (*name).to_owned()).collect();
         Recipe { packages, ..Recipe::new(|| Ok(PathBuf::new())) }
     }
 
     #[test]
-    fn further_packages_count_in_no_order() {
+    fn the_order_of_additional_packages_does_not_matter() {
         for kind in Kind::ALL {
-            assert_eq!(packages(&with(&["jq", "bc", "jq"]), kind), packages(&with(&["bc", "jq"]), kind));
+            assert_eq!(packages(&recipe_with(&["jq", "bc", "jq"]), kind), packages(&recipe_with(&["bc", "jq"]), kind));
         }
-        assert!(packages(&with(&["jq"]), Kind::Plain)[0].ends_with(" less jq"));
+        assert!(packages(&recipe_with(&["jq"]), Kind::Plain)[0].ends_with(" less jq"));
     }
 
     #[test]
-    fn what_is_no_package_is_refused() {
-        assert!(with(&["g++", "python3.13", "0ad"]).check().is_ok());
+    fn invalid_package_names_are_refused() {
+        assert!(recipe_with(&["g++", "python3.13", "0ad"]).check().is_ok());
         for name in ["", "-o", "a b", "a';b", "./local.deb", "?essential", "Jq"] {
-            assert!(with(&[name]).check().is_err(), "{name}");
+            assert!(recipe_with(&[name]).check().is_err(), "{name}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Names and addresses of the lab: the one place that knows them. Knows nothing of Docker.
+//! The single source of the lab's names and addresses. Independent of Docker.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,25 +6,25 @@ use std::sync::OnceLock;
 
 use anyhow::{Error, Result, bail};
 
-/// Nodes of a lab that is given no number.
+/// Default number of nodes in a lab.
 pub const DEFAULT_NODES: u8 = 3;
-/// Where the store that pmxcfs of all nodes works on is mounted.
+/// Mount point of the store that the pmxcfs instances of all nodes share.
 pub const SHARED_MOUNT: &str = "/var/lib/pve-lab/shared";
-/// Where the emulator looks for the factor over PVE's measured delays.
+/// The file from which the emulator reads the factor for the measured Proxmox VE delays.
 pub const DELAYS_FILE: &str = "/var/lib/pve-lab/delays";
-/// Where the emulator looks for faults to show.
+/// The file from which the emulator reads the faults to simulate.
 pub const FAULTS_FILE: &str = "/var/lib/pve-lab/faults.json";
-/// The cluster that the lab's inventory asks for.
+/// The cluster name in the lab's inventory.
 pub const CLUSTER: &str = "sddc-cluster";
-/// Root's password on every node.
+/// The root password of every node.
 pub const PASSWORD: &str = "Secret123!";
 
 static NUMBER: OnceLock<u8> = OnceLock::new();
 
-/// Has this process work on one of the machine's labs, 0 to 9: each has networks, nodes and images of its own.
-pub fn choose(number: u8) -> Result<()> {
+/// Selects the lab that this process works on, from 0 to 9. Each lab has its own networks, nodes and images.
+pub fn select(number: u8) -> Result<()> {
     match number {
-        0..=9 => NUMBER.set(number).or_else(|_| bail!("the lab is chosen once")),
+        0..=9 => NUMBER.set(number).or_else(|_| bail!("the lab has already been selected")),
         _ => bail!("there is no lab {number}: labs are numbered 0 to 9"),
     }
 }
@@ -33,7 +33,7 @@ pub(crate) fn number() -> u8 {
     NUMBER.get().copied().unwrap_or(0)
 }
 
-/// What every object that the lab makes in Docker is named with.
+/// Returns the name prefix of every Docker object that the lab creates.
 pub fn prefix() -> String {
     match number() {
         0 => "sddc-pve-".to_owned(),
@@ -41,62 +41,63 @@ pub fn prefix() -> String {
     }
 }
 
-/// The volume with the store of pmxcfs.
+/// Returns the name of the volume that holds the pmxcfs store.
 pub(crate) fn shared_volume() -> String {
     format!("{}shared", prefix())
 }
 
-/// Whether the lab makes a network or volume of that name. Others may begin like them, as Compose names its own.
-pub(crate) fn is_made(name: &str) -> bool {
+/// Returns whether `name` is one of the lab's networks or volumes. Unrelated objects, such as those of Compose, may
+/// have the same prefix.
+pub(crate) fn belongs_to_lab(name: &str) -> bool {
     name == shared_volume() || LINKS.iter().any(|link| link.network() == name)
 }
 
-/// What the nodes know of their networks, as a shell reads it.
+/// Returns the network settings for the nodes, as shell variable assignments.
 pub fn environment() -> String {
-    let of = |link: Link| format!("LINK{}={}\n", link.0, link.range());
-    format!("{}DOMAIN=sddc.test\n", LINKS.map(of).concat())
+    let assignment = |link: Link| format!("LINK{}={}\n", link.0, link.address_prefix());
+    format!("{}DOMAIN=sddc.test\n", LINKS.map(assignment).concat())
 }
 
-/// One network; its number is the number of the corosync link that it carries.
+/// A lab network, identified by the number of the corosync link that it carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link(pub u8);
 
-/// The lab's networks. Link 0 carries ssh and the API as well.
+/// The lab's networks. Link 0 also carries SSH and the API.
 pub const LINKS: [Link; 2] = [Link(0), Link(1)];
 
 impl Link {
-    /// The first three numbers of its addresses.
-    fn range(self) -> String {
+    /// Returns the first three octets of the link's addresses.
+    fn address_prefix(self) -> String {
         format!("10.{}.0", 88 + 2 * number() + self.0)
     }
 
-    /// Its Docker network.
+    /// Returns the name of the link's Docker network.
     pub fn network(self) -> String {
         format!("{}net{}", prefix(), self.0)
     }
 
-    /// Its bridge on this machine.
+    /// Returns the name of the link's bridge on the lab host.
     pub fn bridge(self) -> String {
         format!("{}br{}", prefix(), self.0)
     }
 
-    /// Its addresses.
+    /// Returns the link's subnet in CIDR notation.
     pub fn subnet(self) -> String {
-        format!("{}.0/24", self.range())
+        format!("{}.0/24", self.address_prefix())
     }
 
-    /// This machine's address in it.
+    /// Returns the lab host's address on the link.
     pub fn gateway(self) -> String {
-        format!("{}.1", self.range())
+        format!("{}.1", self.address_prefix())
     }
 
-    /// An address in it.
+    /// Returns the address on the link whose last octet is `host`.
     pub fn address(self, host: u8) -> String {
-        format!("{}.{host}", self.range())
+        format!("{}.{host}", self.address_prefix())
     }
 
-    /// The network card of a node that is plugged into it.
-    pub fn card(self) -> String {
+    /// Returns the name of the NIC that connects a node to the link.
+    pub fn nic(self) -> String {
         format!("nic{}", self.0)
     }
 }
@@ -104,10 +105,10 @@ impl Link {
 impl FromStr for Link {
     type Err = Error;
 
-    fn from_str(word: &str) -> Result<Link> {
-        match LINKS.into_iter().find(|link| link.0.to_string() == word) {
+    fn from_str(text: &str) -> Result<Link> {
+        match LINKS.into_iter().find(|link| link.0.to_string() == text) {
             Some(link) => Ok(link),
-            None => bail!("no link {word:?}: the lab has links 0 and 1"),
+            None => bail!("there is no link {text:?}: the lab has links 0 and 1"),
         }
     }
 }
@@ -117,37 +118,37 @@ impl FromStr for Link {
 pub struct Node(u8);
 
 impl Node {
-    /// The nodes of a lab with so many.
+    /// Returns the nodes of a lab with `count` nodes.
     pub fn first(count: u8) -> Vec<Node> {
         (1..=count).map(Node).collect()
     }
 
-    /// Its number: that of pve1 is 1.
+    /// Returns the node's number, such as 1 for pve1.
     pub fn number(self) -> u8 {
         self.0
     }
 
-    /// Its host name.
+    /// Returns the node's host name.
     pub fn name(self) -> String {
         format!("pve{}", self.0)
     }
 
-    /// Its container.
+    /// Returns the name of the node's container.
     pub fn container(self) -> String {
         format!("{}{}", prefix(), self.name())
     }
 
-    /// Its address on a link.
+    /// Returns the node's IPv4 address on a link.
     pub fn address(self, link: Link) -> String {
         link.address(10 + self.0)
     }
 
-    /// Its IPv6 address on a link, where it is given one.
+    /// Returns the IPv6 address that the node gets on a link if IPv6 is added.
     pub fn address_v6(self, link: Link) -> String {
         format!("fd00:{}:{}::{}", number(), link.0 + 1, 10 + self.0)
     }
 
-    /// The node that a container is.
+    /// Returns the node that runs in the container `name`, if any.
     pub fn of_container(name: &str) -> Option<Node> {
         name.strip_prefix(&prefix())?.parse().ok()
     }
@@ -162,10 +163,10 @@ impl fmt::Display for Node {
 impl FromStr for Node {
     type Err = Error;
 
-    fn from_str(word: &str) -> Result<Node> {
-        match word.strip_prefix("pve").map(str::parse) {
+    fn from_str(text: &str) -> Result<Node> {
+        match text.strip_prefix("pve").map(str::parse) {
             Some(Ok(number @ 1..=99)) => Ok(Node(number)),
-            _ => bail!("no node {word:?}: nodes are named pve1 to pve99"),
+            _ => bail!("there is no node {text:?}: nodes are named pve1 to pve99"),
         }
     }
 }
@@ -175,13 +176,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_only_begins_like_the_labs_is_not_the_labs() {
+    fn an_object_that_only_shares_the_prefix_does_not_belong_to_the_lab() {
         let names = ["sddc-pve-shared", "sddc-pve-net1", "sddc-pve-shop_db", "sddc-pve-net10"];
-        assert_eq!(names.map(is_made), [true, true, false, false]);
+        assert_eq!(names.map(belongs_to_lab), [true, true, false, false]);
     }
 
     #[test]
-    fn names_and_addresses_are_those_of_the_recorded_nodes() {
+    fn names_and_addresses_match_the_recorded_nodes() {
         let node: Node = "pve4".parse().unwrap();
         assert_eq!(node.container(), "sddc-pve-pve4");
         assert_eq!(node.address(LINKS[0]), "10.88.0.14");
@@ -190,9 +191,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_node_is_refused() {
-        for word in ["pve0", "pve100", "node1", "pve", "4"] {
-            assert!(word.parse::<Node>().is_err(), "{word}");
+    fn invalid_node_and_link_names_are_refused() {
+        for text in ["pve0", "pve100", "node1", "pve", "4"] {
+            assert!(text.parse::<Node>().is_err(), "{text}");
         }
         assert!("2".parse::<Link>().is_err());
         assert_eq!(Node::of_container("sddc-pve-net0"), None);

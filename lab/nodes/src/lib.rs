@@ -1,5 +1,6 @@
-//! Containers that are Proxmox VE hosts as far as anybody on the network can see: for the project's own tests, and behind the
-//! modules `pve_lab` and `pve_lab_fault`. Knows nothing of a checkout, and of Ansible only the inventory that it writes.
+//! Containers that look like Proxmox VE hosts from the network. They are used by the project's own tests and by the
+//! modules `pve_lab` and `pve_lab_fault`. The crate does not depend on a checkout, and its only connection to Ansible
+//! is the inventory that it writes.
 
 pub mod access;
 pub mod base;
@@ -10,20 +11,20 @@ pub mod engine;
 mod fault;
 pub mod image;
 mod ipv6;
-mod layer;
+mod emulation;
 pub mod layout;
 mod limits;
 pub mod lock;
 pub mod nodes;
 pub mod ready;
 mod repository;
-pub mod rights;
+pub mod privileges;
 mod snapshot;
 
 pub use fault::Fault;
 pub use nodes::Lab;
 
-/// Says what is being done.
-pub fn say(what: &str) {
-    eprintln!("lab: {what}");
+/// Prints a progress message to standard error.
+pub fn log_progress(message: &str) {
+    eprintln!("lab: {message}");
 }

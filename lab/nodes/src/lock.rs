@@ -1,4 +1,5 @@
-//! One command at a time changes the lab. The lock ends with the process, however that ends.
+//! Ensures that only one command changes the lab at a time. The lock is released when the process exits, for whatever
+//! reason.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -7,19 +8,19 @@ use anyhow::{Context, Result, bail};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 
-use super::say;
+use super::log_progress;
 
 pub(crate) const FILE: &str = "lock";
 
-/// Waits until no other command changes the lab.
-pub fn take(dir: &Path) -> Result<Flock<File>> {
+/// Acquires the lock, waiting for any other command that holds it.
+pub fn acquire(dir: &Path) -> Result<Flock<File>> {
     let path = dir.join(FILE);
-    fs::create_dir_all(dir).with_context(|| format!("can't make {}", dir.display()))?;
+    fs::create_dir_all(dir).with_context(|| format!("can't create {}", dir.display()))?;
     let file = File::create(&path).with_context(|| format!("can't write {}", path.display()))?;
     match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
         Ok(lock) => Ok(lock),
         Err((file, Errno::EWOULDBLOCK)) => {
-            say("waiting for another command that works on the lab");
+            log_progress("waiting for another command that is using the lab");
             match Flock::lock(file, FlockArg::LockExclusive) {
                 Ok(lock) => Ok(lock),
                 Err((_, error)) => bail!("can't lock {}: {error}", path.display()),
@@ -34,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_second_has_to_wait_for_the_first() {
+    fn the_lock_cannot_be_acquired_until_its_holder_releases_it() {
         let dir = tempfile::tempdir().unwrap();
         let open = || File::create(dir.path().join("lock")).unwrap();
         let first = Flock::lock(open(), FlockArg::LockExclusiveNonblock).map_err(|(_, error)| error).unwrap();

@@ -1,8 +1,8 @@
-//! The lab as a whole: makes nodes, switches them, breaks them, takes them down. The interface that the demo and
-//! the tests use. Knows nothing of what the nodes are used for.
+//! The lab as a whole: creates nodes, powers them on and off, injects faults and removes them. This is the interface
+//! that the demo and the tests use. It is independent of what the nodes are used for.
 
 mod login;
-mod reach;
+mod execution;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,19 +15,20 @@ use super::disks::Disks;
 use super::engine::{self, Container, client};
 use super::image::{Kind, Recipe};
 use super::layout::{DELAYS_FILE, LINKS, Link, Node, SHARED_MOUNT, shared_volume};
-use super::{cable, image, ipv6, limits, ready, say};
+use super::{cable, image, ipv6, limits, ready, log_progress};
 
-/// What a node may take to boot and to start its services, on a machine that has much else to do.
-const BOOT: Duration = Duration::from_secs(300);
-/// What a container is given beside Docker's defaults. Not privileged, no raised limits: small virtual machines
-/// refuse both. SYS_ADMIN and the device are for FUSE and systemd, the others for corosync.
-const RIGHTS: &[&str] = &[
+/// Timeout for a node to boot and start its services, allowing for a busy lab host.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(300);
+/// Container options in addition to Docker's defaults. The containers are not privileged and have no raised limits,
+/// because small virtual machines refuse both. SYS_ADMIN and the device are for FUSE and systemd, and the other
+/// capabilities are for corosync.
+const CONTAINER_OPTIONS: &[&str] = &[
     "--cap-add=SYS_ADMIN",
     "--cap-add=NET_ADMIN",
     "--cap-add=SYS_NICE",
     "--cap-add=IPC_LOCK",
     "--cap-add=SYS_PTRACE",
-    // Among Docker's defaults, but not Podman's.
+    // Docker grants these by default, but Podman does not.
     "--cap-add=AUDIT_WRITE",
     "--cap-add=MKNOD",
     "--cap-add=NET_RAW",
@@ -40,35 +41,36 @@ const RIGHTS: &[&str] = &[
     "--tmpfs=/run",
     "--tmpfs=/run/lock",
     "--tmpfs=/tmp:exec,mode=1777",
-    // systemd's word for: shut down and switch off.
+    // This signal tells systemd to shut down and power off.
     "--stop-signal=SIGRTMIN+3",
 ];
 
-/// A node that reboots ends with a status of its own, by which Docker starts it again.
-const REBOOTS: &str = "--restart=on-failure";
+/// A node that reboots exits with a special status, which makes Docker restart it under this policy.
+const RESTART_POLICY: &str = "--restart=on-failure";
 
-/// The first process of a node. With control groups of version 2 the engine mounts the node's own read-only, and systemd would end.
-/// A file that the engine has copied in belongs to whoever asked for it, and sshd would not trust it.
+/// The first process of a node. With cgroup v2, the engine mounts the node's cgroup read-only, which would make systemd
+/// exit. A file that the engine has copied in is owned by the user who requested the copy, so sshd would not trust it.
 const INIT: &str = r#"[ "$(stat -fc %T /sys/fs/cgroup)" != cgroup2fs ] || mount -o remount,bind,rw /sys/fs/cgroup
     [ -L /root/.ssh/authorized_keys ] || chown -f root: /root/.ssh/authorized_keys
     exec /sbin/init"#;
 
-/// One of this machine's labs: `layout` reports which.
+/// One of the labs on this host. `layout` determines which one.
 pub struct Lab<'a> {
-    /// Its state on this machine.
+    /// The directory that holds the lab's state on this host.
     pub(crate) dir: PathBuf,
     access: Access,
     recipe: Recipe<'a>,
-    /// Disks of nodes that are made from now on. None: as many as the node had that is recreated, else none.
+    /// Number of disks for newly created nodes. With `None`, a recreated node keeps its number of disks and a new node
+    /// gets none.
     pub disks: Option<u8>,
-    /// Whether nodes that are made from now on have plain Debian.
+    /// Whether newly created nodes run plain Debian.
     pub is_debian: bool,
-    /// Whether programs are run on nodes by way of their namespaces, which is quicker.
-    pub is_entered: bool,
+    /// Whether programs are run by entering the node's namespaces, which is faster than going through the engine.
+    pub uses_nsenter: bool,
 }
 
 impl<'a> Lab<'a> {
-    /// The lab whose state is in `dir`, whatever runs of it. Changes nothing.
+    /// Refers to the lab whose state is stored in `dir`, whether or not it is running. Changes nothing.
     pub fn at(dir: &Path, recipe: Recipe<'a>) -> Lab<'a> {
         Lab {
             dir: dir.to_owned(),
@@ -76,34 +78,34 @@ impl<'a> Lab<'a> {
             recipe,
             disks: None,
             is_debian: false,
-            is_entered: false,
+            uses_nsenter: false,
         }
     }
 
-    /// The same, with a key to get in. Needs ssh.
+    /// Like [`Lab::at`], but also creates the SSH key if necessary. Requires the SSH client.
     pub fn open(dir: &Path, recipe: Recipe<'a>) -> Result<Lab<'a>> {
         Access::prepare(dir)?;
         Ok(Lab::at(dir, recipe))
     }
 
-    /// Has nodes that are made from now on get another emulator.
+    /// Sets a different emulator binary for newly created nodes.
     pub fn use_emulator(&mut self, path: PathBuf) -> Result<()> {
         self.recipe.emulator = Box::new(move || Ok(path.clone()));
-        let chosen = Kind::ALL.map(|kind| self.image_choice(kind));
+        let chosen = Kind::ALL.map(|kind| self.image_name_file(kind));
         Ok(chosen.iter().filter(|file| file.exists()).try_for_each(fs::remove_file)?)
     }
 
-    /// Gives the engine the layer that labs without disks share.
-    pub fn base_layer(&self) -> Result<()> {
+    /// Ensures that the engine has the base layer that all labs without disks share.
+    pub fn ensure_base_layer(&self) -> Result<()> {
         image::build_base(&self.dir, &self.recipe, Kind::Plain)
     }
 
-    /// The inventory of all nodes.
+    /// Returns the path of the inventory that lists all nodes.
     pub fn inventory(&self) -> &Path {
         self.access.inventory()
     }
 
-    /// The nodes that there are, running or not.
+    /// Returns all existing nodes, whether or not they are running.
     pub fn nodes() -> Result<Vec<Node>> {
         let mut nodes: Vec<Node> =
             engine::containers()?.iter().filter_map(|found| Node::of_container(&found.name)).collect();
@@ -111,94 +113,95 @@ impl<'a> Lab<'a> {
         Ok(nodes)
     }
 
-    /// Those of them that run.
+    /// Returns the nodes that are running.
     pub fn running() -> Result<Vec<Node>> {
         let running = engine::containers()?.into_iter().filter(|found| found.state == "running");
         Ok(running.filter_map(|found| Node::of_container(&found.name)).collect())
     }
 
-    /// So many nodes, all ready. What runs already is left as it is. Returns the nodes that are not as new ones would be.
+    /// Ensures that `count` nodes exist and are ready. Nodes that are already running are kept. Returns the nodes whose
+    /// image or disks differ from those of a new node.
     pub fn up(&self, count: u8) -> Result<Vec<Node>> {
         if !(1..=99).contains(&count) {
-            bail!("a lab has 1 to 99 nodes, not {count}");
+            bail!("a lab must have 1 to 99 nodes, but {count} were requested");
         }
-        self.check_ours()?;
-        LINKS.into_iter().try_for_each(|link| engine::let_through(link, true))?;
-        let mut there = engine::containers()?;
-        // A run that was cut off left these without their key, or without a network.
-        let unfinished = there.extract_if(.., |found| found.state == "created");
+        self.check_ownership()?;
+        LINKS.into_iter().try_for_each(|link| engine::allow_forwarding(link, true))?;
+        let mut existing = engine::containers()?;
+        // An interrupted run may have left these containers without their key or without a network.
+        let unfinished = existing.extract_if(.., |found| found.state == "created");
         let unfinished: Vec<Node> = unfinished.filter_map(|found| Node::of_container(&found.name)).collect();
         if !unfinished.is_empty() {
             self.remove(&unfinished)?;
         }
         let state =
-            |node: &Node| there.iter().find(|found| found.name == node.container()).map(|f| &*f.state);
+            |node: &Node| existing.iter().find(|found| found.name == node.container()).map(|f| &*f.state);
         let nodes = Node::first(count);
         let missing: Vec<Node> = nodes.iter().copied().filter(|node| state(node).is_none()).collect();
-        self.forget_disks(&missing)?;
-        // Of each kind that the nodes have or are to have, the newest image.
+        self.remove_stale_disks(&missing)?;
+        // Build the current image for each variant that the nodes use or will use.
         let kinds = self.kinds(&nodes);
         let images: Vec<String> = kinds.iter().map(|kind| self.build_image(*kind)).collect::<Result<_>>()?;
         for node in nodes.iter().copied().filter(|node| !missing.contains(node)) {
             if state(&node) == Some("running") {
-                self.heal(node, None)?;
+                self.plug_in(node, None)?;
             } else {
-                self.switch_on(node)?;
+                self.power_on(node)?;
             }
         }
-        self.make(&missing)?;
+        self.create(&missing)?;
         let booting: Vec<Node> =
             nodes.iter().copied().filter(|node| state(node) != Some("running")).collect();
-        self.until_booted(&booting)?;
-        self.until_reachable(&nodes)?;
-        let older = there.iter().filter(|found| !images.contains(&found.image));
+        self.wait_until_booted(&booting)?;
+        self.wait_until_reachable(&nodes)?;
+        let older = existing.iter().filter(|found| !images.contains(&found.image));
         let older: Vec<Node> = older.filter_map(|found| Node::of_container(&found.name)).collect();
         let has_other_disks =
             |node: &Node| self.disks.is_some_and(|wanted| wanted != self.disks().count(*node));
         Ok(nodes.into_iter().filter(|node| older.contains(node) || has_other_disks(node)).collect())
     }
 
-    /// More nodes beside those that there are.
+    /// Adds nodes to the existing ones.
     pub fn add(&self, nodes: &[Node]) -> Result<()> {
-        let there = Lab::nodes()?;
-        if let Some(node) = nodes.iter().find(|node| there.contains(node)) {
-            bail!("{node} is there already: `cargo xtask lab reset {node}` recreates it");
+        let existing = Lab::nodes()?;
+        if let Some(node) = nodes.iter().find(|node| existing.contains(node)) {
+            bail!("{node} already exists: run `cargo xtask lab reset {node}` to recreate it");
         }
-        self.forget_disks(nodes)?;
-        self.make(nodes)?;
-        self.until_booted(nodes)?;
-        self.until_reachable(nodes)
+        self.remove_stale_disks(nodes)?;
+        self.create(nodes)?;
+        self.wait_until_booted(nodes)?;
+        self.wait_until_reachable(nodes)
     }
 
-    /// Recreates nodes: freshly installed, with another identity.
+    /// Recreates nodes as fresh installations with new identities.
     pub fn reset(&self, nodes: &[Node]) -> Result<()> {
         if nodes.is_empty() {
             bail!("there is no node to reset: run `cargo xtask lab up`");
         }
-        // Before anything is lost: an image that can't be built is an error now.
+        // Build the images first, so that a build failure is reported before any node is removed.
         for kind in self.kinds(nodes) {
             self.image(kind)?;
         }
         self.remove(nodes)?;
         if Lab::nodes()?.is_empty() {
-            // Nobody is left who could need what former clusters kept there.
+            // No remaining node can need the data that earlier clusters stored in the volume.
             client(["volume", "rm", "--force", &shared_volume()]).read()?;
         }
-        self.make(nodes)?;
-        self.until_booted(nodes)?;
-        self.until_reachable(nodes)
+        self.create(nodes)?;
+        self.wait_until_booted(nodes)?;
+        self.wait_until_reachable(nodes)
     }
 
-    /// Installs a node again, and spares its disks.
+    /// Reinstalls a node, keeping its disks.
     pub fn reinstall(&self, node: Node) -> Result<()> {
         let image = self.image(self.kind(node))?;
         self.remove(&[node])?;
-        self.make_node(node, &image, &self.disks().plug_in(node)?)?;
-        self.until_booted(&[node])?;
-        self.until_reachable(&[node])
+        self.create_node(node, &image, &self.disks().attach(node)?)?;
+        self.wait_until_booted(&[node])?;
+        self.wait_until_reachable(&[node])
     }
 
-    /// Removes everything that the lab made, at last the images on request.
+    /// Removes everything that the lab has created. The images are removed last, and only if `with_images` is set.
     pub fn down(&self, with_images: bool) -> Result<()> {
         let nodes = Lab::nodes()?;
         if !nodes.is_empty() {
@@ -208,28 +211,29 @@ impl<'a> Lab<'a> {
         for name in engine::names("network")? {
             engine::remove_network(&name)?;
         }
-        LINKS.into_iter().try_for_each(|link| engine::let_through(link, false))?;
+        LINKS.into_iter().try_for_each(|link| engine::allow_forwarding(link, false))?;
         for name in engine::names("volume")? {
             client(["volume", "rm", &name]).read()?;
         }
         if with_images {
             for image in engine::images()? {
-                let is_gone = client(["rmi", &image]).succeeds();
-                say(&format!(
+                let is_removed = client(["rmi", &image]).succeeds();
+                log_progress(&format!(
                     "{} the image {image}",
-                    if is_gone { "removed" } else { "something else uses" }
+                    if is_removed { "removed" } else { "another object still uses" }
                 ));
             }
         }
-        let _ = fs::remove_file(self.delays_choice());
+        let _ = fs::remove_file(self.delays_setting_file());
         self.access.forget(&nodes)
     }
 
-    /// Switches a node on and waits until it serves: its services may still wait for a quorum.
+    /// Powers a node on and waits until sshd and `pve-cluster` are running. Its other services may still be waiting for
+    /// quorum.
     pub fn start(&self, node: Node) -> Result<()> {
-        self.switch_on(node)?;
-        ready::listening(node, 22, BOOT)?;
-        ready::wait(&format!("pve-cluster is active on {node}"), BOOT, || {
+        self.power_on(node)?;
+        ready::listening(node, 22, BOOT_TIMEOUT)?;
+        ready::wait(&format!("pve-cluster is active on {node}"), BOOT_TIMEOUT, || {
             let output = self.exec(node, &["systemctl", "is-active", "pve-cluster"])?;
             let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             Ok(if state == "active" { Ok(()) } else { Err(state) })
@@ -238,60 +242,61 @@ impl<'a> Lab<'a> {
 
     /// Shuts a node down.
     pub fn stop(&self, node: Node) -> Result<()> {
-        say(&format!("shutting {node} down"));
+        log_progress(&format!("shutting {node} down"));
         client(["stop", "--time", "60", &node.container()]).read()?;
         self.access.close_connections(node)
     }
 
-    /// Takes the power away from a node.
+    /// Cuts the power to a node.
     pub fn kill(&self, node: Node) -> Result<()> {
-        say(&format!("taking the power away from {node}"));
+        log_progress(&format!("cutting the power to {node}"));
         client(["kill", &node.container()]).read()?;
         self.access.close_connections(node)
     }
 
-    /// Has a node stay off when it reboots, as one whose disk or power has failed.
-    pub fn stays_off(&self, node: Node, is_broken: bool) -> Result<()> {
-        let policy = if is_broken { "--restart=no" } else { REBOOTS };
+    /// Sets whether a node stays powered off when it reboots, as if its disk or power supply had failed.
+    pub fn set_stays_off(&self, node: Node, is_broken: bool) -> Result<()> {
+        let policy = if is_broken { "--restart=no" } else { RESTART_POLICY };
         client(["update", policy, &node.container()]).read().map(drop)
     }
 
-    /// Ends the ssh connections that Ansible keeps open to a node.
-    pub fn hang_up(&self, node: Node) -> Result<()> {
+    /// Closes the SSH connections that Ansible keeps open to a node.
+    pub fn close_connections(&self, node: Node) -> Result<()> {
         self.access.close_connections(node)
     }
 
-    /// Unplugs a link of a node, or all.
-    pub fn cut(&self, node: Node, link: Option<Link>) -> Result<()> {
-        plug(node, link, false)
+    /// Unplugs one link of a node, or all links if `link` is `None`.
+    pub fn unplug(&self, node: Node, link: Option<Link>) -> Result<()> {
+        set_plugged(node, link, false)
     }
 
-    /// Plugs a link of a node in again, or all.
-    pub fn heal(&self, node: Node, link: Option<Link>) -> Result<()> {
-        plug(node, link, true)
+    /// Plugs one link of a node back in, or all links if `link` is `None`.
+    pub fn plug_in(&self, node: Node, link: Option<Link>) -> Result<()> {
+        set_plugged(node, link, true)
     }
 
-    /// Has a disk of a node answer with I/O errors, or work again.
+    /// Makes a disk of a node return I/O errors, or restores it.
     pub fn set_disk_failed(&self, node: Node, number: u8, is_failed: bool) -> Result<()> {
         self.disks().set_failed(node, number, is_failed)
     }
 
-    /// Gives a node an IPv6 address on each link; returns them.
+    /// Adds an IPv6 address to each link of a node, and returns the addresses.
     pub fn add_ipv6(&self, node: Node) -> Result<Vec<String>> {
         LINKS.into_iter().map(|link| ipv6::add(node, link)).collect()
     }
 
-    /// The nodes' disks.
+    /// Returns the nodes' disks.
     pub fn disks(&self) -> Disks {
         Disks::of(&self.dir)
     }
 
-    /// Removes what a crash left of nodes that are gone: new ones would take it for disks that they had.
-    fn forget_disks(&self, gone: &[Node]) -> Result<()> {
+    /// Removes disks that a crash left behind for nodes that no longer exist. New nodes would otherwise mistake them
+    /// for their own.
+    fn remove_stale_disks(&self, gone: &[Node]) -> Result<()> {
         gone.iter().try_for_each(|node| self.disks().remove(*node))
     }
 
-    /// Disks that a node gets when it is made.
+    /// Returns the number of disks that a node gets when it is created.
     fn disks_for(&self, node: Node) -> u8 {
         self.disks.unwrap_or_else(|| self.disks().count(node))
     }
@@ -304,85 +309,86 @@ impl<'a> Lab<'a> {
         }
     }
 
-    /// What these nodes are, each kind once.
+    /// Returns the distinct image variants of `nodes`.
     fn kinds(&self, nodes: &[Node]) -> Vec<Kind> {
-        let is_there = |kind: &Kind| nodes.iter().any(|node| self.kind(*node) == *kind);
-        Kind::ALL.into_iter().filter(is_there).collect()
+        let is_used = |kind: &Kind| nodes.iter().any(|node| self.kind(*node) == *kind);
+        Kind::ALL.into_iter().filter(is_used).collect()
     }
 
-    fn switch_on(&self, node: Node) -> Result<()> {
-        self.disks().plug_in(node)?;
-        say(&format!("starting {node}"));
+    fn power_on(&self, node: Node) -> Result<()> {
+        self.disks().attach(node)?;
+        log_progress(&format!("starting {node}"));
         client(["start", &node.container()]).read().map(drop)
     }
 
-    /// Builds the image if its inputs changed, and remembers it for nodes made later.
+    /// Builds the image if its inputs have changed, and records it for nodes that are created later.
     fn build_image(&self, kind: Kind) -> Result<String> {
         let image = image::build(&self.dir, &self.recipe, kind)?;
-        fs::write(self.image_choice(kind), &image)?;
+        fs::write(self.image_name_file(kind), &image)?;
         Ok(image)
     }
 
-    /// The image of the last `up`: a reset is quick and does not depend on a source tree in the middle of a change.
+    /// Returns the image of the last `up`, so that a reset is fast and does not depend on a source tree that is being
+    /// edited.
     fn image(&self, kind: Kind) -> Result<String> {
-        match fs::read_to_string(self.image_choice(kind)) {
+        match fs::read_to_string(self.image_name_file(kind)) {
             Ok(image) if engine::exists("image", &image) => Ok(image),
             _ => self.build_image(kind),
         }
     }
 
-    /// Refuses nodes that were started with another folder: they let only its key in.
-    pub fn check_ours(&self) -> Result<()> {
+    /// Fails if a node was started with a different lab directory, because it accepts only the key from that directory.
+    pub fn check_ownership(&self) -> Result<()> {
         let key = self.access.authorized_keys().exists().then(|| self.access.public_key()).transpose()?;
         let is_foreign =
             |found: &Container| Node::of_container(&found.name).is_some() && Some(&found.key) != key.as_ref();
         match engine::containers()?.into_iter().find(is_foreign) {
             Some(Container { name, .. }) => bail!(
-                "{name} was started by another user or checkout: use a lab with another number, or take that one down \
-                 there or with \"force\""
+                "{name} was started by another user or from another checkout: use a different lab number, or take \
+                 that lab down, either from where it was started or with \"force\""
             ),
             None => Ok(()),
         }
     }
 
-    fn image_choice(&self, kind: Kind) -> PathBuf {
+    fn image_name_file(&self, kind: Kind) -> PathBuf {
         self.dir.join(format!("{}-image", kind.name()))
     }
 
-    /// Where the choice of delays for nodes made later is kept.
-    pub(super) fn delays_choice(&self) -> PathBuf {
+    /// Returns the file that stores the delay setting for nodes that are created later.
+    pub(super) fn delays_setting_file(&self) -> PathBuf {
         self.dir.join("delays")
     }
 
-    fn make(&self, nodes: &[Node]) -> Result<()> {
+    fn create(&self, nodes: &[Node]) -> Result<()> {
         if nodes.is_empty() {
             return Ok(());
         }
         limits::raise(Lab::nodes()?.len() + nodes.len())?;
         for link in LINKS {
-            make_network(link)?;
+            ensure_network(link)?;
         }
         if !engine::exists("volume", &shared_volume()) {
             client(["volume", "create", &shared_volume()]).read()?;
         }
-        say(&format!("making {}", listed(nodes)));
+        log_progress(&format!("creating {}", join_names(nodes)));
         for kind in self.kinds(nodes) {
             let image = self.image(kind)?;
-            let alike: Vec<Node> = nodes.iter().copied().filter(|node| self.kind(*node) == kind).collect();
-            each(&alike, |node| {
-                self.make_node(node, &image, &self.disks().make(node, self.disks_for(node))?)
+            let same_kind: Vec<Node> = nodes.iter().copied().filter(|node| self.kind(*node) == kind).collect();
+            for_each_concurrently(&same_kind, |node| {
+                self.create_node(node, &image, &self.disks().create(node, self.disks_for(node))?)
             })?;
         }
         Ok(())
     }
 
-    fn make_node(&self, node: Node, image: &str, devices: &[PathBuf]) -> Result<()> {
+    fn create_node(&self, node: Node, image: &str, devices: &[PathBuf]) -> Result<()> {
         let container = node.container();
         engine::container("create")
             .args(["--name", &container, "--hostname", &node.name()])
-            .args(RIGHTS)
+            .args(CONTAINER_OPTIONS)
             .args(devices.iter().map(|device| format!("--device={}", device.display())))
-            .arg(REBOOTS)
+            .arg(RESTART_POLICY)
             .arg(format!("--label={}={}", engine::KEY_LABEL, self.access.public_key()?))
             .arg(format!("--mount=type=volume,source={},target={SHARED_MOUNT}", shared_volume()))
             .args([
@@ -402,74 +408,75 @@ impl<'a> Lab<'a> {
         }
         self.copy_in(node, self.access.authorized_keys(), "/root/.ssh/authorized_keys")?;
         if !self.has_delays() {
-            self.copy_in(node, self.delays_choice(), DELAYS_FILE)?;
+            self.copy_in(node, self.delays_setting_file(), DELAYS_FILE)?;
         }
         client(["start", &container]).read().map(drop)
     }
 
     fn remove(&self, nodes: &[Node]) -> Result<()> {
         let containers: Vec<String> = nodes.iter().map(|node| node.container()).collect();
-        say(&format!("removing {}", listed(nodes)));
+        log_progress(&format!("removing {}", join_names(nodes)));
         for node in nodes {
             self.access.close_connections(*node)?;
         }
-        // The engine does not find the cards that a node has renamed. While some process of this machine has a copy of the engine's
-        // mounts, they would stay on the network, and answer for the next node at its address.
+        // The engine cannot find NICs that a node has renamed. As long as any process on the lab host holds a copy of
+        // the engine's mounts, those NICs would stay on the network and respond in place of the next node with the same
+        // address.
         let running: Vec<Node> = Lab::running()?.into_iter().filter(|node| nodes.contains(node)).collect();
         let unplug = |node| LINKS.into_iter().try_for_each(|link| cable::set(node, link, false).map(drop));
-        if let Err(error) = each(&running, unplug) {
-            say(&format!("a node goes with a cable plugged in: {error:#}"));
+        if let Err(error) = for_each_concurrently(&running, unplug) {
+            log_progress(&format!("removing a node whose cable could not be unplugged: {error:#}"));
         }
         engine::remove(&containers)?;
-        engine::names("network")?.iter().try_for_each(|network| engine::let_go(network))
+        engine::names("network")?.iter().try_for_each(|network| engine::disconnect_stale(network))
     }
 
-    fn until_booted(&self, nodes: &[Node]) -> Result<()> {
+    fn wait_until_booted(&self, nodes: &[Node]) -> Result<()> {
         if !nodes.is_empty() {
-            say(&format!("waiting until {} booted", listed(nodes)));
+            log_progress(&format!("waiting for {} to boot", join_names(nodes)));
         }
-        each(nodes, |node| ready::running(node, BOOT))
+        for_each_concurrently(nodes, |node| ready::running(node, BOOT_TIMEOUT))
     }
 
-    fn until_reachable(&self, nodes: &[Node]) -> Result<()> {
+    fn wait_until_reachable(&self, nodes: &[Node]) -> Result<()> {
         self.access.write(&Lab::nodes()?)?;
-        each(nodes, |node| {
-            ready::reachable(&self.access, node, BOOT)?;
-            if self.is_debian { Ok(()) } else { ready::listening(node, 8006, BOOT) }
+        for_each_concurrently(nodes, |node| {
+            ready::reachable(&self.access, node, BOOT_TIMEOUT)?;
+            if self.is_debian { Ok(()) } else { ready::listening(node, 8006, BOOT_TIMEOUT) }
         })
     }
 }
 
-fn plug(node: Node, link: Option<Link>, is_plugged: bool) -> Result<()> {
+fn set_plugged(node: Node, link: Option<Link>, is_plugged: bool) -> Result<()> {
     for link in LINKS.into_iter().filter(|one| link.is_none_or(|wanted| wanted == *one)) {
         if cable::set(node, link, is_plugged)? {
-            let verb = if is_plugged { "plugged" } else { "unplugged" };
-            say(&format!("{verb} link {} of {node}", link.0));
+            let verb = if is_plugged { "plugged in" } else { "unplugged" };
+            log_progress(&format!("{verb} link {} of {node}", link.0));
         }
     }
     Ok(())
 }
 
-/// Makes a link's network unless it is there.
-pub fn make_network(link: Link) -> Result<()> {
+/// Creates the network of a link if it does not exist.
+pub fn ensure_network(link: Link) -> Result<()> {
     if engine::exists("network", &link.network()) {
         return Ok(());
     }
-    engine::make_network(link).with_context(|| {
-        format!("the lab needs {}: remove what else uses it, or use a lab with another number", link.subnet())
+    engine::create_network(link).with_context(|| {
+        format!("the lab requires the subnet {}: remove whatever else is using it, or use a different lab number", link.subnet())
     })
 }
 
-fn listed(nodes: &[Node]) -> String {
+fn join_names(nodes: &[Node]) -> String {
     nodes.iter().map(|node| node.name()).collect::<Vec<_>>().join(" ")
 }
 
-/// The same for all nodes at once; the first error, after all have ended.
-fn each(nodes: &[Node], work: impl Fn(Node) -> Result<()> + Sync) -> Result<()> {
+/// Runs `work` for all nodes concurrently. Waits for all of them and returns the first error.
+fn for_each_concurrently(nodes: &[Node], work: impl Fn(Node) -> Result<()> + Sync) -> Result<()> {
     std::thread::scope(|scope| {
         let running: Vec<_> = nodes.iter().map(|node| scope.spawn(|| work(*node))).collect();
         let results: Vec<Result<()>> =
-            running.into_iter().map(|one| one.join().expect("a worker does not panic")).collect();
+            running.into_iter().map(|one| one.join().expect("worker threads do not panic")).collect();
         results.into_iter().collect()
     })
 }

@@ -1,4 +1,4 @@
-//! When a node is ready, and what stands in the way when it is not.
+//! Waits for nodes to become ready, and reports the cause if they do not.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -9,42 +9,44 @@ use super::access::Access;
 use super::engine;
 use super::layout::{LINKS, Node};
 
-/// The limit of every wait of the tests: a busy machine stays below it, even with a virtual machine to boot. A hang does not.
-pub const HANG: Duration = Duration::from_secs(900);
+/// Timeout for every wait in the tests. Only a hang should reach it, even on a busy host that has to boot a virtual
+/// machine.
+pub const HANG_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// [`wait`] for what comes sooner or later, unless something hangs.
-pub fn until<T>(what: &str, look: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {
-    wait(what, HANG, look)
+/// Like [`wait`], for a condition that is bound to become true unless something hangs.
+pub fn until<T>(what: &str, poll: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {
+    wait(what, HANG_TIMEOUT, poll)
 }
 
-/// Asks again and again until `look` says `Ok(Some)`; an error ends it at once, and `Err` of the deadline
-/// repeats what was seen last.
+/// Calls `poll` repeatedly until it returns `Ok(Ok(_))`. An outer error ends the wait immediately. `Ok(Err(_))`
+/// describes the current state, and the last such state is included in the timeout error.
 pub fn wait<T>(
     what: &str,
-    limit: Duration,
-    mut look: impl FnMut() -> Result<Result<T, String>>,
+    timeout: Duration,
+    mut poll: impl FnMut() -> Result<Result<T, String>>,
 ) -> Result<T> {
-    let begin = Instant::now();
+    let start = Instant::now();
     loop {
-        let seen = match look()? {
+        let last_state = match poll()? {
             Ok(found) => return Ok(found),
-            Err(seen) => seen,
+            Err(last_state) => last_state,
         };
-        if begin.elapsed() >= limit {
-            bail!("{what}: not within {} s: {seen}", limit.as_secs());
+        if start.elapsed() >= timeout {
+            bail!("timed out after {} s waiting for \"{what}\": {last_state}", timeout.as_secs());
         }
         std::thread::sleep(Duration::from_millis(150));
     }
 }
 
-/// What systemd on the node says of itself once it has booted: `running`, `degraded`, …, or why it says nothing yet.
+/// Returns the state that systemd reports once the node has booted, such as `running` or `degraded`, or the reason why
+/// it reports none yet.
 fn system_state(node: Node) -> Result<String> {
     let output = engine::exec(&node.container(), &["systemctl", "is-system-running", "--wait"], 60)?;
-    let word = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    Ok(if word.is_empty() { String::from_utf8_lossy(&output.stderr).trim().to_owned() } else { word })
+    let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    Ok(if state.is_empty() { String::from_utf8_lossy(&output.stderr).trim().to_owned() } else { state })
 }
 
-/// Units that failed, with the end of their journal.
+/// Returns the failed units of a node, each with the end of its journal.
 pub fn failed_units(node: Node) -> Result<String> {
     let script = "for unit in $(systemctl --failed --plain --no-legend | cut -d' ' -f1); do \
                   echo \"$unit:\"; journalctl --no-pager -b -u \"$unit\" -n 8 -o cat; done";
@@ -52,45 +54,46 @@ pub fn failed_units(node: Node) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
 }
 
-/// Until systemd has started everything and nothing failed.
-pub fn running(node: Node, limit: Duration) -> Result<()> {
-    wait(&format!("{node} has booted"), limit, || match system_state(node)?.as_str() {
+/// Waits until systemd has started all units. Fails if any unit has failed.
+pub fn running(node: Node, timeout: Duration) -> Result<()> {
+    wait(&format!("{node} has booted"), timeout, || match system_state(node)?.as_str() {
         "running" => Ok(Ok(())),
         "degraded" => {
             bail!(
-                "{node} has booted, but not everything ran: take the lab down and start it again: {}",
+                "{node} booted, but some units failed; take the lab down and start it again: {}",
                 failed_units(node)?
             )
         }
-        other => Ok(Err(format!("systemd says {other:?}"))),
+        other => Ok(Err(format!("systemd reports {other:?}"))),
     })
 }
 
-/// Until the node lets the lab's key in.
-pub fn reachable(access: &Access, node: Node, limit: Duration) -> Result<()> {
-    listening(node, 22, limit)?;
-    // sshd locks out who fails too often, and a node in the middle of a join has no keys for a while: few tries.
-    let mut tries = 0;
-    wait(&format!("{node} lets the lab's key in"), limit, || {
+/// Waits until the node accepts an SSH login with the lab's key.
+pub fn reachable(access: &Access, node: Node, timeout: Duration) -> Result<()> {
+    listening(node, 22, timeout)?;
+    // Allow only a few rejections. A joining node has no authorised keys for a moment, but sshd locks out clients that
+    // fail too often.
+    let mut rejections = 0;
+    wait(&format!("{node} accepts the lab's SSH key"), timeout, || {
         let output = access.ssh(node).arg("-oBatchMode=yes").arg("true").output()?;
         if output.status.success() {
             return Ok(Ok(()));
         }
         let output = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        tries += usize::from(output.contains("Permission denied"));
-        if tries == 3 {
-            bail!("{node} does not let the lab's key in: take the lab down and start it again: {output}");
+        rejections += usize::from(output.contains("Permission denied"));
+        if rejections == 3 {
+            bail!("{node} rejects the lab's SSH key; take the lab down and start it again: {output}");
         }
         Ok(Err(output))
     })
 }
 
-/// Until a TCP port of the node answers.
-pub fn listening(node: Node, port: u16, limit: Duration) -> Result<()> {
+/// Waits until the node accepts connections on a TCP port.
+pub fn listening(node: Node, port: u16, timeout: Duration) -> Result<()> {
     let address: SocketAddr = format!("{}:{port}", node.address(LINKS[0])).parse()?;
-    wait(&format!("{node} answers on port {port}"), limit, || {
-        let tried = TcpStream::connect_timeout(&address, Duration::from_secs(1));
-        Ok(tried.map(drop).map_err(|error| error.to_string()))
+    wait(&format!("{node} is listening on port {port}"), timeout, || {
+        let connection = TcpStream::connect_timeout(&address, Duration::from_secs(1));
+        Ok(connection.map(drop).map_err(|error| error.to_string()))
     })
 }
 
@@ -99,18 +102,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_ends_with_what_was_seen_last() {
-        let mut looks = 0;
-        let error = wait::<()>("the cat comes", Duration::from_millis(200), || {
-            looks += 1;
-            Ok(Err(format!("look {looks}")))
+    fn a_timeout_reports_the_last_state() {
+        let mut polls = 0;
+        let error = wait::<()>("the node is ready", Duration::from_millis(200), || {
+            polls += 1;
+            Ok(Err(format!("poll {polls}")))
         });
         let text = error.unwrap_err().to_string();
-        assert_eq!(text, format!("the cat comes: not within 0 s: look {looks}"));
+        assert_eq!(text, format!("timed out after 0 s waiting for \"the node is ready\": poll {polls}"));
     }
 
     #[test]
-    fn a_wait_ends_at_once_when_there_is_no_hope() {
+    fn a_fatal_error_ends_the_wait_immediately() {
         let error = wait::<()>("x", Duration::from_secs(60), || bail!("gone")).unwrap_err();
         assert_eq!(error.to_string(), "gone");
     }

@@ -1,5 +1,5 @@
-//! Debian's own packages for nodes, which reach no mirror: this machine fetches what a node lacks, and the node's apt finds it in a
-//! folder there.
+//! Provides Debian packages to the nodes, which cannot reach a mirror. The lab host downloads the missing packages and
+//! copies them to a local apt repository on the node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,50 +12,52 @@ use super::engine::client;
 use super::layout::Node;
 use command::Cmd;
 
-/// Where the packages lie on a node.
-const FOLDER: &str = "/srv/repository";
-/// Lists those of the folder `$1` for apt, as dpkg-scanpackages would.
-const INDEX: &str = r#"
+/// The directory of the package repository on a node.
+const REPOSITORY_DIR: &str = "/srv/repository";
+/// Script that indexes the packages in the directory `$1` for apt, like dpkg-scanpackages.
+const INDEX_SCRIPT: &str = r#"
     cd "$1"
     for file in *.deb; do
         dpkg-deb --field "$file"
         printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' "$file" "$(stat -c %s "$file")" "$(sha256sum "$file" | cut -d' ' -f1)"
     done >Packages
 "#;
-const SOURCE: &str = r#"
+const APT_SOURCE_SCRIPT: &str = r#"
     rm -f /etc/apt/sources.list.d/*.sources
     echo "deb [trusted=yes] file:$1 ./" >/etc/apt/sources.list.d/lab.list
     apt-get -qq update
 "#;
 
 impl Lab<'_> {
-    /// Has apt on these nodes, which are alike, know of packages and all that they need.
-    pub fn offer(&self, nodes: &[Node], packages: &[&str]) -> Result<()> {
+    /// Makes packages and their dependencies available to apt on `nodes`, which must all have the same packages
+    /// installed.
+    pub fn provide_packages(&self, nodes: &[Node], packages: &[&str]) -> Result<()> {
         let [first, ..] = nodes else { return Ok(()) };
         let archives = self.fetch(*first, SUITE, packages)?;
         for node in nodes {
-            self.put(*node, &archives, FOLDER)?;
-            self.succeed(*node, &["sh", "-ec", SOURCE, "sh", FOLDER])?;
+            self.upload_repository(*node, &archives, REPOSITORY_DIR)?;
+            self.exec_checked(*node, &["sh", "-ec", APT_SOURCE_SCRIPT, "sh", REPOSITORY_DIR])?;
         }
         Ok(())
     }
 
-    /// Makes a folder of a node a repository with packages of another suite of Debian, and all that they need. No source names it.
-    pub fn stock(&self, node: Node, folder: &str, suite: &str, packages: &[&str]) -> Result<()> {
-        self.put(node, &self.fetch(node, suite, packages)?, folder)
+    /// Creates a repository in a directory on a node, with packages and their dependencies from another Debian suite.
+    /// No apt source is added for it.
+    pub fn create_repository(&self, node: Node, directory: &str, suite: &str, packages: &[&str]) -> Result<()> {
+        self.upload_repository(node, &self.fetch(node, suite, packages)?, directory)
     }
 
-    fn put(&self, node: Node, archives: &Path, folder: &str) -> Result<()> {
-        self.succeed(node, &["mkdir", "-p", folder])?;
-        client(["cp"]).arg(archives).arg(format!("{}:{folder}", node.container())).read()?;
-        self.succeed(node, &["sh", "-ec", INDEX, "sh", folder]).map(drop)
+    fn upload_repository(&self, node: Node, archives: &Path, directory: &str) -> Result<()> {
+        self.exec_checked(node, &["mkdir", "-p", directory])?;
+        client(["cp"]).arg(archives).arg(format!("{}:{directory}", node.container())).read()?;
+        self.exec_checked(node, &["sh", "-ec", INDEX_SCRIPT, "sh", directory]).map(drop)
     }
 
-    /// Fetches what the node lacks, and returns where it lies.
+    /// Downloads the packages that the node lacks, and returns the directory that contains them.
     fn fetch(&self, node: Node, suite: &str, packages: &[&str]) -> Result<PathBuf> {
         let dir = self.dir.join("apt").join(suite);
         for part in ["state/lists/partial", "cache/archives/partial"] {
-            fs::create_dir_all(dir.join(part)).with_context(|| format!("can't make {}", dir.display()))?;
+            fs::create_dir_all(dir.join(part)).with_context(|| format!("can't create {}", dir.display()))?;
         }
         let status = dir.join("status");
         client(["cp", &format!("{}:/var/lib/dpkg/status", node.container())]).arg(&status).read()?;
@@ -78,7 +80,7 @@ impl Lab<'_> {
             cmd.args(args.iter().copied())
         };
         apt(&["update"]).read()?;
-        // What an earlier run has fetched may be outdated.
+        // Packages that an earlier run downloaded may be outdated.
         apt(&["autoclean"]).read()?;
         apt(&["install", "--download-only", "--yes"]).args(packages.iter().copied()).read()?;
         Ok(dir.join("cache/archives/."))

@@ -1,5 +1,5 @@
-//! A stable listing of what a change must not touch: /etc (with /etc/pve, without pmxcfs's own dot files) and
-//! /root/.ssh. One line a path: type, mode, owner, SHA-256 or link target.
+//! A reproducible listing of the files that a change must not touch: /etc (including /etc/pve, but not the dot files of
+//! pmxcfs) and /root/.ssh. Each path has one line with its type, mode, owner, and SHA-256 hash or link target.
 
 use std::collections::BTreeMap;
 
@@ -8,43 +8,43 @@ use anyhow::{Result, bail};
 use super::engine;
 use super::layout::Node;
 
-const LIST: &str = r"export LC_ALL=C
+const LIST_SCRIPT: &str = r"export LC_ALL=C
 find /etc /root/.ssh -path '/etc/pve/.*' -prune -o -printf '%y %m %u:%g\t%p\t%l\n'
 echo
 find /etc /root/.ssh -path '/etc/pve/.*' -prune -o -type f -print0 | xargs -0 -r sha256sum";
 
-/// Files may go while they are listed.
-const TRIES: usize = 5;
+/// Number of attempts, because files may disappear while they are being listed.
+const MAX_ATTEMPTS: usize = 5;
 
-/// The listing of a node.
+/// Returns the file listing of a node.
 pub fn take(node: Node) -> Result<String> {
-    let mut reported = String::new();
-    for _ in 0..TRIES {
-        let output = engine::exec(&node.container(), &["sh", "-c", LIST], 300)?;
+    let mut last_error = String::new();
+    for _ in 0..MAX_ATTEMPTS {
+        let output = engine::exec(&node.container(), &["sh", "-c", LIST_SCRIPT], 300)?;
         if output.status.success() {
             return merge(&String::from_utf8_lossy(&output.stdout));
         }
-        reported = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        last_error = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     }
-    bail!("can't list the files of {node}: {reported}")
+    bail!("can't list the files on {node}: {last_error}")
 }
 
 fn merge(listed: &str) -> Result<String> {
-    let Some((entries, sums)) = listed.split_once("\n\n") else { bail!("no files were listed") };
+    let Some((entries, sums)) = listed.split_once("\n\n") else { bail!("the file listing is empty") };
     let sums: BTreeMap<&str, &str> =
         sums.lines().filter_map(|line| line.split_once("  ").map(|(sum, path)| (path, sum))).collect();
     let mut lines = BTreeMap::new();
     for entry in entries.lines() {
         let mut fields = entry.split('\t');
-        let (Some(about), Some(path), Some(target)) = (fields.next(), fields.next(), fields.next()) else {
-            bail!("a file was listed that can't be understood: {entry:?}");
+        let (Some(metadata), Some(path), Some(target)) = (fields.next(), fields.next(), fields.next()) else {
+            bail!("can't parse this entry of the file listing: {entry:?}");
         };
         let content = match sums.get(path) {
             Some(sum) => format!(" {sum}"),
             None if !target.is_empty() => format!(" -> {target}"),
             None => String::new(),
         };
-        lines.insert(path, format!("{path} {about}{content}\n"));
+        lines.insert(path, format!("{path} {metadata}{content}\n"));
     }
     Ok(lines.into_values().collect())
 }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_sorted_by_path_with_content_or_target() {
+    fn entries_are_sorted_by_path_and_show_the_hash_or_link_target() {
         let listed = "d 755 root:root\t/etc\t\nl 777 root:root\t/etc/b\t/tmp\nf 644 root:root\t/etc/a\t\n\n\
                       00ff  /etc/a\n";
         assert_eq!(

@@ -77,9 +77,9 @@ use std::time::Instant;
 use anyhow::{Result, bail};
 
 use scene::Scene;
-use xtask::duration::clock;
+use xtask::duration::format_duration;
 use xtask::project::Project;
-use xtask::unable::Unable;
+use xtask::cannot_run::CannotRun;
 use xtask::{stage, venv};
 
 /// A promise and its proof.
@@ -394,7 +394,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         let scene = Scene::open(project, scenario.name)?;
         let outcome = (scenario.run)(&scene);
         // Benchmarks and the demo expect the delays. This fails if a node is off, which is not a failure of the scenario.
-        if scene.lab.delays(true).is_err() {
+        if scene.lab.set_delays(true).is_err() {
             eprintln!(
                 "the emulator's delays may still be off: run `cargo xtask lab delays on` before a benchmark"
             );
@@ -403,7 +403,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     };
     if let [scenario] = chosen[..] {
         return match play(scenario) {
-            Err(error) if !error.is::<Unable>() => {
+            Err(error) if !error.is::<CannotRun>() => {
                 Err(error.context(format!("see {}", logs.join(scenario.name).display())))
             }
             outcome => outcome.inspect(|()| println!("{}", scenario.what)),
@@ -414,13 +414,13 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         let start = Instant::now();
         let (word, reason) = match play(scenario) {
             Ok(()) => ("ok", String::new()),
-            Err(error) if error.is::<Unable>() => ("not run", format!("\n{error:#}")),
+            Err(error) if error.is::<CannotRun>() => ("not run", format!("\n{error:#}")),
             Err(error) => {
                 failed.push(scenario.name);
                 ("FAILED", format!("\n{error:#}"))
             }
         };
-        println!("{:24} {word:7} {:>8}  {}{reason}", scenario.name, clock(start.elapsed()), scenario.what);
+        println!("{:24} {word:7} {:>8}  {}{reason}", scenario.name, format_duration(start.elapsed()), scenario.what);
     }
     if !failed.is_empty() {
         bail!("failed: {}; logs in {}", failed.join(", "), logs.display());

@@ -15,7 +15,7 @@ use crate::{calm, second_opinion};
 use xtask::command::Cmd;
 use xtask::package::Packages;
 use xtask::project::Project;
-use xtask::unable::Unable;
+use xtask::cannot_run::CannotRun;
 use xtask::{build, stage, tree, venv};
 
 /// Rounds by default.
@@ -69,11 +69,11 @@ fn checkout(project: &Project, commit: &str) -> Result<PathBuf> {
 /// The collection of another commit with a binary that does the same, and takes a fraction of the time to build.
 pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
     // Two labs may ask at once.
-    let _lock = lab_nodes::lock::take(&project.target().join("against"))?;
+    let _lock = lab_nodes::lock::acquire(&project.target().join("against"))?;
     // Releases have most of their dependencies in common.
-    let other = Project::at(sources(project, commit)?).compiled_in(project.target().join("against/compiled"));
+    let other = Project::at(sources(project, commit)?).with_cargo_target(project.target().join("against/compiled"));
     if !other.staged().exists() {
-        stage::assemble(&other, vec![build::of_release(&other)?])?;
+        stage::assemble(&other, vec![build::for_earlier_release(&other)?])?;
     }
     Ok(other.collections())
 }
@@ -111,7 +111,7 @@ fn sources(project: &Project, commit: &str) -> Result<PathBuf> {
     let git = || Cmd::new("git").arg("-C").arg(project.root());
     let id =
         git().args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).read();
-    let id = id.context(Unable(format!("this clone has no {commit}: try \"git fetch --unshallow\"")))?;
+    let id = id.context(CannotRun(format!("this clone has no {commit}: try \"git fetch --unshallow\"")))?;
     let short = id.get(..12).context("git names no commit")?;
     let root = project.target().join("against").join(short);
     if !root.join("Cargo.toml").exists() {
@@ -129,18 +129,18 @@ impl Side {
     fn round(&mut self, project: &Project, lab: &Lab<'_>, with_many: bool) -> Result<()> {
         lab.down(false)?;
         lab.up(FEW)?;
-        lab.delays(true)?;
+        lab.set_delays(true)?;
         self.play(project, lab, 0, FEW)?;
         self.play(project, lab, 1, FEW)?;
         lab.add(&Node::first(FEW + 1)[usize::from(FEW)..])?;
-        lab.delays(true)?;
+        lab.set_delays(true)?;
         self.play(project, lab, 2, FEW + 1)?;
         if !with_many {
             return Ok(());
         }
         lab.down(false)?;
         lab.up(MANY)?;
-        lab.delays(true)?;
+        lab.set_delays(true)?;
         self.play(project, lab, 3, MANY)
     }
 

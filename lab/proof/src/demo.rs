@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 use crate::lab::{self, Node};
 use crate::second_opinion;
 use xtask::command::Cmd;
-use xtask::duration::clock;
+use xtask::duration::format_duration;
 use xtask::project::Project;
 use xtask::{lab_number, stage, venv};
 
@@ -28,7 +28,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         "side by side: build the collection, install ansible-core, make Debian for the nodes",
         || {
             thread::scope(|threads| {
-                let others = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.base_layer())];
+                let others = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
                 stage::for_tests(project)?;
                 others
                     .into_iter()
@@ -106,10 +106,10 @@ impl Steps {
     fn print(&self) {
         println!();
         for (what, elapsed) in &self.taken {
-            println!("{:>10}  {what}", clock(*elapsed));
+            println!("{:>10}  {what}", format_duration(*elapsed));
         }
         let all = self.taken.iter().map(|(_, elapsed)| *elapsed).sum();
-        println!("{:>10}  in all", clock(all));
+        println!("{:>10}  in all", format_duration(all));
     }
 }
 

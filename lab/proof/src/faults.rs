@@ -26,7 +26,7 @@ use record::{Cell, Outcome, Record};
 use rows::{Operation, Row};
 use stage::Group;
 use xtask::command::Cmd;
-use xtask::duration::clock;
+use xtask::duration::format_duration;
 use xtask::project::Project;
 
 const USAGE: &str = "\
@@ -102,13 +102,13 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
         }
     };
     let mut lab = crate::lab::open(project)?;
-    lab.is_entered = true;
+    lab.uses_nsenter = true;
     // Builds the image; what a run that was cut off left without power is switched on.
     lab.up(1)?;
     for node in Lab::nodes()?.into_iter().filter(|node| lab.exec(*node, &["true"]).is_err()) {
         lab.start(node)?;
     }
-    lab.delays(false)?;
+    lab.set_delays(false)?;
     let (total, product, date) = (cells.len(), product(&program)?, Cmd::new("date").arg("+%F").read()?);
     let queue = Mutex::new(Queue { cells, played: 0, failed: 0 });
     let start = Instant::now();
@@ -130,11 +130,11 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
                         println!(
                             "[{}/{total} {}] {:40} {:28} {:12} {:>6} {}",
                             state.played,
-                            clock(start.elapsed()),
+                            format_duration(start.elapsed()),
                             cell.name,
                             cell.step,
                             table::word(cell.outcome),
-                            clock(began.elapsed()),
+                            format_duration(began.elapsed()),
                             cell.error
                         );
                     }
@@ -144,7 +144,7 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
             .collect();
         running.into_iter().try_for_each(|one| one.join().unwrap_or_else(|_| bail!("a worker panicked")))
     })?;
-    lab.delays(true)?;
+    lab.set_delays(true)?;
     let failed = queue.lock().unwrap_or_else(PoisonError::into_inner).failed;
     println!("{} of {total} cells ended well", total - failed);
     Ok(failed)

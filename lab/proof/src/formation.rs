@@ -89,7 +89,7 @@ fn form(project: &Project, count: u8, vars: &serde_json::Value) -> Result<(Durat
     let nodes = Node::first(count);
     lab.down(false)?;
     lab.up(count)?;
-    lab.delays(true)?;
+    lab.set_delays(true)?;
     prepare(project, count)?;
     let given = project.lab().join("formation.json");
     write_json(&given, vars)?;

@@ -15,7 +15,7 @@ use std::process::ExitStatus;
 use anyhow::{Context, Result, bail};
 use lab_nodes::base::KEYRING;
 use lab_nodes::image::Recipe;
-use lab_nodes::{lock, say};
+use lab_nodes::{lock, log_progress};
 
 pub use bad_networks::BadNetworks;
 pub use lab_nodes::engine::exec;
@@ -67,7 +67,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let words: Vec<&str> = rest.iter().map(String::as_str).collect();
     // Two of these at once would pull each other's cables.
     let changes = ["up", "down", "add", "reset", "start", "stop", "kill", "cut", "heal", "disk", "selftest"];
-    let _lock = if changes.contains(&command) { Some(lock::take(&project.lab())?) } else { None };
+    let _lock = if changes.contains(&command) { Some(lock::acquire(&project.lab())?) } else { None };
     match (command, words.as_slice()) {
         ("help" | "--help" | "-h", _) => print!("{HELP}"),
         ("up", options) => {
@@ -77,7 +77,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             lab.disks = options.number("--disks")?;
             options.emulator(&mut lab)?;
             for node in lab.up(count.unwrap_or(layout::DEFAULT_NODES))? {
-                say(&format!("{node} has an older image or other disks: `cargo xtask lab reset` renews it"));
+                log_progress(&format!("{node} has an older image or other disks: `cargo xtask lab reset` renews it"));
             }
             status::print()?;
         }
@@ -93,32 +93,32 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
                 (_, nodes) => lab.reset(nodes)?,
             }
         }
-        ("base", []) => open(project)?.base_layer()?,
+        ("base", []) => open(project)?.ensure_base_layer()?,
         ("down", []) => open(project)?.down(false)?,
         ("down", ["--images"]) => open(project)?.down(true)?,
         ("status", []) => status::print()?,
         ("start", [node]) => open(project)?.start(node.parse()?)?,
         ("stop", [node]) => open(project)?.stop(node.parse()?)?,
         ("kill", [node]) => open(project)?.kill(node.parse()?)?,
-        ("cut", [node]) => open(project)?.cut(node.parse()?, None)?,
-        ("cut", [node, "--link", link]) => open(project)?.cut(node.parse()?, Some(link.parse()?))?,
-        ("heal", [node]) => open(project)?.heal(node.parse()?, None)?,
-        ("heal", [node, "--link", link]) => open(project)?.heal(node.parse()?, Some(link.parse()?))?,
+        ("cut", [node]) => open(project)?.unplug(node.parse()?, None)?,
+        ("cut", [node, "--link", link]) => open(project)?.unplug(node.parse()?, Some(link.parse()?))?,
+        ("heal", [node]) => open(project)?.plug_in(node.parse()?, None)?,
+        ("heal", [node, "--link", link]) => open(project)?.plug_in(node.parse()?, Some(link.parse()?))?,
         ("disk", [verb @ ("fail" | "heal"), node, number]) => {
             let number = number.parse().context("disks are numbered from 1")?;
             open(project)?.set_disk_failed(node.parse()?, number, *verb == "fail")?;
         }
-        ("slow", [node, factor]) => open(project)?.slow(node.parse()?, Some(factor))?,
-        ("fault", [node, "off"]) => open(project)?.fault(node.parse()?, None)?,
-        ("fault", [node, faults]) => open(project)?.fault(node.parse()?, Some(faults))?,
-        ("delays", ["on"]) => open(project)?.delays(true)?,
-        ("delays", ["off"]) => open(project)?.delays(false)?,
+        ("slow", [node, factor]) => open(project)?.set_delay_factor(node.parse()?, Some(factor))?,
+        ("fault", [node, "off"]) => open(project)?.set_emulator_faults(node.parse()?, None)?,
+        ("fault", [node, faults]) => open(project)?.set_emulator_faults(node.parse()?, Some(faults))?,
+        ("delays", ["on"]) => open(project)?.set_delays(true)?,
+        ("delays", ["off"]) => open(project)?.set_delays(false)?,
         ("exec", [node, "--", argv @ ..] | [node, argv @ ..]) if !argv.is_empty() => {
             leave_with(open(project)?.attach(node.parse()?, argv)?)
         }
         ("ssh", [node, argv @ ..]) => leave_with(open(project)?.log_in(node.parse()?, argv)?),
-        ("login", []) => open(project)?.lets_root_in(&Lab::nodes()?, "now")?,
-        ("login", nodes) => open(project)?.lets_root_in(&Options::parse(nodes, &[])?.nodes()?, "now")?,
+        ("login", []) => open(project)?.verify_root_login(&Lab::nodes()?, "now")?,
+        ("login", nodes) => open(project)?.verify_root_login(&Options::parse(nodes, &[])?.nodes()?, "now")?,
         ("logs", [node, options @ ..]) => {
             let argv = [&["journalctl", "--no-pager"], options].concat();
             leave_with(open(project)?.attach(node.parse()?, &argv)?)
@@ -137,19 +137,19 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 
 /// The checkout's lab, whatever runs of it.
 pub fn open(project: &Project) -> Result<Lab<'_>> {
-    tool::docker()?;
-    tool::need("ssh", "openssh-client")?;
+    tool::require_docker()?;
+    tool::require("ssh", "openssh-client")?;
     // With these an image is made without a registry.
-    tool::need("mmdebstrap", "mmdebstrap")?;
-    tool::or_install("Debian's keyring", "debian-archive-keyring", || Path::new(KEYRING).is_file())?;
+    tool::require("mmdebstrap", "mmdebstrap")?;
+    tool::ensure_installed("Debian's keyring", "debian-archive-keyring", || Path::new(KEYRING).is_file())?;
     Lab::open(&project.lab(), recipe(project))
 }
 
 /// With the emulator of the development build.
 fn recipe(project: &Project) -> Recipe<'_> {
     Recipe::new(|| {
-        build::develop(project)?;
-        build::developed(project, "pve-lab")
+        build::ensure_dev_build(project)?;
+        build::dev_binary(project, "pve-lab")
     })
 }
 

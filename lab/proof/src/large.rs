@@ -76,7 +76,7 @@ impl<'a> Simulation<'a> {
         let collection = dir.join("collections/ansible_collections/sddc/pve");
         let mut copy = Tree::default();
         copy.put_directory(Path::new(""), &project.staged())?;
-        copy.place(&collection)?;
+        copy.install(&collection)?;
         for binary in tree::list(&collection.join("plugins/plugin_utils/_bin"))? {
             fs::copy(&program, &binary).with_context(|| format!("can't write {}", binary.display()))?;
         }

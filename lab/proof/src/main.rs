@@ -29,12 +29,12 @@ use xtask::project::Project;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    xtask::unable::exit(run(&args))
+    xtask::cannot_run::exit(run(&args))
 }
 
 fn run(args: &[String]) -> Result<()> {
     let project = Project::locate()?;
-    lab::layout::choose(xtask::lab_number::number())?;
+    lab::layout::select(xtask::lab_number::number())?;
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let rest = args.get(1..).unwrap_or_default();
     match words.as_slice() {

@@ -62,7 +62,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let lab = crate::lab::open(project)?;
     let nodes = Node::first(NODES);
     lab.up(NODES)?;
-    lab.delays(true)?;
+    lab.set_delays(true)?;
 
     let mut rows = vec![Row(
         "size of the binary",
@@ -184,7 +184,7 @@ fn looks(
 /// Process time and wall clock of a module, without Ansible and without ssh.
 fn look(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<(Duration, Duration)> {
     lab.write(node, "/root/pve.args", &json!({ "ANSIBLE_MODULE_ARGS": args }).to_string())?;
-    let output = lab.succeed(node, &["bash", "-c", LOOK, "look", &RUNS.to_string(), module])?;
+    let output = lab.exec_checked(node, &["bash", "-c", LOOK, "look", &RUNS.to_string(), module])?;
     let (runs, total) = output.trim_end().rsplit_once('\n').context("no run was timed")?;
     let wall = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
     let wall = median(wall.collect::<Result<_>>()?).context("no run was timed")?;
@@ -197,7 +197,7 @@ fn preflight_args(lab: &Lab<'_>, nodes: &[Node]) -> Result<Value> {
     let mut known = Vec::new();
     for node in nodes {
         let look = "echo '{}' | /root/pve pve_cluster_info -";
-        let output: Value = serde_json::from_str(&lab.succeed(*node, &["sh", "-c", look])?)?;
+        let output: Value = serde_json::from_str(&lab.exec_checked(*node, &["sh", "-c", look])?)?;
         let links: Vec<Value> =
             LINKS.iter().map(|link| json!({ "number": link.0, "address": node.address(*link) })).collect();
         let address = node.address(LINKS[0]);
@@ -205,7 +205,7 @@ fn preflight_args(lab: &Lab<'_>, nodes: &[Node]) -> Result<Value> {
             .push(json!({ "name": node.name(), "address": address, "links": links, "info": output["info"] }));
     }
     // The lab's nodes have no repository of Proxmox VE, which is reported and is no fault.
-    Ok(json!({ "cluster_name": CLUSTER, "nodes": known, "bridges": [LINKS[0].card()], "report_only": true }))
+    Ok(json!({ "cluster_name": CLUSTER, "nodes": known, "bridges": [LINKS[0].nic()], "report_only": true }))
 }
 
 /// How long each join took by the node's own record.

@@ -35,14 +35,14 @@ pub fn start(lab: &Lab<'_>, nodes: &[Node], interval: Duration) -> Result<()> {
             "rm -f /run/seen; touch /run/watching /run/seen; setsid sh /run/watch.sh {} </dev/null >/dev/null 2>&1 &",
             interval.as_secs_f64()
         );
-        lab.succeed(*node, &["sh", "-c", &line])?;
+        lab.exec_checked(*node, &["sh", "-c", &line])?;
     }
     Ok(())
 }
 
 /// Ends the watch on a node; what it wrote down. A node that was without power meanwhile has nothing.
 pub fn end(lab: &Lab<'_>, node: Node) -> Result<String> {
-    lab.succeed(node, &["sh", "-c", "rm -f /run/watching; cat /run/seen 2>/dev/null; true"])
+    lab.exec_checked(node, &["sh", "-c", "rm -f /run/watching; cat /run/seen 2>/dev/null; true"])
 }
 
 /// What was written down.

@@ -51,7 +51,7 @@ pub fn look(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, View)>> {
         let mut view = parse_quorum(&String::from_utf8_lossy(&quorum.stdout));
         let links = lab.exec(*node, &["corosync-cfgtool", "-n"])?;
         view.links = parse_links(&String::from_utf8_lossy(&links.stdout));
-        let digest = lab.succeed(*node, &["sh", "-c", DIGEST])?;
+        let digest = lab.exec_checked(*node, &["sh", "-c", DIGEST])?;
         view.digest = digest.split_whitespace().next().context("sha256sum said nothing")?.to_owned();
         Ok((*node, view))
     };
@@ -92,7 +92,7 @@ pub fn await_healthy(lab: &Lab<'_>, nodes: &[Node], links: u8) -> Result<Vec<(No
         let faults = faults(&views, links);
         Ok(if faults.is_empty() { Ok(views) } else { Err(faults.join("; ")) })
     })?;
-    lab.lets_root_in(nodes, "as a member")?;
+    lab.verify_root_login(nodes, "as a member")?;
     Ok(views)
 }
 

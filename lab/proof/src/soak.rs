@@ -75,7 +75,7 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
         true => go_on(project, options, &bench, &mut record),
         false => Ok(()),
     };
-    lab.delays(true)?;
+    lab.set_delays(true)?;
     table::write(project, &record, options.is_write)?;
     outcome?;
     let faults = record.faults();
@@ -135,7 +135,7 @@ impl<'a> Bench<'a> {
             self.lab.down(false)?;
         }
         self.lab.up(NODES)?;
-        self.lab.delays(false)?;
+        self.lab.set_delays(false)?;
         let inventory = fs::read_to_string(self.project.lab_inventory())?;
         let last = format!("{} ", self.nodes[2]);
         let two: Vec<&str> = inventory.lines().filter(|line| !line.starts_with(&last)).collect();
@@ -149,7 +149,7 @@ impl<'a> Bench<'a> {
 
     /// What distinguishes these nodes from others of the same names: figures of others are no measure for theirs.
     fn identity(&self) -> Result<String> {
-        let ids = self.nodes.iter().map(|node| self.lab.succeed(*node, &["cat", "/etc/machine-id"]));
+        let ids = self.nodes.iter().map(|node| self.lab.exec_checked(*node, &["cat", "/etc/machine-id"]));
         Ok(ids.collect::<Result<Vec<_>>>()?.concat().split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
@@ -198,7 +198,7 @@ impl<'a> Bench<'a> {
         of: impl Fn(&Round) -> &All,
     ) -> Result<(All, Vec<String>)> {
         for node in &self.nodes {
-            self.lab.hang_up(*node)?;
+            self.lab.close_connections(*node)?;
         }
         let earlier: Vec<&All> =
             record.rounds.iter().filter(|round| round.nodes == identity).map(of).collect();
@@ -241,7 +241,7 @@ impl<'a> Bench<'a> {
     fn process_time(&self) -> Result<f64> {
         let mut seconds = own_process_time()?;
         for node in &self.nodes {
-            let output = self.lab.succeed(*node, &["sh", "-c", PROCESS_TIME])?;
+            let output = self.lab.exec_checked(*node, &["sh", "-c", PROCESS_TIME])?;
             seconds += output.trim().parse::<f64>().context("process time of a node")? / 1e9;
         }
         Ok(seconds)

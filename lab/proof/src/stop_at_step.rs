@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, bail};
-use lab_nodes::ready::HANG;
+use lab_nodes::ready::HANG_TIMEOUT;
 
 use crate::lab::{Lab, Node};
 use crate::wait;
@@ -128,7 +128,7 @@ pub fn ahead(node: Node, kind: &str, step: impl Into<Step>) -> Result<Ahead> {
     };
     let mut watcher = Command::new("docker")
         .args(["exec", &node.container(), "python3", "-c", WATCHER, kind])
-        .args([step, HANG.as_secs().to_string()])
+        .args([step, HANG_TIMEOUT.as_secs().to_string()])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
@@ -173,12 +173,12 @@ fn parse(text: &str) -> Result<Option<Struck>> {
 
 /// Lets it go on.
 pub fn go_on(lab: &Lab<'_>, node: Node) -> Result<()> {
-    lab.succeed(node, &["systemctl", "kill", "--signal=CONT", UNIT]).map(drop)
+    lab.exec_checked(node, &["systemctl", "kill", "--signal=CONT", UNIT]).map(drop)
 }
 
 /// Kills it, with all that it started.
 pub fn kill(lab: &Lab<'_>, node: Node) -> Result<()> {
-    lab.succeed(node, &["systemctl", "kill", "--signal=KILL", UNIT]).map(drop)
+    lab.exec_checked(node, &["systemctl", "kill", "--signal=KILL", UNIT]).map(drop)
 }
 
 /// Kills it as soon as its journal has a step, without stopping it first: the tool of that step is at work by then.

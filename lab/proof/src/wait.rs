@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use lab_nodes::ready::HANG;
+use lab_nodes::ready::HANG_TIMEOUT;
 pub use lab_nodes::ready::until;
 
 use crate::lab::{Lab, Node};
@@ -16,14 +16,14 @@ pub fn until_ok<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result
 
 /// Until a shell line succeeds on a node; a wait that runs out repeats what the line printed last.
 pub fn on(lab: &Lab<'_>, node: Node, condition: &str) -> Result<()> {
-    until_ok(&format!("a condition on {node}"), || lab.succeed(node, &["sh", "-c", condition]).map(drop))
+    until_ok(&format!("a condition on {node}"), || lab.exec_checked(node, &["sh", "-c", condition]).map(drop))
 }
 
 /// Runs `action` the moment that a condition holds. The loop is on the node: such a moment may be over before a look from here
 /// has returned.
 pub fn catch(lab: &Lab<'_>, node: Node, condition: &str, action: &str) -> Result<()> {
     let script = format!("until {condition}; do sleep 0.02; done; {action}");
-    let limit = HANG.as_secs();
+    let limit = HANG_TIMEOUT.as_secs();
     // A limit on the node too, or the loop would go on there and strike a later scenario.
     let output = lab.exec_within(node, &["timeout", &limit.to_string(), "sh", "-c", &script], limit + 10)?;
     let errors = String::from_utf8_lossy(&output.stderr);

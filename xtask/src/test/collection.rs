@@ -1,4 +1,4 @@
-//! Layers over the staged collection, each by the tools that its users and its galaxy use.
+//! The layers that check the staged collection with the tools that its users and Galaxy use.
 
 use std::fs;
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::tree::{self, list};
 use crate::{package, stage, venv};
 
 const NAME: &str = "sddc.pve";
-/// The Python tests that download and run Prometheus' programs.
+/// The Python tests that download and run the Prometheus tools.
 const ALERT_TESTS: [&str; 2] = ["tests/unit/test_alerts.py", "tests/unit/test_alertmanager.py"];
 
-/// Role variables: declared, prefixed, with agreeing defaults.
+/// Checks that role variables are declared and prefixed, and that their defaults are consistent.
 pub fn roles(project: &Project) -> Result<()> {
     venv::ensure(project)?;
     let mut findings = Vec::new();
@@ -37,7 +37,8 @@ pub fn roles(project: &Project) -> Result<()> {
     Ok(())
 }
 
-/// ansible-lint's production profile on the collection and the scenarios, yamllint, ruff and mypy.
+/// Runs ansible-lint with the production profile on the collection and the scenarios, as well as yamllint, ruff and
+/// mypy.
 pub fn lint(project: &Project) -> Result<()> {
     prepare(project)?;
     let python = ["collection", "lab", "modules", "playbooks", "xtask", "hatch_build.py"];
@@ -58,7 +59,8 @@ pub fn lint(project: &Project) -> Result<()> {
         .env("MYPYPATH", project.collections())
         .dir(project.collections())
         .run()?;
-    // The staged tree is ignored by our own repository, and ansible-lint asks git what to look at: hide git from it.
+    // ansible-lint asks git which files to check, but our repository ignores the staged tree, so the repository is
+    // hidden from it.
     let ansible_lint = || {
         let lint = program(project, "ansible-lint").args(["--offline", "--strict", "--config-file"]);
         lint.arg(project.path(".ansible-lint"))
@@ -67,7 +69,7 @@ pub fn lint(project: &Project) -> Result<()> {
     ansible_lint().arg("molecule").run()
 }
 
-/// The unit tests of the plugins and templates.
+/// Runs the unit tests of the plugins and templates.
 pub fn action(project: &Project) -> Result<()> {
     pytest(
         project,
@@ -75,7 +77,7 @@ pub fn action(project: &Project) -> Result<()> {
     )
 }
 
-/// The tests of the alert rules and their routes.
+/// Runs the tests of the alert rules and their routing.
 pub fn alerts(project: &Project) -> Result<()> {
     pytest(project, ALERT_TESTS.map(str::to_owned))
 }
@@ -91,19 +93,19 @@ fn pytest(project: &Project, args: impl IntoIterator<Item = String>) -> Result<(
         .run()
 }
 
-/// Every module is listed and shown by ansible-doc, every role as well.
+/// Checks that ansible-doc lists and shows every module and role.
 pub fn manual(project: &Project) -> Result<()> {
     prepare(project)?;
     let modules = modules(project)?;
     let listed: Value = json(program(project, "ansible-doc").args(["--list", "--json", NAME]))?;
     for module in &modules {
-        ensure!(listed[module].is_string(), "ansible-doc --list does not know {module}");
+        ensure!(listed[module].is_string(), "ansible-doc --list does not include {module}");
     }
     let shown = json(program(project, "ansible-doc").arg("--json").args(&modules))?;
     for module in &modules {
         let doc = &shown[module]["doc"];
         ensure!(doc["short_description"].is_string(), "ansible-doc does not show {module}");
-        ensure!(shown[module]["return"].is_object(), "{module} does not say what it returns");
+        ensure!(shown[module]["return"].is_object(), "{module} does not document its return values");
         ensure!(shown[module]["examples"].is_string(), "{module} has no example");
     }
     let by_role = || program(project, "ansible-doc").args(["--type", "role", "--json"]);
@@ -111,7 +113,7 @@ pub fn manual(project: &Project) -> Result<()> {
     let roles: Vec<&String> = roles.as_object().into_iter().flatten().map(|(name, _)| name).collect();
     ensure!(
         roles.len() == fs::read_dir(project.path("collection/roles"))?.count(),
-        "ansible-doc lists {roles:?}"
+        "ansible-doc lists an unexpected set of roles: {roles:?}"
     );
     let shown = json(by_role().args(&roles))?;
     for role in roles {
@@ -124,25 +126,26 @@ pub fn manual(project: &Project) -> Result<()> {
         .run()
 }
 
-/// The tarball that is published: Galaxy takes it, it is installed, and each module taken out of it works alone.
+/// Checks the published tarball: Galaxy accepts it, it can be installed, and each module works on its own when copied
+/// out of it.
 pub fn galaxy(project: &Project) -> Result<()> {
     prepare(project)?;
     let tarball = package::package(project, &project.target().join("galaxy-packages"))?.tarball;
-    let place = project.target().join("galaxy");
-    tree::remove(&place)?;
-    fs::create_dir_all(&place)?;
-    import(project, &place, &tarball)?;
+    let work_dir = project.target().join("galaxy");
+    tree::remove(&work_dir)?;
+    fs::create_dir_all(&work_dir)?;
+    import(project, &work_dir, &tarball)?;
     let galaxy = |command: &str| program(project, "ansible-galaxy").args(["collection", command]);
     let size = fs::metadata(&tarball)?.len();
     galaxy("install")
         .args(["--offline", "--force", "--collections-path"])
-        .arg(place.join("installed"))
+        .arg(work_dir.join("installed"))
         .arg(&tarball)
-        .env("ANSIBLE_COLLECTIONS_PATH", place.join("installed"))
+        .env("ANSIBLE_COLLECTIONS_PATH", work_dir.join("installed"))
         .run()?;
-    execution_environment(project, &place, &tarball)?;
-    let installed = place.join("installed/ansible_collections/sddc/pve/plugins/modules");
-    let library = place.join("library");
+    execution_environment(project, &work_dir, &tarball)?;
+    let installed = work_dir.join("installed/ansible_collections/sddc/pve/plugins/modules");
+    let library = work_dir.join("library");
     fs::create_dir_all(&library)?;
     let modules = modules(project)?;
     for module in &modules {
@@ -150,44 +153,45 @@ pub fn galaxy(project: &Project) -> Result<()> {
         let link = installed.join(name);
         ensure!(
             link.is_symlink(),
-            "{} is not a link: the tarball carries the binary more than once",
+            "{} is not a link, so the tarball contains the binary more than once",
             link.display()
         );
-        let alone = library.join(name);
-        // As `cp -L` does: follows the link, keeps the mode.
-        fs::copy(&link, &alone).with_context(|| format!("{} leads nowhere", link.display()))?;
-        let spec = Cmd::new(&alone).arg("--argspec").read()?;
-        serde_json::from_str::<Value>(&spec).with_context(|| format!("{name} --argspec"))?;
-        fs::remove_file(&alone)?;
+        let copy = library.join(name);
+        // Like `cp -L`, this follows the link and preserves the mode.
+        fs::copy(&link, &copy).with_context(|| format!("{} is a broken link", link.display()))?;
+        let spec = Cmd::new(&copy).arg("--argspec").read()?;
+        serde_json::from_str::<Value>(&spec).with_context(|| format!("{name} --argspec did not print valid JSON"))?;
+        fs::remove_file(&copy)?;
     }
     println!("{} modules, tarball of {size} bytes", modules.len());
     Ok(())
 }
 
-/// Galaxy's own importer, whose log must be clean. Its run of ansible-lint is switched off, because it times out
-/// after three minutes on a busy machine. The layer `lint` runs the same version with more rules.
-fn import(project: &Project, place: &Path, tarball: &Path) -> Result<()> {
+/// Runs Galaxy's importer and requires a clean log. The importer's ansible-lint run is disabled, because it times out
+/// after three minutes on a busy host. The `lint` layer runs the same version with more rules.
+fn import(project: &Project, work_dir: &Path, tarball: &Path) -> Result<()> {
     let output = venv::program(project, "python")
         .args(["-m", "galaxy_importer.main"])
         .arg(tarball)
         .env("GALAXY_IMPORTER_RUN_ANSIBLE_LINT", "false")
         .env("GALAXY_IMPORTER_REQUIRE_V1_OR_GREATER", "true")
         .env("GALAXY_IMPORTER_CHECK_REQUIRED_TAGS", "true")
-        .dir(place)
+        .dir(work_dir)
         .output()?;
     let log = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     println!("{log}");
     ensure!(
         output.status.success() && log.contains("completed successfully"),
-        "Galaxy's importer refuses it"
+        "the Galaxy importer rejected the tarball"
     );
-    ensure!(!log.contains("WARNING") && !log.contains("ERROR"), "Galaxy's importer warns");
+    ensure!(!log.contains("WARNING") && !log.contains("ERROR"), "the Galaxy importer logged warnings or errors");
     Ok(())
 }
 
-/// ansible-builder takes the tarball into an execution environment, with what the collection says that it needs.
-fn execution_environment(project: &Project, place: &Path, tarball: &Path) -> Result<()> {
-    let definition = place.join("execution-environment.yml");
+/// Checks that ansible-builder includes the tarball and the collection's declared dependencies in an execution
+/// environment.
+fn execution_environment(project: &Project, work_dir: &Path, tarball: &Path) -> Result<()> {
+    let definition = work_dir.join("execution-environment.yml");
     let document = serde_json::json!({
         "version": 3,
         "images": { "base_image": { "name": "docker.io/library/debian:trixie" } },
@@ -198,21 +202,21 @@ fn execution_environment(project: &Project, place: &Path, tarball: &Path) -> Res
         },
     });
     fs::write(&definition, document.to_string())?;
-    let context = place.join("context");
+    let context = work_dir.join("context");
     program(project, "ansible-builder")
         .args(["create", "--verbosity", "2", "--file"])
         .arg(&definition)
         .arg("--context")
         .arg(&context)
         .run()?;
-    let recipe = fs::read_to_string(context.join("Containerfile"))
+    let container_file = fs::read_to_string(context.join("Containerfile"))
         .or_else(|_| fs::read_to_string(context.join("Dockerfile")))
-        .context("ansible-builder made no recipe")?;
-    ensure!(recipe.contains("ansible-galaxy collection install"), "the recipe installs no collection");
-    let needs = program(project, "ansible-builder").arg("introspect").arg(place.join("installed")).read()?;
+        .context("ansible-builder did not generate a Containerfile or Dockerfile")?;
+    ensure!(container_file.contains("ansible-galaxy collection install"), "the generated container file does not install any collection");
+    let dependencies = program(project, "ansible-builder").arg("introspect").arg(work_dir.join("installed")).read()?;
     ensure!(
-        needs.contains("openssh-client"),
-        "ansible-builder does not see what the collection needs: {needs}"
+        dependencies.contains("openssh-client"),
+        "ansible-builder did not detect the collection's dependencies: {dependencies}"
     );
     Ok(())
 }
@@ -222,22 +226,23 @@ pub(super) fn prepare(project: &Project) -> Result<()> {
     stage::for_tests(project)
 }
 
-/// A program of the environment that finds the staged collection and nothing of the user's.
+/// Returns a command for a program in the virtual environment that sees the staged collection but none of the user's
+/// collections.
 pub(super) fn program(project: &Project, name: &str) -> Cmd {
     venv::program(project, name).env("ANSIBLE_COLLECTIONS_PATH", project.collections()).env("NO_COLOR", "1")
 }
 
-/// The modules of the staged collection, with their full names.
+/// Returns the fully qualified names of the modules in the staged collection.
 fn modules(project: &Project) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for path in list(&project.staged().join("plugins/modules"))? {
-        // A former name has no page.
+        // Former module names have no documentation file.
         if path.is_symlink() && path.with_extension("py").exists() {
             names.push(format!("{NAME}.{}", path.file_name().unwrap_or_default().to_string_lossy()));
         }
     }
     if names.is_empty() {
-        bail!("the staged collection has no module");
+        bail!("the staged collection contains no modules");
     }
     Ok(names)
 }
@@ -249,5 +254,5 @@ fn yaml(project: &Project, path: &Path) -> Result<Value> {
 
 fn json(cmd: Cmd) -> Result<Value> {
     let shown = cmd.to_string();
-    serde_json::from_str(&cmd.read()?).with_context(|| format!("{shown}: not JSON"))
+    serde_json::from_str(&cmd.read()?).with_context(|| format!("{shown}: the output is not valid JSON"))
 }

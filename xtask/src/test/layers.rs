@@ -1,12 +1,11 @@
-//! The layers of `cargo xtask test`. Each can be run alone: what it needs
-//! and does not find, it makes.
+//! The layers of `cargo xtask test`. Each layer can run on its own, because it builds any missing prerequisites.
 
 use std::path::PathBuf;
 use std::{env, fs};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
-use xtask::unable::Unable;
+use xtask::cannot_run::CannotRun;
 
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
@@ -16,9 +15,9 @@ use crate::{build, lab_number, proof, reference, report, stage, tidy, tool, venv
 /// A queue of tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// Tests that compile. They run one at a time, since cargo locks its directory.
+    /// Tests that compile code. They run one at a time, because cargo locks its target directory.
     Cargo,
-    /// Tests that use Python's and Ansible's tools. They run one at a time, beside the compiler.
+    /// Tests that use Python and Ansible tools. They run one at a time, in parallel with the compiler.
     Tools,
     /// Tests on nodes. They run after all others, on two labs.
     Lab,
@@ -26,66 +25,67 @@ pub enum Lane {
 
 /// A test that is defined here, as opposed to a scenario of `proof`.
 pub struct Layer {
-    /// Its name on the command line.
+    /// The name of the layer on the command line.
     pub name: &'static str,
-    /// What it proves, in a few words.
-    pub what: &'static str,
+    /// A short description of what the layer verifies.
+    pub description: &'static str,
     /// The layers that must pass first.
     pub needs: &'static [&'static str],
-    /// Whether `cargo xtask test` runs it without arguments. Each other layer is named in `.ci/run` or is a long test.
+    /// Whether `cargo xtask test` runs the layer when given no arguments. Every other layer is listed in `.ci/run` or
+    /// is a long test.
     pub is_default: bool,
-    /// The queue that it waits in.
+    /// The queue that the layer runs in.
     pub lane: Lane,
-    /// The test itself.
+    /// The function that runs the test.
     pub run: Body,
 }
 
 type Body = fn(&Project) -> Result<()>;
 
-/// What a test on nodes needs.
+/// The layers that a test on nodes requires.
 pub const ON_NODES: &[&str] = &["build", "venv", "image"];
 
 impl Layer {
-    /// The layer of this name.
+    /// Looks up a layer by name.
     pub fn named(name: &str) -> Option<&'static Layer> {
         LAYERS.iter().find(|layer| layer.name == name)
     }
 
-    /// Makes it part of the README's test command.
+    /// Includes the layer in the test command that the README gives.
     const fn by_default(self) -> Layer {
         Layer { is_default: true, ..self }
     }
 }
 
-/// A layer that compiles.
-const fn cargo(name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { name, what, needs: &[], is_default: false, lane: Lane::Cargo, run }
+/// Defines a layer that compiles code.
+const fn cargo(name: &'static str, description: &'static str, run: Body) -> Layer {
+    Layer { name, description, needs: &[], is_default: false, lane: Lane::Cargo, run }
 }
 
-/// A layer that runs other tools and needs no other layer.
-const fn tool(name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { lane: Lane::Tools, ..cargo(name, what, run) }
+/// Defines a layer that runs other tools and requires no other layer.
+const fn tool(name: &'static str, description: &'static str, run: Body) -> Layer {
+    Layer { lane: Lane::Tools, ..cargo(name, description, run) }
 }
 
-/// A layer that checks the staged collection.
-const fn staged(name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { needs: &["build", "venv"], ..tool(name, what, run) }
+/// Defines a layer that checks the staged collection.
+const fn staged(name: &'static str, description: &'static str, run: Body) -> Layer {
+    Layer { needs: &["build", "venv"], ..tool(name, description, run) }
 }
 
-/// A layer that runs on lab nodes.
-const fn on_nodes(name: &'static str, what: &'static str, run: Body) -> Layer {
-    Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(name, what, run) }
+/// Defines a layer that runs on lab nodes.
+const fn on_nodes(name: &'static str, description: &'static str, run: Body) -> Layer {
+    Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(name, description, run) }
 }
 
-/// Every layer, in the order of running within its lane.
+/// All layers, in the order in which they run within their lane.
 pub const LAYERS: &[Layer] = &[
-    cargo("build", "the collection, with its programs", stage::for_tests).by_default(),
+    cargo("build", "the collection and its binaries", stage::for_tests).by_default(),
     tool("venv", "ansible-core and tools at their pinned versions", venv::ensure).by_default(),
-    staged("image", "Debian for the lab's nodes", |project| proof::become_it(project, &["lab", "base"]))
+    staged("image", "the Debian base image for the lab nodes", |project| proof::exec(project, &["lab", "base"]))
         .by_default(),
-    cargo("unit", "plans, parsers, modules over a fake root", unit).by_default(),
+    cargo("unit", "plans, parsers and modules, run against a fake root", unit).by_default(),
     staged("action", "the plugins", collection::action).by_default(),
-    staged("reference", "the pages of modules, variables and checks are current", reference::is_fresh)
+    staged("reference", "the module, variable and check references are up to date", reference::check_up_to_date)
         .by_default(),
     on_nodes("playbooks", "site.yml and check.yml on three nodes", |project| scenario(project, "playbooks"))
         .by_default(),
@@ -95,35 +95,35 @@ pub const LAYERS: &[Layer] = &[
     on_nodes("playbooks-pair", "the other playbooks, on two nodes", |project| {
         scenario(project, "playbooks-pair")
     }),
-    staged("alerts", "alert rules and routes under Debian's promtool and Alertmanager", collection::alerts),
-    tool("fmt", "Rust is formatted", fmt),
+    staged("alerts", "alert rules and routing, with Debian's promtool and Alertmanager", collection::alerts),
+    tool("fmt", "the Rust code is formatted", fmt),
     tool("tidy", "invariants of ARCHITECTURE.md", |project| tidy::run(project, &[])),
-    cargo("clippy", "no warning in any target", clippy),
+    cargo("clippy", "no warnings in any target", clippy),
     staged("roles", "role variables, defaults and their declarations", collection::roles),
     staged("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint),
     staged(
         "shipped",
-        "the optimised programs are static and within their size limit; later tests use them",
+        "the optimised binaries are static and within their size limit; later tests use them",
         shipped,
     ),
-    cargo("contract", "the emulator answers as genuine nodes did", |project| contract(project)?.run()),
-    cargo("parsers", "parsers with many more cases, and much more text", parsers),
+    cargo("contract", "the emulator matches recordings of real nodes", |project| contract(project)?.run()),
+    cargo("parsers", "parsers with many more cases and much larger input", parsers),
     Layer {
         needs: &["venv"],
-        ..cargo("differential", "arguments as ansible-core itself takes them", differential)
+        ..cargo("differential", "argument validation matches ansible-core", differential)
     },
-    tool("workflow", "actionlint accepts the workflow for GitHub", workflow),
+    tool("workflow", "actionlint accepts the GitHub workflow", workflow),
     staged("manual", "ansible-doc shows every module and role", collection::manual),
-    staged("sanity", "ansible-test's own tests of a collection", sanity::sanity),
-    staged("galaxy", "Galaxy's importer, installation from the tarball", collection::galaxy),
+    staged("sanity", "ansible-test's sanity tests for collections", sanity::sanity),
+    staged("galaxy", "the Galaxy importer and installation from the tarball", collection::galaxy),
     staged("wheel", "wheel and tarball, installed and used without Rust", packages::packages),
-    staged("browser", "the report in Chromium: escaped, legible, nothing from elsewhere", report::report),
+    staged("browser", "the report in Chromium: escaped, legible and self-contained", report::report),
     on_nodes("lab", "nodes, networks and faults of the lab itself", |project| {
-        proof::become_it(project, &["lab", "selftest"])
+        proof::exec(project, &["lab", "selftest"])
     }),
     on_nodes(
         "contract-lab",
-        "the emulator answers as genuine nodes did, over real systemd and corosync",
+        "the emulator matches recordings of real nodes, with real systemd and corosync",
         |project| {
             proof::program(project)?.args(["lab", "up"]).run()?;
             contract(project)?.env("PVE_LAB", "1").run()
@@ -138,39 +138,39 @@ pub const LAYERS: &[Layer] = &[
     on_nodes("molecule-api", "site.yml under Molecule, joining over the API", |project| {
         molecule(project, "methods")?.env("PVE_JOIN_METHOD", "api").run()
     }),
-    on_nodes("soak", "form, add, rejoin, remove, reset: nothing piles up", |project| {
-        proof::become_it(project, &["layer", "soak"])
+    on_nodes("soak", "form, add, rejoin, remove and reset without accumulating leftovers", |project| {
+        proof::exec(project, &["layer", "soak"])
     }),
 ];
 
 fn scenario(project: &Project, name: &str) -> Result<()> {
-    proof::become_it(project, &["acceptance", name])
+    proof::exec(project, &["acceptance", name])
 }
 
 fn fmt(project: &Project) -> Result<()> {
-    component("rustfmt", "fmt")?;
+    require_component("rustfmt", "fmt")?;
     Cmd::cargo().args(["fmt", "--all", "--check"]).dir(project.root()).run()
 }
 
-/// Debian has no actionlint.
+/// Runs actionlint. Debian does not package it, so it is installed from conda-forge if it is missing.
 fn workflow(project: &Project) -> Result<()> {
-    let place = project.target().join("actionlint");
-    let program = tool::find("actionlint").unwrap_or(place.join("bin/actionlint"));
+    let prefix = project.target().join("actionlint");
+    let program = tool::find("actionlint").unwrap_or(prefix.join("bin/actionlint"));
     if !program.exists() {
         let remedy =
-            || Unable("actionlint is missing: install it, or micromamba, which brings it".to_owned());
+            || CannotRun("actionlint is missing: install it, or install micromamba so that it can be downloaded".to_owned());
         Cmd::new(tool::find("micromamba").ok_or_else(remedy)?)
             .args(["create", "--yes", "--quiet", "--channel", "conda-forge", "actionlint", "--prefix"])
-            .arg(&place)
+            .arg(&prefix)
             .run()?;
     }
-    let path = format!("{}:{}", place.join("bin").display(), env::var("PATH").unwrap_or_default());
+    let path = format!("{}:{}", prefix.join("bin").display(), env::var("PATH").unwrap_or_default());
     Cmd::new(program).env("PATH", path).dir(project.root()).run()
 }
 
 fn clippy(project: &Project) -> Result<()> {
-    component("clippy", "clippy")?;
-    tool::linker()?;
+    require_component("clippy", "clippy")?;
+    tool::require_linker()?;
     Cmd::cargo()
         .args([
             "clippy",
@@ -189,20 +189,20 @@ fn clippy(project: &Project) -> Result<()> {
 
 fn unit(project: &Project) -> Result<()> {
     let tests = integration_tests(project)?;
-    build::development(project, "test")?
+    build::dev_cargo(project, "test")?
         .args(["--no-fail-fast", "--lib", "--bins"])
         .args(tests.iter().flat_map(|name| ["--test", name.as_str()]))
         .args(["--", "--quiet"])
         .args(tool::is_root().then_some("--include-ignored"))
-        // The tests look at the names and addresses of the first lab.
+        // The tests expect the names and addresses of lab 0.
         .env_remove("SDDC_PVE_LAB")
-        .env("TMPDIR", memory_or_disk())
+        .env("TMPDIR", fast_temp_dir())
         .run()
 }
 
-/// With as much text as the host seam lets through.
+/// Runs the parser tests with the largest input that the `host` crate accepts.
 fn parsers(project: &Project) -> Result<()> {
-    tool::linker()?;
+    tool::require_linker()?;
     Cmd::cargo()
         .args(["test", "--locked", "--profile", "quick", "--package", "programs", "--test", "parsers"])
         .env("PROPTEST_CASES", "20000")
@@ -211,11 +211,12 @@ fn parsers(project: &Project) -> Result<()> {
         .run()
 }
 
-/// Where fake nodes have their files. Each file is synced, which on a disk that labs use too is most of the tests' time.
-pub fn memory_or_disk() -> PathBuf {
+/// Returns the directory for the files of fake nodes, in memory if possible. Every file is synced, which would dominate
+/// the test time on a disk that is shared with labs.
+pub fn fast_temp_dir() -> PathBuf {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let memory = mounts.lines().rfind(|line| line.contains(" /dev/shm tmpfs "));
-    // Some tests run programs from there.
+    // Some tests execute programs from this directory.
     if memory.is_some_and(|line| !line.contains("noexec")) { "/dev/shm".into() } else { env::temp_dir() }
 }
 
@@ -236,32 +237,33 @@ fn differential(project: &Project) -> Result<()> {
         .run()
 }
 
-/// On nodes that fake systemd and corosync, unless the environment names the lab.
+/// Returns the command for the contract tests. They use nodes with a fake systemd and corosync, unless the environment
+/// selects the lab.
 fn contract(project: &Project) -> Result<Cmd> {
-    Ok(build::development(project, "test")?.args(["--quiet", "--test", "contract"]))
+    Ok(build::dev_cargo(project, "test")?.args(["--quiet", "--test", "contract"]))
 }
 
 fn molecule(project: &Project, scenario: &str) -> Result<Cmd> {
     collection::prepare(project)?;
-    // The scenarios find the inventory by the number, and two labs may play the same one.
-    let cmd = venv::program(project, "molecule").env(lab_number::VARIABLE, lab_number::word());
-    let state = project.target().join(format!("molecule{}/{scenario}", lab_number::word()));
+    // The scenarios locate the inventory by lab number, and two labs may run the same scenario.
+    let cmd = venv::program(project, "molecule").env(lab_number::VARIABLE, lab_number::suffix());
+    let state = project.target().join(format!("molecule{}/{scenario}", lab_number::suffix()));
     Ok(cmd.env("MOLECULE_EPHEMERAL_DIRECTORY", state).args(["test", "--scenario-name", scenario]))
 }
 
-fn component(name: &str, subcommand: &str) -> Result<()> {
-    let is_there = Cmd::cargo().args([subcommand, "--version"]).succeeds();
-    anyhow::ensure!(is_there, "cargo {subcommand} is missing: run `rustup component add {name}`");
+fn require_component(name: &str, subcommand: &str) -> Result<()> {
+    let is_installed = Cmd::cargo().args([subcommand, "--version"]).succeeds();
+    anyhow::ensure!(is_installed, "cargo {subcommand} is missing: run `rustup component add {name}`");
     Ok(())
 }
 
-/// The names of the integration tests that a plain `cargo test` runs.
+/// Returns the names of the integration tests that a plain `cargo test` runs.
 fn integration_tests(project: &Project) -> Result<Vec<String>> {
     let metadata = Cmd::cargo()
         .args(["metadata", "--locked", "--no-deps", "--format-version", "1"])
         .dir(project.root())
         .read()?;
-    let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata")?;
+    let metadata: Value = serde_json::from_str(&metadata).context("can't parse the output of cargo metadata")?;
     let targets = metadata["packages"].as_array().into_iter().flatten();
     let targets = targets.flat_map(|package| package["targets"].as_array().into_iter().flatten());
     let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == true);

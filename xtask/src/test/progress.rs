@@ -1,4 +1,4 @@
-//! Says now and then which tests are running, and what each has printed last.
+//! Periodically prints which tests are running, with the last line of each test's log.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,27 +9,27 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::tally;
-use crate::duration::clock;
+use crate::duration::format_duration;
 
-const EVERY: Duration = Duration::from_secs(30);
-/// Characters of a log's line that are shown.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of characters that are shown of a log line.
 const WIDTH: usize = 40;
 
-/// The logs of the tests that are running.
+/// The running tests and their log files.
 #[derive(Default)]
 pub struct Progress(Mutex<BTreeMap<String, PathBuf>>);
 
-/// A test is shown until this is dropped.
-pub struct Shown<'a>(&'a Progress, &'a str);
+/// A guard that keeps a test in the progress output until it is dropped.
+pub struct ProgressGuard<'a>(&'a Progress, &'a str);
 
 impl Progress {
-    /// Shows the tests while this work lasts.
+    /// Prints the progress periodically while `work` runs.
     pub fn show_during<T>(&self, start: Instant, work: impl FnOnce() -> T) -> T {
         let (working, done) = mpsc::channel::<()>();
         thread::scope(|threads| {
             threads.spawn(move || {
-                while done.recv_timeout(EVERY) == Err(RecvTimeoutError::Timeout) {
-                    eprintln!("  after {}: {}", clock(start.elapsed()), self.line());
+                while done.recv_timeout(REPORT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    eprintln!("  after {}: {}", format_duration(start.elapsed()), self.line());
                 }
             });
             let _working = working;
@@ -37,10 +37,10 @@ impl Progress {
         })
     }
 
-    /// A test has begun.
-    pub fn begin<'a>(&'a self, name: &'a str, log: &Path) -> Shown<'a> {
+    /// Adds a test to the progress output.
+    pub fn begin<'a>(&'a self, name: &'a str, log: &Path) -> ProgressGuard<'a> {
         self.running().insert(name.to_owned(), log.to_owned());
-        Shown(self, name)
+        ProgressGuard(self, name)
     }
 
     fn running(&self) -> MutexGuard<'_, BTreeMap<String, PathBuf>> {
@@ -48,18 +48,18 @@ impl Progress {
     }
 
     fn line(&self) -> String {
-        let one = |(name, log): (&String, &PathBuf)| {
+        let describe = |(name, log): (&String, &PathBuf)| {
             let printed = String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned();
             match tally::last_line(&printed).chars().take(WIDTH).collect::<String>() {
                 last if last.is_empty() => name.clone(),
                 last => format!("{name} ({last})"),
             }
         };
-        Vec::from_iter(self.running().iter().map(one)).join(", ")
+        Vec::from_iter(self.running().iter().map(describe)).join(", ")
     }
 }
 
-impl Drop for Shown<'_> {
+impl Drop for ProgressGuard<'_> {
     fn drop(&mut self) {
         self.0.running().remove(self.1);
     }

@@ -1,8 +1,9 @@
-//! What a role's `defaults` and `argument_specs` owe each other. Pure: documents in, findings out.
+//! Checks that a role's `defaults` and `argument_specs` are consistent. It only compares the parsed documents and has
+//! no side effects.
 
 use serde_json::Value;
 
-/// The two documents of a role.
+/// The two documents that define a role's variables.
 pub struct Role {
     /// `meta/argument_specs.yml`.
     pub specs: Value,
@@ -10,27 +11,27 @@ pub struct Role {
     pub defaults: Value,
 }
 
-/// Names from the user's documents that stay as they are.
-const USERS_NAMES: [&str; 1] = ["cluster_name"];
+/// Variable names from users' existing files, which are exempt from the prefix.
+const UNPREFIXED_NAMES: [&str; 1] = ["cluster_name"];
 
-/// What is wrong with a role's variables.
+/// Returns the problems with a role's variables.
 pub fn check(role: &Role) -> Vec<String> {
     let mut findings = Vec::new();
     let options = &role.specs["argument_specs"]["main"]["options"];
     for (name, value) in role.defaults.as_object().into_iter().flatten() {
-        if !name.starts_with("pve_") && !name.starts_with("__pve_") && !USERS_NAMES.contains(&name.as_str()) {
-            findings.push(format!("{name} does not carry the prefix pve_"));
+        if !name.starts_with("pve_") && !name.starts_with("__pve_") && !UNPREFIXED_NAMES.contains(&name.as_str()) {
+            findings.push(format!("{name} does not have the prefix pve_"));
         }
         match &options[name] {
             Value::Null if name.starts_with("__pve_") => {}
             Value::Null => findings.push(format!("{name} has a default but is not in argument_specs.yml")),
             option => {
                 let declared = &option["default"];
-                // A default that is computed can't be declared as a value.
+                // A computed default cannot be declared as a fixed value.
                 let is_computed = value.as_str().is_some_and(|text| text.contains("{{"));
                 if declared != value && !is_computed {
                     findings
-                        .push(format!("{name} is {value} in defaults and {declared} in argument_specs.yml"));
+                        .push(format!("{name} is {value} in defaults but {declared} in argument_specs.yml"));
                 }
             }
         }
@@ -45,14 +46,14 @@ pub fn check(role: &Role) -> Vec<String> {
     }
     findings.extend(templates(&role.specs).map(|text| {
         format!(
-            "{text:?} is a template in argument_specs.yml: Ansible evaluates it before it checks any argument"
+            "{text:?} in argument_specs.yml is a template, which Ansible evaluates before it validates any argument"
         )
     }));
     findings
 }
 
-/// Texts of a document that Ansible would evaluate (`ansible.builtin.validate_argument_spec` gets the specification as an
-/// argument, which is templated like any other).
+/// Returns the strings in a document that Ansible would evaluate as templates. `ansible.builtin.validate_argument_spec`
+/// receives the specification as an argument, which is templated like any other.
 fn templates(document: &Value) -> Box<dyn Iterator<Item = &str> + '_> {
     match document {
         Value::String(text) if text.contains("{{") || text.contains("{%") || text.contains("{#") => {
@@ -74,13 +75,13 @@ mod tests {
     }
 
     #[test]
-    fn agreeing_documents_have_no_finding() {
+    fn consistent_documents_have_no_findings() {
         let options = json!({"pve_a": {"description": "A.", "default": [1]}, "pve_b": {"description": "B."}});
         assert!(role(options, json!({"pve_a": [1], "__pve_c": 1})).is_empty());
     }
 
     #[test]
-    fn each_disagreement_is_found() {
+    fn each_inconsistency_is_reported() {
         let described = |default: Value| json!({"description": "A.", "default": default});
         assert_eq!(
             role(json!({}), json!({"pve_a": 1})),
@@ -88,7 +89,7 @@ mod tests {
         );
         assert_eq!(
             role(json!({"pve_a": described(json!(2))}), json!({"pve_a": 1})),
-            ["pve_a is 1 in defaults and 2 in argument_specs.yml"]
+            ["pve_a is 1 in defaults but 2 in argument_specs.yml"]
         );
         assert_eq!(
             role(json!({"pve_a": described(json!(2))}), json!({})),
@@ -96,7 +97,7 @@ mod tests {
         );
         assert_eq!(
             role(json!({"links": described(json!(2))}), json!({"links": 2})),
-            ["links does not carry the prefix pve_"]
+            ["links does not have the prefix pve_"]
         );
         assert_eq!(role(json!({"pve_a": {}}), json!({})), ["pve_a is declared without a description"]);
         let evaluated = json!({"pve_a": {"description": ["As in V({{ pve_b }}/24)."]}});

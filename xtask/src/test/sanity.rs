@@ -1,5 +1,5 @@
-//! The tests that Ansible's own collections must pass: ansible-test sanity. It looks at a copy of the staged collection that is a
-//! git repository of its own, since it asks git which files there are.
+//! Runs `ansible-test sanity`, which Ansible's own collections must pass. It asks git for the list of files, so it runs
+//! on a copy of the staged collection that is a separate git repository.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,24 +11,24 @@ use crate::command::Cmd;
 use crate::project::Project;
 use crate::tree::Tree;
 
-/// ansible-test fetches a program that installs pip; this one takes the pip that Python itself carries, and is found
-/// in the place of the fetched one. A file for each version that a supported ansible-core asks for.
+/// A replacement for the pip installer that ansible-test would download. It installs the pip that is bundled with
+/// Python, and is stored in ansible-test's cache once for each version that a supported ansible-core requests.
 const PIP: &str = "import ensurepip\n\nensurepip.bootstrap(upgrade=True)\n";
 const PIP_FILES: [&str; 2] = ["get_pip_24_2.py", "get_pip_25_2.py"];
 
-/// What ansible-test lists and may leave out here, with the reason.
-const LEFT_OUT: [(&str, &str); 2] = [
-    ("pslint", "needs PowerShell, and there is no PowerShell in the collection"),
-    ("shellcheck", "needs ShellCheck, and there is no shell script in the collection"),
+/// The sanity tests that ansible-test lists but may skip here, with the reason.
+const SKIPPABLE: [(&str, &str); 2] = [
+    ("pslint", "requires PowerShell, and the collection contains no PowerShell code"),
+    ("shellcheck", "requires ShellCheck, and the collection contains no shell scripts"),
 ];
 
-/// Every sanity test that the installed ansible-core has.
+/// Runs every sanity test of the installed ansible-core.
 pub fn sanity(project: &Project) -> Result<()> {
     prepare(project)?;
     let copy = copy(project)?;
     let home = project.target().join("sanity/home");
     let cache = home.join(".ansible/test/cache");
-    fs::create_dir_all(&cache).with_context(|| format!("can't make {}", cache.display()))?;
+    fs::create_dir_all(&cache).with_context(|| format!("can't create {}", cache.display()))?;
     for file in PIP_FILES {
         fs::write(cache.join(file), PIP)?;
     }
@@ -49,26 +49,26 @@ pub fn sanity(project: &Project) -> Result<()> {
     ensure!(output.status.success(), "ansible-test sanity: {}", output.status);
     let mut run = 0;
     for test in listed.lines().map(str::trim).filter(|line| !line.is_empty()) {
-        let reason = LEFT_OUT.iter().find(|(name, _)| *name == test).map(|(_, reason)| *reason);
+        let reason = SKIPPABLE.iter().find(|(name, _)| *name == test).map(|(_, reason)| *reason);
         let is_run = printed.contains(&format!("Running sanity test \"{test}\""))
             && !printed.contains(&format!("Skipping sanity test \"{test}\""));
         match (is_run, reason) {
             (true, _) => run += 1,
-            (false, Some(reason)) => println!("left out: {test}: {reason}"),
-            (false, None) => anyhow::bail!("ansible-test did not run {test}, and no reason is known"),
+            (false, Some(reason)) => println!("skipped {test}: {reason}"),
+            (false, None) => anyhow::bail!("ansible-test unexpectedly skipped {test}"),
         }
     }
     println!("{run} sanity tests on Python {}", python.trim());
     Ok(())
 }
 
-/// A copy of the staged collection, known to a git of its own.
+/// Copies the staged collection into a separate git repository.
 fn copy(project: &Project) -> Result<PathBuf> {
     let copy = project.target().join("sanity/ansible_collections/sddc/pve");
     let mut tree = Tree::default();
     tree.put_directory(std::path::Path::new(""), &project.staged())?;
-    tree.place(&copy)?;
-    // What ansible-test itself puts below the collection is nothing to look at.
+    tree.install(&copy)?;
+    // The output that ansible-test writes inside the collection must not be checked.
     fs::write(copy.join(".gitignore"), "/tests/output/\n")?;
     let git = |args: &[&str]| Cmd::new("git").args(args).dir(&copy).read();
     git(&["init", "--quiet", "."])?;

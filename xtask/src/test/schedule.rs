@@ -1,5 +1,5 @@
-//! The order in which tests run. Compilers and other tools come first, in two lanes side by side. The tests on nodes start only
-//! afterwards, on two labs: beside a compiler, nodes get so little processor time that corosync loses its members.
+//! Schedules the tests. Compilation and other tools run first, in two parallel lanes. The tests on nodes start only
+//! afterwards, on two labs, because a running compiler leaves the nodes so little CPU time that corosync loses members.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -28,21 +28,21 @@ pub enum Place {
     Local,
     /// In a lab whose nodes are removed first.
     NewNodes(Lab),
-    /// In a lab, on the nodes that the previous test has left.
+    /// In a lab, on the nodes left by the previous test.
     SameNodes(Lab),
     /// On new nodes, after a first attempt has failed.
     Retry(Lab),
 }
 
-/// Runs single tests for the schedule.
+/// Runs individual tests on behalf of the scheduler.
 pub trait Runner: Sync {
     /// Runs a test once.
     fn run(&self, job: &Job, place: Place) -> Verdict;
-    /// Receives the final verdict of a test. `missing` is the test that it needed and that has not passed.
+    /// Receives the final verdict of a test. `missing` is the prerequisite that did not pass, if any.
     fn finish(&self, job: &Job, verdict: Verdict, missing: Option<&str>);
 }
 
-/// Runs all jobs, and returns their verdicts in the order in which they ended.
+/// Runs all jobs, and returns their verdicts in order of completion.
 pub fn run(jobs: &[Job], runner: &impl Runner) -> Verdicts {
     let board = &Board::default();
     let in_lane = |lane| jobs.iter().filter(move |job| job.lane == lane);
@@ -81,7 +81,7 @@ fn chains<'a>(jobs: impl Iterator<Item = &'a Job>) -> VecDeque<Vec<&'a Job>> {
     chains
 }
 
-/// Runs jobs one after the other in one lab. A job that fails is repeated once on new nodes.
+/// Runs jobs sequentially in one lab. A job that fails is retried once on new nodes.
 fn run_chain(chain: &[&Job], lab: Lab, board: &Board, runner: &impl Runner) {
     let mut place = Place::NewNodes(lab);
     for job in chain {
@@ -104,7 +104,7 @@ struct Board {
 }
 
 impl Board {
-    /// Waits for what the job needs, runs it if that has passed, and publishes the verdict.
+    /// Waits for the job's prerequisites, runs the job if they passed, and publishes the verdict.
     fn decide(&self, job: &Job, runner: &impl Runner, run: impl FnOnce() -> Verdict) -> Verdict {
         let missing = job.needs.iter().copied().find(|need| !self.wait_for(need).is_pass());
         let verdict = if missing.is_some() { Verdict::NotRun } else { run() };
@@ -114,7 +114,7 @@ impl Board {
         verdict
     }
 
-    /// Needs no deadline of its own, because each test has a timeout.
+    /// Waits for the verdict of a test. No deadline is needed, because every test has a timeout.
     fn wait_for(&self, name: &str) -> Verdict {
         let mut verdicts = self.verdicts();
         loop {
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn two_labs_run_side_by_side() {
+    fn two_labs_run_concurrently() {
         let (started, has_started) = mpsc::channel();
         let has_started = Mutex::new(has_started);
         let verdicts = run(&[job("a", Lane::Lab), job("b", Lane::Lab)], &|name: &str, place| {
@@ -182,9 +182,9 @@ mod tests {
     }
 
     #[test]
-    fn a_test_is_not_run_when_what_it_needs_has_failed() {
-        let needy = |name, lane| Job { needs: &["build"], ..job(name, lane) };
-        let jobs = [job("build", Lane::Cargo), needy("lint", Lane::Tools), needy("scenario", Lane::Lab)];
+    fn a_test_is_not_run_when_a_prerequisite_has_failed() {
+        let dependent = |name, lane| Job { needs: &["build"], ..job(name, lane) };
+        let jobs = [job("build", Lane::Cargo), dependent("lint", Lane::Tools), dependent("scenario", Lane::Lab)];
         let verdicts = run(&jobs, &|name: &str, place| {
             assert_eq!((name, place), ("build", Place::Local));
             Verdict::Failed
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_that_fails_is_repeated_once_and_only_a_pass_hands_its_nodes_on() {
+    fn a_failed_scenario_is_retried_once_and_nodes_are_reused_only_after_a_pass() {
         let names = ["good", "flaky", "broken", "last"];
         let mut jobs = names.map(|name| job(name, Lane::Lab));
         for index in 1..jobs.len() {

@@ -1,5 +1,5 @@
-//! Selects the tests of a run from the command line and the list of long tests. Runs nothing, and looks at neither the git
-//! history nor the date.
+//! Selects the tests of a run from the command line and the list of long tests. It runs nothing, and depends on neither
+//! the git history nor the date.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use xtask::long_tests::{self, LongTest};
 use super::layers::{LAYERS, Lane, Layer, ON_NODES};
 
 const USAGE: &str = "usage: cargo xtask test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]";
-/// The shortest timeout of a test. It only ends a hang: no test fails for being slow.
+/// The minimum timeout of a test. It exists only to end a hang, so that no test fails for being slow.
 const MINIMUM_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 /// The timeout of a long test, as a multiple of its recorded duration.
 const TIMEOUT_FACTOR: u64 = 6;
@@ -19,71 +19,72 @@ const TIMEOUT_FACTOR: u64 = 6;
 pub struct Job {
     /// A layer, a scenario, or a row of the fault matrix.
     pub name: String,
-    /// What a layer proves. Empty for the others, which print their own description.
-    pub what: &'static str,
+    /// What a layer verifies. Empty for other tests, which print their own description.
+    pub description: &'static str,
     /// The layers that must pass first.
     pub needs: &'static [&'static str],
-    /// The queue that it waits in.
+    /// The queue that the test runs in.
     pub lane: Lane,
-    /// When it is stopped.
+    /// The time after which the test is terminated.
     pub timeout: Duration,
-    /// The test whose nodes it may reuse.
+    /// The test whose nodes this test may reuse.
     pub follows: Option<String>,
-    /// Whether its result is recorded in the list of long tests.
+    /// Whether the result is recorded in the list of long tests.
     pub is_long: bool,
 }
 
 /// The tests of a run.
 #[derive(Debug, Default)]
 pub struct Selection {
-    /// In the order in which each lane starts them.
+    /// The tests, in the order in which each lane starts them.
     pub jobs: Vec<Job>,
-    /// No long test is started once the long tests have run for this time.
+    /// No further long test is started once the long tests have run for this long.
     pub time_limit: Option<Duration>,
-    /// Remarks for the user about the selection.
+    /// Notes for the user about the selection.
     pub notes: Vec<String>,
 }
 
 impl Selection {
-    /// Reads the command line. `version` is the project's, and decides which passes are stale.
+    /// Parses the command line. `version` is the project version, which determines which passes are stale.
     pub fn from_args(args: &[String], long: &[LongTest], version: &str) -> Result<Selection> {
         let mut selection = Selection::default();
         match Vec::from_iter(args.iter().map(String::as_str))[..] {
-            [] => selection.jobs.extend(LAYERS.iter().filter(|layer| layer.is_default).map(Job::of_layer)),
+            [] => selection.jobs.extend(LAYERS.iter().filter(|layer| layer.is_default).map(Job::from_layer)),
             ["--full"] => {
                 let short = LAYERS.iter().filter(|layer| long.iter().all(|test| test.name != layer.name));
-                selection.jobs.extend(short.map(Job::of_layer));
-                selection.jobs.extend(long.iter().filter(|test| !test.is_current(version)).map(Job::of_long));
+                selection.jobs.extend(short.map(Job::from_layer));
+                selection.jobs.extend(long.iter().filter(|test| !test.is_current(version)).map(Job::from_long_test));
             }
             ["--stale", minutes] => {
                 let minutes = minutes.parse::<u32>().ok().filter(|minutes| *minutes > 0);
                 let minutes =
-                    minutes.with_context(|| format!("--stale takes a number of minutes\n{USAGE}"))?;
+                    minutes.with_context(|| format!("--stale requires a number of minutes\n{USAGE}"))?;
                 selection.add_stalest(long, version, u64::from(minutes) * 60)?;
             }
             ["--area", ref areas @ ..] => selection.add_areas(long, areas)?,
             ref names => selection.add_named(long, names)?,
         }
-        selection.add_needs();
+        selection.add_prerequisites();
         Ok(selection)
     }
 
-    /// Fills two labs for `limit` seconds. Tests without nodes run before the labs start, so their time counts for both.
+    /// Selects the stalest tests that fit on two labs within `limit` seconds. Tests without nodes run before the labs
+    /// start, so their time counts against both.
     fn add_stalest(&mut self, long: &[LongTest], version: &str, limit: u64) -> Result<()> {
         let mut stalest_first: Vec<&LongTest> = long.iter().collect();
         stalest_first.sort_by_key(|test| test.freshness(version));
         let mut loads = [0, 0];
         for test in stalest_first {
-            let job = Job::of_long(test);
+            let job = Job::from_long_test(test);
             loads.sort_unstable();
-            let with_it =
+            let new_loads =
                 [loads[0] + test.seconds, loads[1] + if job.lane == Lane::Lab { 0 } else { test.seconds }];
-            if with_it.iter().all(|load| *load <= limit) {
-                loads = with_it;
+            if new_loads.iter().all(|load| *load <= limit) {
+                loads = new_loads;
                 self.jobs.push(job);
             }
         }
-        ensure!(!self.jobs.is_empty(), "no long test fits into that time: give --stale more minutes");
+        ensure!(!self.jobs.is_empty(), "no long test fits into that time: increase the minutes for --stale");
         let too_long = long.iter().filter(|test| test.seconds > limit && !test.is_current(version));
         if let Some(longest) = too_long.clone().map(|test| test.seconds).max() {
             let (count, minutes) = (too_long.count(), longest.div_ceil(60));
@@ -96,19 +97,19 @@ impl Selection {
     fn add_areas(&mut self, long: &[LongTest], areas: &[&str]) -> Result<()> {
         let mut known: Vec<&str> = long.iter().map(|test| test.area.as_str()).collect();
         known.dedup();
-        ensure!(!areas.is_empty(), "name an area: {}", known.join(", "));
+        ensure!(!areas.is_empty(), "specify an area: {}", known.join(", "));
         if let Some(unknown) = areas.iter().find(|area| !known.contains(area)) {
             bail!("there is no area {unknown:?}; the areas are {}", known.join(", "));
         }
-        self.jobs.extend(long.iter().filter(|test| areas.contains(&test.area.as_str())).map(Job::of_long));
+        self.jobs.extend(long.iter().filter(|test| areas.contains(&test.area.as_str())).map(Job::from_long_test));
         Ok(())
     }
 
     fn add_named(&mut self, long: &[LongTest], names: &[&str]) -> Result<()> {
         for name in names {
             let job = match (long.iter().find(|test| test.name == *name), Layer::named(name)) {
-                (Some(test), _) => Job::of_long(test),
-                (None, Some(layer)) => Job::of_layer(layer),
+                (Some(test), _) => Job::from_long_test(test),
+                (None, Some(layer)) => Job::from_layer(layer),
                 (None, None) => {
                     let layers = Vec::from_iter(LAYERS.iter().map(|layer| layer.name)).join(", ");
                     bail!(
@@ -124,23 +125,23 @@ impl Selection {
         Ok(())
     }
 
-    /// Puts the layers that other tests need at the front.
-    fn add_needs(&mut self) {
+    /// Moves or adds the layers that other tests require to the front.
+    fn add_prerequisites(&mut self) {
         for layer in LAYERS.iter().rev() {
             if self.jobs.iter().any(|job| job.needs.contains(&layer.name)) {
                 self.jobs.retain(|job| job.name != layer.name);
-                self.jobs.insert(0, Job::of_layer(layer));
+                self.jobs.insert(0, Job::from_layer(layer));
             }
         }
     }
 }
 
 impl Job {
-    /// A scenario with the shortest timeout, which is not recorded.
+    /// Creates a job for a scenario, with the minimum timeout and without recording its result.
     pub fn on_nodes(name: &str) -> Job {
         Job {
             name: name.to_owned(),
-            what: "",
+            description: "",
             needs: ON_NODES,
             lane: Lane::Lab,
             timeout: MINIMUM_TIMEOUT,
@@ -149,17 +150,17 @@ impl Job {
         }
     }
 
-    fn of_layer(layer: &Layer) -> Job {
-        let &Layer { name, what, needs, lane, .. } = layer;
-        Job { what, needs, lane, ..Job::on_nodes(name) }
+    fn from_layer(layer: &Layer) -> Job {
+        let &Layer { name, description: what, needs, lane, .. } = layer;
+        Job { description: what, needs, lane, ..Job::on_nodes(name) }
     }
 
-    fn of_long(test: &LongTest) -> Job {
+    fn from_long_test(test: &LongTest) -> Job {
         Job {
             timeout: MINIMUM_TIMEOUT.max(Duration::from_secs(test.seconds.saturating_mul(TIMEOUT_FACTOR))),
             follows: test.follows.clone(),
             is_long: true,
-            ..Layer::named(&test.name).map_or_else(|| Job::on_nodes(&test.name), Job::of_layer)
+            ..Layer::named(&test.name).map_or_else(|| Job::on_nodes(&test.name), Job::from_layer)
         }
     }
 }
@@ -194,9 +195,9 @@ workflow 100 1.0.0 2030-01-03
         for (line, expected) in [
             ("unti", "there is no test \"unti\""),
             ("--area a c", "there is no area \"c\"; the areas are a, b"),
-            ("--area", "name an area: a, b"),
-            ("--stale soon", "--stale takes a number of minutes"),
-            ("--stale 0", "--stale takes a number of minutes"),
+            ("--area", "specify an area: a, b"),
+            ("--stale soon", "--stale requires a number of minutes"),
+            ("--stale 0", "--stale requires a number of minutes"),
             ("--stale 1", "no long test fits"),
         ] {
             let error = select(line).unwrap_err().to_string();
@@ -205,7 +206,7 @@ workflow 100 1.0.0 2030-01-03
     }
 
     #[test]
-    fn a_named_test_runs_once_after_what_it_needs() {
+    fn a_named_test_runs_once_after_its_prerequisites() {
         let names = |line| Vec::from_iter(select(line).unwrap().jobs.into_iter().map(|job| job.name));
         assert_eq!(names("new venv new"), ["build", "venv", "image", "new"]);
         assert_eq!(names("fmt"), ["fmt"]);
@@ -223,7 +224,7 @@ workflow 100 1.0.0 2030-01-03
     }
 
     #[test]
-    fn an_area_has_all_its_tests_and_a_full_run_skips_the_current_ones() {
+    fn an_area_selects_all_its_tests_and_a_full_run_skips_current_ones() {
         assert_eq!(long_names("--area a"), ["current", "older", "oldest"]);
         assert_eq!(long_names("--full"), ["older", "oldest", "endless", "new", "workflow"]);
     }
@@ -236,7 +237,7 @@ workflow 100 1.0.0 2030-01-03
         let mut in_ci = Vec::new();
         for command in commands {
             let names: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
-            assert!(names.iter().all(|name| Layer::named(name).is_some()), "CI runs a fixed list: {command}");
+            assert!(names.iter().all(|name| Layer::named(name).is_some()), "CI must run a fixed list of layers: {command}");
             in_ci.extend(
                 Selection::from_args(&names, &long, "").unwrap().jobs.into_iter().map(|job| job.name),
             );
@@ -248,7 +249,7 @@ workflow 100 1.0.0 2030-01-03
     }
 
     #[test]
-    fn a_layer_needs_only_earlier_layers_without_nodes() {
+    fn a_layer_requires_only_earlier_layers_without_nodes() {
         for (index, layer) in LAYERS.iter().enumerate() {
             for need in layer.needs {
                 let is_earlier =

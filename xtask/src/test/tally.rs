@@ -1,9 +1,9 @@
-//! Reads from a layer's log how many tests it ran, and the part worth showing of a failed one.
+//! Extracts the test counts from a layer's log, and the relevant part of the log of a failed layer.
 
 use std::fmt;
 
-/// Lines of a failed layer's log that are shown.
-const SHOWN: usize = 80;
+/// Number of lines that are shown from the log of a failed layer.
+const EXCERPT_LINES: usize = 80;
 
 /// Tests counted in a log.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -14,16 +14,16 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Adds up the closing lines of cargo's and pytest's runs, and of ours (`N passed, N failed`).
+    /// Adds up the summary lines of cargo, pytest and our own tools (`N passed, N failed`).
     pub fn read(log: &str) -> Tally {
         let mut tally = Tally::default();
-        for line in log.lines().filter(|line| is_closing(line)) {
+        for line in log.lines().filter(|line| is_summary_line(line)) {
             tally.passed += number_before(line, " passed");
             tally.failed += number_before(line, " failed") + number_before(line, " error");
             tally.ignored += number_before(line, " ignored") + number_before(line, " skipped");
         }
-        // Our own scenarios, a line each: the verdict before or after the name. Ansible's tries before a wait is over
-        // begin with the same word and are no verdict.
+        // Our own scenarios print one line each, with the verdict before or after the name. Ansible's retry messages
+        // also begin with "FAILED", but they are not verdicts.
         for line in log.lines().filter(|line| !line.starts_with("FAILED - RETRYING")) {
             let mut words = line.split_whitespace().take(2);
             if words.clone().any(|word| word == "ok") {
@@ -46,13 +46,13 @@ impl fmt::Display for Tally {
             write!(f, ", {} failed", self.failed)?;
         }
         if self.ignored > 0 {
-            write!(f, ", {} left out", self.ignored)?;
+            write!(f, ", {} skipped", self.ignored)?;
         }
         Ok(())
     }
 }
 
-/// What a layer that passed says of itself: its tests, or the last line it printed.
+/// Summarises a layer that passed: its test counts, or its last line of output if it has none.
 pub fn summary(log: &str) -> String {
     let tally = Tally::read(log);
     if tally != Tally::default() {
@@ -61,19 +61,19 @@ pub fn summary(log: &str) -> String {
     last_line(log).to_owned()
 }
 
-/// What a log says last, unless that is only a command.
+/// Returns the last line of a log, or an empty string if that line only echoes a command.
 pub fn last_line(log: &str) -> &str {
     let last = log.trim_end().lines().next_back().unwrap_or_default().trim();
     if last.starts_with('$') { "" } else { last }
 }
 
-/// The end of a log, where the reason is.
+/// Returns the end of a log, which usually contains the reason for a failure.
 pub fn excerpt(log: &str) -> String {
     let lines: Vec<&str> = log.trim_end().lines().collect();
-    lines[lines.len().saturating_sub(SHOWN)..].join("\n")
+    lines[lines.len().saturating_sub(EXCERPT_LINES)..].join("\n")
 }
 
-fn is_closing(line: &str) -> bool {
+fn is_summary_line(line: &str) -> bool {
     let bare = line.trim_matches(['=', ' ']);
     line.starts_with("test result: ")
         || (bare.starts_with(|c: char| c.is_ascii_digit())
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tests_of_cargo_and_pytest_are_added_up() {
+    fn the_counts_of_cargo_and_pytest_are_added_up() {
         let log = "test result: ok. 10 passed; 0 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.01s\n\
                    3 passed, nothing of a closing line\n\
                    ===== 1 failed, 4 passed in 0.12s =====\n\
@@ -107,20 +107,20 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_of_ansible_is_no_test_that_failed() {
+    fn an_ansible_retry_is_not_counted_as_a_failed_test() {
         let log = "FAILED - RETRYING: [localhost]: Wait until corosync has noticed (30 retries left).\nok: [pve1]\n";
         assert_eq!(Tally::read(log), Tally::default());
     }
 
     #[test]
-    fn a_layer_without_tests_says_what_it_did() {
+    fn a_layer_without_tests_is_summarised_by_its_last_line() {
         assert_eq!(summary("$ cargo build\n13 rules hold\n"), "13 rules hold");
         assert_eq!(summary("$ cargo fmt --check\n"), "");
         assert_eq!(summary("3 passed in 0.1s\ndone\n"), "3 tests");
     }
 
     #[test]
-    fn a_log_without_tests_says_nothing() {
+    fn a_log_without_tests_has_an_empty_tally() {
         assert_eq!(Tally::read("$ cargo fmt --check\n").to_string(), "");
     }
 }

@@ -1,19 +1,19 @@
-//! How a test ended, and the summary of a run.
+//! The outcome of a test, and the summary of a run.
 
 use std::time::Duration;
 
 use xtask::long_tests::{LongTest, Pass, Problem};
 
-/// How a test ended.
+/// The outcome of a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It passed at the first attempt, in this time.
+    /// The test passed on the first attempt, and took this long.
     Passed(Duration),
-    /// It failed, and passed when it was repeated on new nodes.
+    /// The test failed, but passed when it was retried on new nodes.
     Flaky,
-    /// It failed in every attempt.
+    /// The test failed on every attempt.
     Failed,
-    /// This machine or clone can't run it, a test that it needs has failed, or the time was up.
+    /// The test cannot run on this host or in this clone, a prerequisite failed, or the time limit was reached.
     NotRun,
 }
 
@@ -21,13 +21,13 @@ pub enum Verdict {
 pub type Verdicts = Vec<(String, Verdict)>;
 
 impl Verdict {
-    /// Whether the test passed at the first attempt.
+    /// Returns whether the test passed on the first attempt.
     pub fn is_pass(self) -> bool {
         matches!(self, Verdict::Passed(_))
     }
 
-    /// The word that reports it.
-    pub fn word(self) -> &'static str {
+    /// Returns the label that is printed for this verdict.
+    pub fn label(self) -> &'static str {
         match self {
             Verdict::Passed(_) => "passed",
             Verdict::Flaky => "flaky",
@@ -36,7 +36,7 @@ impl Verdict {
         }
     }
 
-    /// Updates the record of a long test. `now` is what a pass is recorded as.
+    /// Updates the record of a long test. `now` is the version and date to record for a pass.
     pub fn record(self, test: &mut LongTest, now: Pass) {
         match self {
             Verdict::Passed(elapsed) => {
@@ -49,15 +49,15 @@ impl Verdict {
     }
 }
 
-/// The last lines of a run: the names of the tests that did not pass, and the counts.
+/// Returns the last lines of a run: the names of the tests that did not pass, and the counts.
 pub fn summary(verdicts: &Verdicts) -> String {
     let (mut lines, mut counts) = (Vec::new(), Vec::new());
     for kind in [Verdict::Passed(Duration::ZERO), Verdict::Flaky, Verdict::Failed, Verdict::NotRun] {
-        let alike = verdicts.iter().filter(|(_, verdict)| verdict.word() == kind.word());
-        let names: Vec<&str> = alike.map(|(name, _)| name.as_str()).collect();
-        counts.push(format!("{} {}", names.len(), kind.word()));
+        let matching = verdicts.iter().filter(|(_, verdict)| verdict.label() == kind.label());
+        let names: Vec<&str> = matching.map(|(name, _)| name.as_str()).collect();
+        counts.push(format!("{} {}", names.len(), kind.label()));
         if !kind.is_pass() && !names.is_empty() {
-            lines.push(format!("{}: {}", kind.word(), names.join(", ")));
+            lines.push(format!("{}: {}", kind.label(), names.join(", ")));
         }
     }
     lines.push(counts.join(", "));
@@ -73,7 +73,7 @@ mod tests {
     const PASSED: Verdict = Verdict::Passed(Duration::from_secs(7));
 
     #[test]
-    fn the_summary_names_what_did_not_pass() {
+    fn the_summary_lists_the_tests_that_did_not_pass() {
         let verdicts = [("a", PASSED), ("b", Verdict::Flaky), ("c", Verdict::Failed), ("d", Verdict::Flaky)];
         let verdicts = verdicts.map(|(name, verdict)| (name.to_owned(), verdict));
         assert_eq!(
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_pass_at_the_first_attempt_is_recorded_as_a_pass() {
+    fn only_a_pass_on_the_first_attempt_is_recorded_as_a_pass() {
         let mut test = long_tests::parse("[x]\na 50 1.0.0 2030-01-01").unwrap().remove(0);
         for (verdict, expected) in [
             (Verdict::Failed, "a 50 1.0.0 2030-01-01 failed"),

@@ -1,4 +1,4 @@
-//! Roles and playbooks: they orchestrate, and every variable that they read is declared.
+//! Rules for roles and playbooks: they only orchestrate, and every variable that they read is declared.
 
 use std::collections::BTreeSet;
 
@@ -6,14 +6,14 @@ use super::Finding;
 use super::sources::Source;
 
 const ROLES: &str = "collection/roles/";
-/// How many values of roles and playbooks may have statements of the template language.
-const MOST_PROGRAMS: usize = 10;
+/// Maximum number of values in roles and playbooks that may contain Jinja statements.
+const MAX_TEMPLATE_PROGRAMS: usize = 10;
 
-/// A decision or a change belongs in a module: no shell, and the PVE tools only through modules.
+/// Reports shell tasks and direct calls of Proxmox VE tools. Decisions and changes belong in modules.
 pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
-    let words = ["ansible.builtin.shell:", "ansible.builtin.raw:", "pvecm ", "pvesh ", "corosync-"];
+    let patterns = ["ansible.builtin.shell:", "ansible.builtin.raw:", "pvecm ", "pvesh ", "corosync-"];
     let yaml = sources.iter().filter(|source| {
-        source.is("yml") && (source.path.starts_with(ROLES) || source.path.starts_with("playbooks/"))
+        source.has_extension("yml") && (source.path.starts_with(ROLES) || source.path.starts_with("playbooks/"))
     });
     let lines = yaml.flat_map(|source| source.lines().map(move |line| (source, line)));
     lines
@@ -23,23 +23,23 @@ pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
                 ["#", "- name:", "name:", "fail_msg:", "msg:", "description:", "short_description:", "- "]
                     .iter()
                     .any(|start| task.starts_with(start));
-            let word = words.iter().find(|word| task.contains(**word))?;
-            let is_call = word.ends_with(':')
+            let pattern = patterns.iter().find(|pattern| task.contains(**pattern))?;
+            let is_call = pattern.ends_with(':')
                 || (!is_prose
                     && (task.contains("cmd:") || task.contains("argv:") || task.contains("command:")));
             is_call.then(|| Finding {
                 path: source.path.clone(),
                 line,
-                what: format!("uses {word:?} where a module exists"),
+                message: format!("uses {pattern:?} instead of a module"),
             })
         })
         .collect()
 }
 
-/// Each play says how it goes on its hosts: with the `free` of somebody's ansible.cfg no task waits for another host's, and
-/// `any_errors_fatal` means nothing.
-pub fn plays_in_step(sources: &[Source]) -> Vec<Finding> {
-    let playbooks = sources.iter().filter(|source| source.is("yml") && source.path.starts_with("playbooks/"));
+/// Reports plays that do not set the linear strategy. If a user's ansible.cfg selects `free`, tasks do not wait for
+/// other hosts and `any_errors_fatal` has no effect.
+pub fn plays_are_linear(sources: &[Source]) -> Vec<Finding> {
+    let playbooks = sources.iter().filter(|source| source.has_extension("yml") && source.path.starts_with("playbooks/"));
     let mut found = Vec::new();
     for source in playbooks {
         let lines: Vec<(usize, &str)> = source.lines().collect();
@@ -48,45 +48,48 @@ pub fn plays_in_step(sources: &[Source]) -> Vec<Finding> {
         {
             let next = lines.get(index + 1).map(|(_, text)| text.trim());
             if next != Some("strategy: ansible.builtin.linear") {
-                let what =
+                let message =
                     format!("{:?} is not followed by \"strategy: ansible.builtin.linear\"", text.trim());
-                found.push(Finding { path: source.path.clone(), line: *line, what });
+                found.push(Finding { path: source.path.clone(), line: *line, message });
             }
         }
     }
     found
 }
 
-/// Few values are template programs: nobody can test what one decides. Beyond the limit, each of them is named.
+/// Limits the number of values that are template programs, because their logic cannot be tested. If the limit is
+/// exceeded, all of them are reported.
 pub fn few_template_programs(sources: &[Source]) -> Vec<Finding> {
-    let is_played = |source: &&Source| {
-        let is_of_role = source.path.starts_with(ROLES) && !source.path.contains("/files/");
-        source.is("yml") && (is_of_role || source.path.starts_with("playbooks/"))
+    let is_role_or_playbook = |source: &&Source| {
+        let is_in_role = source.path.starts_with(ROLES) && !source.path.contains("/files/");
+        source.has_extension("yml") && (is_in_role || source.path.starts_with("playbooks/"))
     };
     let all = sources
         .iter()
-        .filter(is_played)
+        .filter(is_role_or_playbook)
         .flat_map(|source| programs(source).into_iter().map(move |at| (source, at)));
     let all: Vec<(&Source, usize)> = all.collect();
-    let what = format!(
-        "is one of {} template programs, {MOST_PROGRAMS} at most: decide in a module, and pick values with sddc.pve.collect",
+    let message = format!(
+        "is one of {} template programs, but at most {MAX_TEMPLATE_PROGRAMS} are allowed: move the logic to a module, and \
+         select values with sddc.pve.collect",
         all.len()
     );
     let found = all.iter().map(|(source, line)| Finding {
         path: source.path.clone(),
         line: *line,
-        what: what.clone(),
+        message: message.clone(),
     });
-    found.filter(|_| all.len() > MOST_PROGRAMS).collect()
+    found.filter(|_| all.len() > MAX_TEMPLATE_PROGRAMS).collect()
 }
 
-/// The first line of each value with a statement. The lines of a block of text are indented below its key.
+/// Returns the first line of each value that contains a Jinja statement. The lines of a block scalar are indented below
+/// its key.
 fn programs(source: &Source) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     let mut block: Option<(usize, usize)> = None;
     for (line, text) in source.lines().filter(|(_, text)| !text.trim().is_empty()) {
         let indent = text.len() - text.trim_start().len();
-        block = block.filter(|(_, of_key)| indent > *of_key);
+        block = block.filter(|(_, key_indent)| indent > *key_indent);
         if block.is_none() && text.trim_start().starts_with('#') {
             continue;
         }
@@ -100,7 +103,7 @@ fn programs(source: &Source) -> BTreeSet<usize> {
     found
 }
 
-/// Each `pve_…` that a role reads is an option in some role's argument_specs.yml, or set or registered in the roles.
+/// Reports `pve_…` variables that a role reads but that are not declared in any role's argument_specs.yml.
 pub fn role_variables_declared(sources: &[Source]) -> Vec<Finding> {
     let declared: BTreeSet<&str> = sources
         .iter()
@@ -108,8 +111,8 @@ pub fn role_variables_declared(sources: &[Source]) -> Vec<Finding> {
         .flat_map(|source| source.lines().filter_map(|(_, line)| line.trim().strip_suffix(':')))
         .collect();
     let used = sources.iter().filter(|source| {
-        let folder = source.path.strip_prefix(ROLES).and_then(|path| path.split('/').nth(1));
-        matches!(folder, Some("tasks" | "templates" | "defaults" | "vars" | "handlers"))
+        let directory = source.path.strip_prefix(ROLES).and_then(|path| path.split('/').nth(1));
+        matches!(directory, Some("tasks" | "templates" | "defaults" | "vars" | "handlers"))
     });
     let mut found = Vec::new();
     for source in used {
@@ -118,7 +121,7 @@ pub fn role_variables_declared(sources: &[Source]) -> Vec<Finding> {
                 found.push(Finding {
                     path: source.path.clone(),
                     line,
-                    what: format!("{name} is in no argument_specs.yml"),
+                    message: format!("{name} is not declared in any argument_specs.yml"),
                 });
             }
         }
@@ -126,7 +129,8 @@ pub fn role_variables_declared(sources: &[Source]) -> Vec<Finding> {
     found
 }
 
-/// The public variables that a line names: `pve_…`, but neither `sddc.pve.pve_…` nor `__pve_…` nor a key of a result.
+/// Returns the public `pve_…` variables in a line. This excludes `sddc.pve.pve_…`, `__pve_…` and keys of a
+/// result.
 fn variables(line: &str) -> Vec<&str> {
     let line = if line.trim_start().starts_with('#') { "" } else { line };
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
@@ -152,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_or_a_pve_tool_in_a_role_is_found() {
+    fn a_shell_task_or_a_pve_tool_in_a_role_is_reported() {
         let role =
             |text: &str| roles_orchestrate(&[source("collection/roles/cluster/tasks/main.yml", text)]).len();
         assert_eq!(role("  ansible.builtin.shell: |\n"), 1);
@@ -161,14 +165,14 @@ mod tests {
     }
 
     #[test]
-    fn a_play_without_a_strategy_is_found() {
-        let play = |text: &str| plays_in_step(&[source("playbooks/a.yml", text)]).len();
+    fn a_play_without_a_strategy_is_reported() {
+        let play = |text: &str| plays_are_linear(&[source("playbooks/a.yml", text)]).len();
         assert_eq!(play("- name: A\n  hosts: all\n  strategy: ansible.builtin.linear\n"), 0);
         assert_eq!(play("- name: A\n  hosts: all\n  tasks: []\n"), 1);
     }
 
     #[test]
-    fn template_programs_are_counted_by_value_and_found_beyond_the_limit() {
+    fn template_programs_are_counted_per_value_and_reported_above_the_limit() {
         let two = "# {% no %}\na: >-\n  {% for x in y %}\n\n  {% endfor %}\nb: >-\n  {{ c }}\nd: \"{% if e %}{% endif %}\"\n";
         let lines = |last: &str| -> Vec<usize> {
             let mut sources: Vec<Source> = (0..5).map(|_| source("playbooks/vars/a.yml", two)).collect();
@@ -180,16 +184,16 @@ mod tests {
     }
 
     #[test]
-    fn an_undeclared_variable_is_found() {
+    fn an_undeclared_variable_is_reported() {
         let specs = source("collection/roles/a/meta/argument_specs.yml", "    options:\n      pve_links:\n");
         let tasks = source("collection/roles/a/tasks/main.yml", "  when: pve_links and not pve_link\n");
         let found = role_variables_declared(&[specs, tasks]);
         assert_eq!(found.len(), 1);
-        assert_eq!(found[0].what, "pve_link is in no argument_specs.yml");
+        assert_eq!(found[0].message, "pve_link is not declared in any argument_specs.yml");
     }
 
     #[test]
-    fn modules_and_internal_names_are_no_public_variables() {
+    fn module_names_and_internal_names_are_not_public_variables() {
         assert!(variables("  sddc.pve.pve_cluster_info:").is_empty());
         assert!(variables("  register: __pve_info  # pve").is_empty());
         assert_eq!(variables("x: \"{{ pve_a | default(pve_b) }}\""), ["pve_a", "pve_b"]);

@@ -1,4 +1,4 @@
-//! Commands that a message, a remedy or an alert gives a person to type. A test types each of them.
+//! Rules for the commands that messages, remedies and alerts tell the user to run. Each of them must be run by a test.
 
 use std::collections::BTreeSet;
 
@@ -6,21 +6,24 @@ use super::messages::findings;
 use super::sources::Source;
 use super::{Finding, texts};
 
-/// The scripts that type commands on nodes, each in a line `typed "COMMAND" …` or `typed 'COMMAND' …`.
+/// The directory of the scripts that run these commands on nodes, each in a line `typed "COMMAND" …` or `typed
+/// 'COMMAND' …`.
 const SCRIPTS: &str = "lab/proof/commands/";
 const SCENARIOS: &str = "lab/proof/src/acceptance";
 
-/// Programs that begin a command also without an option. Any other does so by an option, or by quotes and a path.
+/// Programs whose name alone starts a command. Any other word starts one only if an option follows it, or if it is
+/// quoted together with a path.
 const PROGRAMS: &str = "apt apt-cache apt-get apt-mark ceph ceph-volume chmod chown chronyc dmesg ha-manager hostnamectl ip \
     mkpasswd mv nft pct proxmox-auto-install-assistant proxmox-boot-tool puttygen pve-firewall pveceph pvecm pvenode pvesh pvesm \
     pvesr pvesubscription pveum qm rm systemctl timedatectl touch corosync-cmapctl";
-/// Words at which a command without quotes has ended.
-const ENDS: &str = "and by copies first for here in no of on or then there to where which with without";
-/// Words by which a text is about a program, not for a person to type: "pvecm add did not join".
-const REPORTS: &str = "added and asks can can't could did ended fails gave has is leaves listed made only prints reads \
+/// Words that end an unquoted command.
+const TERMINATORS: &str = "and by copies first for here in no of on or then there to where which with without";
+/// Words showing that a text is a statement about a program rather than a command to run, as in "pvecm add did not
+/// join".
+const STATEMENT_WORDS: &str = "added and asks can can't could did ended fails gave has is leaves listed made only prints reads \
     shows still takes would";
-/// What looks like a command for a person and is not: steps of the product, lines for other programs, parts of texts.
-const NOT_FOR_PEOPLE: &[&str] = &[
+/// Strings that look like commands for the user but are not: step names, input for other programs, and text fragments.
+const NOT_USER_COMMANDS: &[&str] = &[
     "ceph",
     "ip address replace {} dev {}",
     "ip filter",
@@ -34,55 +37,57 @@ const NOT_FOR_PEOPLE: &[&str] = &[
     "sudo -n {} {}",
 ];
 
-/// Every command for a node is in a script of the lab, and every playbook is run by a scenario with the variables that are named.
+/// Checks that every node command appears in a lab script, and that a scenario runs every mentioned playbook with the
+/// mentioned variables.
 pub fn commands_are_typed(sources: &[Source]) -> Vec<Finding> {
-    let below = |folder: &'static str| sources.iter().filter(move |source| source.path.starts_with(folder));
+    let below = |directory: &'static str| sources.iter().filter(move |source| source.path.starts_with(directory));
     let typed: BTreeSet<&str> =
         below(SCRIPTS).flat_map(|script| script.text.lines().filter_map(typed_in)).collect();
     findings(sources, messages, |_, text| {
-        let text = texts::filled(text, "{}");
-        let untyped = of_nodes(&text).into_iter().filter(|command| !typed.contains(command.as_str()));
-        let untyped = untyped.map(|command| format!("no script in {SCRIPTS} types {command:?}"));
-        let unrun = of_playbooks(&text).into_iter().filter(|(playbook, setting)| {
+        let text = texts::fill_placeholders(text, "{}");
+        let untyped = node_commands(&text).into_iter().filter(|command| !typed.contains(command.as_str()));
+        let untyped = untyped.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
+        let untested = playbook_settings(&text).into_iter().filter(|(playbook, setting)| {
             let names = [format!("{playbook}.yml\""), format!(" sddc.pve.{playbook}")];
             !below(SCENARIOS).any(|scenario| {
                 names.iter().any(|name| scenario.text.contains(name)) && scenario.text.contains(setting)
             })
         });
-        let unrun = unrun.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
-        untyped.chain(unrun).collect()
+        let untested = untested.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
+        untyped.chain(untested).collect()
     })
 }
 
-/// A scenario runs each script. `typed.sh` comes before all others.
+/// Checks that every script is run by a scenario. `typed.sh` is exempt, because it is prepended to all others.
 pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
     let calls = sources.iter().filter(|source| source.path.starts_with(SCENARIOS));
     let calls = calls.flat_map(|scenario| scenario.text.lines());
     let calls = calls.filter(|line| line.contains("typed(") || line.contains("typed_by("));
     let run: BTreeSet<&str> = calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
-    let unrun = sources.iter().filter(|source| {
+    let untested = sources.iter().filter(|source| {
         source.path.strip_prefix(SCRIPTS).is_some_and(|file| !run.contains(file.trim_end_matches(".sh")))
     });
-    unrun
-        .map(|script| Finding { path: script.path.clone(), line: 1, what: "no scenario runs it".into() })
+    untested
+        .map(|script| Finding { path: script.path.clone(), line: 1, message: "no scenario runs this script".into() })
         .collect()
 }
 
-/// The texts of the product without its documentation, and without what it runs or writes itself.
+/// Returns the product's messages, excluding its documentation and the text that it runs or writes itself.
 fn messages(source: &Source) -> Vec<(usize, String)> {
     let is_page = source.path.ends_with("/spec.rs") || source.path.contains("/meta/");
     let is_message = |text: &str| match text.split_once(": ") {
-        _ if source.is("rs") => !text.starts_with("# ") && !is_markdown(text),
-        Some((key, _)) if source.is("yml") => {
+        _ if source.has_extension("rs") => !text.starts_with("# ") && !is_markdown(text),
+        Some((key, _)) if source.has_extension("yml") => {
             ["msg", "fail_msg", "summary", "description"].contains(&key)
                 || key.starts_with("__pve_") && !text.contains(": | ")
         }
         _ => source.path.starts_with("playbooks/templates/"),
     };
-    texts::of_product(source).into_iter().filter(|(_, text)| !is_page && is_message(text)).collect()
+    texts::user_facing(source).into_iter().filter(|(_, text)| !is_page && is_message(text)).collect()
 }
 
-/// Whether a Rust literal is text for `docs/checks.md`, such as a general remedy. A message does not end with a full stop.
+/// Returns whether a Rust literal is text for `docs/checks.md`, such as a general remedy. A message does not end with a
+/// full stop.
 fn is_markdown(text: &str) -> bool {
     text.contains('`') && text.ends_with('.')
 }
@@ -92,8 +97,8 @@ fn typed_in(line: &str) -> Option<&str> {
     texts::quoted(rest, rest.chars().next()?).next()
 }
 
-/// The commands for a shell on a node.
-fn of_nodes(text: &str) -> Vec<String> {
+/// Returns the commands in a text that are meant for a shell on a node.
+fn node_commands(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     for (index, part) in text.split(['"', '`']).enumerate() {
         if index % 2 == 0 {
@@ -106,12 +111,13 @@ fn of_nodes(text: &str) -> Vec<String> {
         }
     }
     found.retain(|command| {
-        !NOT_FOR_PEOPLE.contains(&command.as_str()) && !command.starts_with("ansible-playbook")
+        !NOT_USER_COMMANDS.contains(&command.as_str()) && !command.starts_with("ansible-playbook")
     });
     found
 }
 
-/// Those in a sentence: each goes on until punctuation or an English word, except within its own quotes and brackets.
+/// Returns the unquoted commands in a sentence. A command extends to the next punctuation mark or English word outside
+/// its own quotes and brackets.
 fn unquoted(line: &str) -> Vec<String> {
     let words: Vec<&str> = line.split(' ').collect();
     let (mut found, mut rest) = (Vec::new(), words.as_slice());
@@ -124,11 +130,11 @@ fn unquoted(line: &str) -> Vec<String> {
         while let [word, others @ ..] = rest {
             let bare = word.trim_end_matches([',', ';', ':', '.']);
             let is_open = command.matches('\'').count() % 2 == 1 || is_in_brackets(&command);
-            if !is_open && is_among(REPORTS, bare) {
+            if !is_open && is_among(STATEMENT_WORDS, bare) {
                 command.clear();
             }
             let has_ended = command.is_empty() || command.ends_with([',', ';', ':', '.', ')']);
-            if !is_open && (has_ended || bare.is_empty() || word.starts_with('(') || is_among(ENDS, bare)) {
+            if !is_open && (has_ended || bare.is_empty() || word.starts_with('(') || is_among(TERMINATORS, bare)) {
                 break;
             }
             command = format!("{command} {word}");
@@ -155,19 +161,20 @@ fn begins_command(first: &str, others: &[&str]) -> bool {
     is_among(PROGRAMS, first) || is_name(first) && others.first().is_some_and(is_option)
 }
 
-/// Whether a program could have this name.
+/// Returns whether a word could be the name of a program.
 fn is_name(word: &str) -> bool {
     word.starts_with(|letter: char| letter.is_ascii_lowercase())
         && word.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-')
-        && !is_among(ENDS, word)
+        && !is_among(TERMINATORS, word)
 }
 
 fn is_among(words: &str, word: &str) -> bool {
     words.split_whitespace().any(|known| known == word)
 }
 
-/// Each variable that follows `-e`, with the playbook that was named last, if any. A value that the person fills in is left out.
-fn of_playbooks(text: &str) -> Vec<(String, String)> {
+/// Returns each variable that follows `-e`, together with the most recently mentioned playbook, if any. Placeholder
+/// values that the user fills in are omitted.
+fn playbook_settings(text: &str) -> Vec<(String, String)> {
     let words: Vec<&str> =
         text.split_whitespace().map(|word| word.trim_matches(['"', '(', ')', ',', ';', ':', '.'])).collect();
     let (mut found, mut playbook) = (Vec::new(), "");
@@ -200,12 +207,12 @@ mod tests {
             ("compare \"sha256sum /etc/a\" here", &["sha256sum /etc/a"]),
             ("pvecm delnode did not remove \"pve2\": apt reads \"no such file\"", &[]),
         ] {
-            assert_eq!(of_nodes(text), commands, "{text}");
+            assert_eq!(node_commands(text), commands, "{text}");
         }
     }
 
     #[test]
-    fn a_command_that_no_test_types_is_found() {
+    fn a_command_that_no_test_runs_is_reported() {
         let module = r#"f("run \"ceph osd in {id}\", or sddc.pve.remove -e pve_remove={name}");
 f("run \"ceph osd in {id} --now\"");
 f("run sddc.pve.remove -e pve_gone=true");
@@ -230,7 +237,7 @@ f("run sddc.pve.site with -e pve_remove=NAME");"#;
     }
 
     #[test]
-    fn a_script_that_no_scenario_runs_is_found() {
+    fn a_script_that_no_scenario_runs_is_reported() {
         let sources = [
             ("lab/proof/commands/typed.sh", ""),
             ("lab/proof/commands/ha.sh", ""),

@@ -1,43 +1,44 @@
-//! What a reader of the documents may click on.
+//! The rule for links in the documentation.
 
 use std::collections::BTreeMap;
 
 use super::Finding;
 use super::sources::Source;
 
-/// Every link within the project leads to a file, and to a heading in it where it names one.
-pub fn links_lead_somewhere(sources: &[Source]) -> Vec<Finding> {
+/// Checks that every link within the project points to an existing file and, if it specifies one, to an existing
+/// heading.
+pub fn links_resolve(sources: &[Source]) -> Vec<Finding> {
     let files: BTreeMap<&str, &Source> =
         sources.iter().map(|source| (source.path.as_str(), source)).collect();
-    let pages = sources.iter().filter(|source| source.is("md"));
+    let pages = sources.iter().filter(|source| source.has_extension("md"));
     let links = pages.flat_map(|page| {
         page.lines().flat_map(move |(number, line)| targets(line).map(move |target| (page, number, target)))
     });
     let broken = links.filter_map(|(page, line, target)| {
         let (file, heading) = target.split_once('#').unwrap_or((target, ""));
-        let path = if file.is_empty() { page.path.clone() } else { beside(&page.path, file) };
-        let is_folder = || files.keys().any(|known| known.starts_with(&format!("{path}/")));
-        let what = match files.get(path.as_str()) {
-            None if is_folder() => return None,
-            None => format!("links to {path:?}, which is not there"),
+        let path = if file.is_empty() { page.path.clone() } else { resolve(&page.path, file) };
+        let is_directory = || files.keys().any(|known| known.starts_with(&format!("{path}/")));
+        let message = match files.get(path.as_str()) {
+            None if is_directory() => return None,
+            None => format!("links to {path:?}, which does not exist"),
             Some(found) if !heading.is_empty() && !headings(found).any(|known| known == heading) => {
-                format!("links to the heading {heading:?}, which {path:?} has not")
+                format!("links to the heading {heading:?}, which does not exist in {path:?}")
             }
             Some(_) => return None,
         };
-        Some(Finding { path: page.path.clone(), line, what })
+        Some(Finding { path: page.path.clone(), line, message })
     });
     broken.collect()
 }
 
-/// Targets of the links of a line that stay within the project.
+/// Returns the targets of the links in a line that point into the project.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
     let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     links.filter(|target| !target.contains("://") && !target.starts_with("mailto:") && !target.contains(' '))
 }
 
-/// A relative path as seen from a page.
-fn beside(page: &str, file: &str) -> String {
+/// Resolves a path relative to a page.
+fn resolve(page: &str, file: &str) -> String {
     let mut parts: Vec<&str> = page.split('/').collect();
     parts.pop();
     for part in file.trim_end_matches('/').split('/') {
@@ -50,7 +51,7 @@ fn beside(page: &str, file: &str) -> String {
     parts.join("/")
 }
 
-/// Headings as links write them.
+/// Returns the headings of a page as link anchors.
 fn headings(page: &Source) -> impl Iterator<Item = String> {
     page.lines().filter(|(_, line)| line.starts_with('#')).map(|(_, line)| {
         let title = line.trim_start_matches('#').trim().to_lowercase();
@@ -64,19 +65,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_to_nothing_is_found() {
+    fn a_broken_link_is_reported() {
         let page = |path: &str, text: &str| Source { path: path.into(), text: text.into() };
         let text = "[a](b.md) [b](../README.md#who-is-it) [c](https://example.com/x)\n\
                     [d](c.md)\n[e](b.md#else) [f](#here) [g](../docs/)\n## Here\n";
         let sources =
             [page("docs/a.md", text), page("docs/b.md", "# B\n"), page("README.md", "## Who is \"it\"?\n")];
         let found: Vec<(usize, String)> =
-            links_lead_somewhere(&sources).into_iter().map(|found| (found.line, found.what)).collect();
+            links_resolve(&sources).into_iter().map(|found| (found.line, found.message)).collect();
         assert_eq!(
             found,
             [
-                (2, "links to \"docs/c.md\", which is not there".to_owned()),
-                (3, "links to the heading \"else\", which \"docs/b.md\" has not".to_owned())
+                (2, "links to \"docs/c.md\", which does not exist".to_owned()),
+                (3, "links to the heading \"else\", which does not exist in \"docs/b.md\"".to_owned())
             ]
         );
     }

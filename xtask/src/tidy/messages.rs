@@ -5,35 +5,35 @@ use std::collections::BTreeSet;
 use super::sources::Source;
 use super::{Finding, texts};
 
-/// A message fits into so many lines of so many columns.
-const SCREEN: (usize, usize) = (3, 100);
+/// Maximum size of a message, in lines and columns.
+const MAX_SIZE: (usize, usize) = (3, 100);
 
-/// A message fits into three lines of a terminal, with a short name for each of its values.
+/// Checks that every message fits on three terminal lines when a short name is substituted for each placeholder.
 pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
-    findings(sources, texts::of_product, |source, text| {
-        let message = if source.is("rs") {
-            // Neither pages of ansible-doc, nor files and scripts, which have lines that are not indented.
+    findings(sources, texts::user_facing, |source, text| {
+        let message = if source.has_extension("rs") {
+            // Exclude ansible-doc pages, and also files and scripts, which are recognised by their unindented lines.
             let is_page = source.path.ends_with("/spec.rs");
             let is_file = text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
             Some(text).filter(|_| !is_page && !is_file)
         } else {
             ["msg: ", "fail_msg: ", "summary: "].iter().find_map(|key| text.strip_prefix(key))
         };
-        let shown = texts::filled(message.unwrap_or_default(), "pve1");
-        let lines: usize = shown.lines().map(|line| line.chars().count().div_ceil(SCREEN.1)).sum();
-        let what = format!("a message takes {lines} lines of {} columns: {} at most", SCREEN.1, SCREEN.0);
-        (lines > SCREEN.0).then_some(what).into_iter().collect()
+        let shown = texts::fill_placeholders(message.unwrap_or_default(), "pve1");
+        let lines: usize = shown.lines().map(|line| line.chars().count().div_ceil(MAX_SIZE.1)).sum();
+        let problem = format!("a message needs {lines} lines of {} columns, but at most {} are allowed", MAX_SIZE.1, MAX_SIZE.0);
+        (lines > MAX_SIZE.0).then_some(problem).into_iter().collect()
     })
 }
 
-/// Every playbook, role, module and variable that a text of the product names is there. A playbook is named as it is run where
-/// the collection is installed, not by its file.
+/// Checks that every playbook, role, module and variable mentioned in a product text exists. A playbook must be
+/// referred to by its name in the installed collection, not by its file name.
 pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
     let known: BTreeSet<String> = sources.iter().flat_map(defined).collect();
-    findings(sources, texts::of_product, |source, text| {
-        // Of YAML, only sentences: its other values name files of tasks.
-        let is_sentence = !source.is("yml") || texts::filled(text, "").split_whitespace().count() > 4;
-        let text = texts::filled(text, "*");
+    findings(sources, texts::user_facing, |source, text| {
+        // In YAML, check only sentences, because other values contain the names of task files.
+        let is_sentence = !source.has_extension("yml") || texts::fill_placeholders(text, "").split_whitespace().count() > 4;
+        let text = texts::fill_placeholders(text, "*");
         let names = text.split(|letter: char| !letter.is_alphanumeric() && !"_./*".contains(letter));
         names
             .map(|name| name.trim_end_matches('.').trim_start_matches("playbooks/"))
@@ -41,14 +41,14 @@ pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
             .filter(|name| name.starts_with("pve_") || name.starts_with("sddc.pve.") || is_playbook(name))
             .filter(|name| !known.contains(*name))
             .map(|name| match is_playbook(name) {
-                true => format!("names the file {name:?}: a playbook is sddc.pve.NAME"),
-                false => format!("names {name:?}, which is no playbook, role, module or variable"),
+                true => format!("refers to the file {name:?}: refer to a playbook as sddc.pve.NAME"),
+                false => format!("refers to {name:?}, which is not a playbook, role, module or variable"),
             })
             .collect()
     })
 }
 
-/// The names that a file gives to users.
+/// Returns the public names that a file defines.
 fn defined(source: &Source) -> Vec<String> {
     match source.path.split('/').collect::<Vec<_>>()[..] {
         ["modules", _, "src", "modules", module, "spec.rs"] => {
@@ -73,17 +73,17 @@ fn is_playbook(word: &str) -> bool {
     word.split_once('.').is_some_and(|(_, extension)| extension == "yml")
 }
 
-/// The faults of each text of the sources, with their places.
+/// Applies `check` to each text that `texts` extracts from the sources, and returns the problems with their locations.
 pub fn findings(
     sources: &[Source],
     texts: impl Fn(&Source) -> Vec<(usize, String)>,
-    faults: impl Fn(&Source, &str) -> Vec<String>,
+    check: impl Fn(&Source, &str) -> Vec<String>,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     for source in sources {
         for (line, text) in texts(source) {
-            let finding = |what| Finding { path: source.path.clone(), line, what };
-            found.extend(faults(source, &text).into_iter().map(finding));
+            let finding = |message| Finding { path: source.path.clone(), line, message };
+            found.extend(check(source, &text).into_iter().map(finding));
         }
     }
     found
@@ -95,25 +95,25 @@ mod tests {
 
     const MODULE: &str = "modules/machines/src/provision/x.rs";
 
-    fn found(rule: fn(&[Source]) -> Vec<Finding>, path: &str, text: &str) -> Vec<usize> {
+    fn reported_lines(rule: fn(&[Source]) -> Vec<Finding>, path: &str, text: &str) -> Vec<usize> {
         let sources = [(path, text), ("playbooks/remove.yml", "a: \"{{ pve_remove | default([]) }}\"")]
             .map(|(path, text)| Source { path: path.into(), text: text.into() });
         rule(&sources).into_iter().map(|found| found.line).collect()
     }
 
     #[test]
-    fn a_fourth_line_is_too_much() {
+    fn a_message_with_four_lines_is_reported() {
         let line = "word ".repeat(20);
         let module = format!("f(\"{line}{line}{line}\");\nf(\"{line}!\\n  or\\n  else\");");
-        assert_eq!(found(short_messages, MODULE, &module), [2]);
+        assert_eq!(reported_lines(short_messages, MODULE, &module), [2]);
         let task = format!("fail_msg: >-\n  {line}\n  {line}\n  {line}more\n");
-        assert_eq!(found(short_messages, "playbooks/x.yml", &task), [1]);
+        assert_eq!(reported_lines(short_messages, "playbooks/x.yml", &task), [1]);
     }
 
     #[test]
-    fn a_command_names_only_what_exists() {
+    fn references_to_unknown_names_and_playbook_files_are_reported() {
         let module = "f(\"run sddc.pve.remove -e pve_remove={name}\");\nf(\"run sddc.pve.leave\");\nf(\"set pve_gone\");\n\
                       f(\"run remove.yml\");\nf(\"run playbooks/remove.yml\");";
-        assert_eq!(found(names_exist, MODULE, module), [2, 3, 4, 5]);
+        assert_eq!(reported_lines(names_exist, MODULE, module), [2, 3, 4, 5]);
     }
 }

@@ -1,4 +1,4 @@
-//! The project's own text files as rules see them. Knows nothing about the rules.
+//! Loads the project's text files for the rules. Independent of the rules themselves.
 
 use anyhow::Result;
 
@@ -7,27 +7,27 @@ use crate::project::Project;
 
 /// A text file of the project.
 pub struct Source {
-    /// Relative to the top of the checkout.
+    /// The path relative to the root of the checkout.
     pub path: String,
-    /// All of it.
+    /// The whole content of the file.
     pub text: String,
 }
 
 impl Source {
-    /// Numbered lines of the whole file.
+    /// Returns all lines with their line numbers.
     pub fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         self.text.lines().enumerate().map(|(index, line)| (index + 1, line))
     }
 
-    /// Numbered lines of a Rust file that end up in a program: no tests, no comments.
+    /// Returns the numbered lines of a Rust file that are compiled into a binary, which excludes tests and comments.
     pub fn program_lines(&self) -> impl Iterator<Item = (usize, &str)> {
         let end = if self.is_test() { 0 } else { self.inline_tests().unwrap_or(usize::MAX) };
         let lines = self.lines().take_while(move |(number, _)| *number < end);
         lines.map(|(number, line)| (number, code(line))).filter(|(_, line)| !line.is_empty())
     }
 
-    /// Whether the file's extension is this one.
-    pub fn is(&self, extension: &str) -> bool {
+    /// Returns whether the file has the given extension.
+    pub fn has_extension(&self, extension: &str) -> bool {
         self.path.rsplit_once('.').is_some_and(|(_, found)| found == extension)
     }
 
@@ -37,7 +37,7 @@ impl Source {
         parts.iter().any(is_test)
     }
 
-    /// The line where the tests at the end of the file begin.
+    /// Returns the line on which the test module at the end of the file begins.
     fn inline_tests(&self) -> Option<usize> {
         let lines: Vec<&str> = self.text.lines().collect();
         let opens = |pair: &[&str]| {
@@ -49,13 +49,13 @@ impl Source {
     }
 }
 
-/// A line without its comment.
+/// Strips the comment from a line.
 fn code(line: &str) -> &str {
     let line = line.trim();
     if line.starts_with("//") { "" } else { line.split(" // ").next().unwrap_or(line) }
 }
 
-/// Every text file that git knows or would take.
+/// Reads every text file that git tracks or does not ignore.
 pub fn read(project: &Project) -> Result<Vec<Source>> {
     let list = Cmd::new("git")
         .args(["ls-files", "--cached", "--others", "--exclude-standard", "-z"])
@@ -63,11 +63,11 @@ pub fn read(project: &Project) -> Result<Vec<Source>> {
         .read()?;
     let mut sources = Vec::new();
     for path in list.split('\0').filter(|path| !path.is_empty()) {
-        // A file that is deleted but still in the index, a link, a binary fixture: nothing to read.
+        // There is nothing to read for a deleted file that is still in the index, a link, or a binary fixture.
         if let Ok(text) = std::fs::read_to_string(project.path(path)) {
             sources.push(Source { path: path.to_owned(), text });
         } else if path.ends_with(".png") && project.path(path).exists() {
-            // Pages link to it.
+            // Images are listed without content, because pages link to them.
             sources.push(Source { path: path.to_owned(), text: String::new() });
         }
     }
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_and_comments_are_no_program() {
+    fn program_lines_exclude_tests_and_comments() {
         let text = "a();\n// b\nc(); // d\n#[cfg(test)]\nmod tests {\n    e();\n}\n";
         assert_eq!(numbers("modules/ceph/src/x.rs", text), [1, 3]);
         for path in
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_declaration_of_a_test_file_ends_nothing() {
+    fn declaring_a_separate_test_file_does_not_end_the_program_lines() {
         assert_eq!(numbers("modules/ceph/src/x.rs", "#[cfg(test)]\nmod tests;\na();\n"), [1, 2, 3]);
     }
 }

@@ -1,9 +1,11 @@
-//! Templates of HTML: every value is escaped where it is printed, since Ansible's engine escapes nothing by itself.
+//! The rule for HTML templates: every value must be escaped where it is printed, because Ansible's template engine does
+//! not escape automatically.
 
 use super::Finding;
 use super::sources::Source;
 
-/// Each `{{ … }}` of an HTML template ends with `| e` that is of the whole of it, or calls a macro of these templates.
+/// Checks that each `{{ … }}` in an HTML template either ends with an `| e` that applies to the whole expression, or
+/// calls one of the templates' macros.
 pub fn values_escaped(sources: &[Source]) -> Vec<Finding> {
     let templates = sources.iter().filter(|source| source.path.ends_with(".html.j2"));
     let mut found = Vec::new();
@@ -12,15 +14,16 @@ pub fn values_escaped(sources: &[Source]) -> Vec<Finding> {
             let Some((inner, _)) = source.text[at + 2..].split_once("}}") else { continue };
             if !is_escaped(inner) && !is_macro(inner, &source.text) {
                 let line = source.text[..at].lines().count();
-                let what = format!("prints {:?} without | e of the whole", inner.trim());
-                found.push(Finding { path: source.path.clone(), line, what });
+                let message = format!("prints {:?} without applying | e to the whole expression", inner.trim());
+                found.push(Finding { path: source.path.clone(), line, message });
             }
         }
     }
     found
 }
 
-/// `a.b | filter(…) | e`: without an operator outside of parentheses, which a filter would bind stronger than.
+/// Returns whether an expression has the form `a.b | filter(…) | e`. It must have no operator outside parentheses,
+/// because filters bind more tightly than operators.
 fn is_escaped(inner: &str) -> bool {
     let outside = outside_brackets(inner);
     let parts: Vec<&str> = outside.split('|').map(str::trim).collect();
@@ -28,7 +31,7 @@ fn is_escaped(inner: &str) -> bool {
     matches!(parts.as_slice(), [values @ .., "e"] if !values.is_empty() && values.iter().all(is_one_word))
 }
 
-/// `name(…)` of a macro of this file, or `parts.name(…)`.
+/// Returns whether an expression calls a macro of this file as `name(…)`, or a shared one as `parts.name(…)`.
 fn is_macro(inner: &str, template: &str) -> bool {
     let outside = outside_brackets(inner);
     let Some(name) = outside.trim().strip_suffix("()") else { return false };
@@ -39,7 +42,7 @@ fn is_macro(inner: &str, template: &str) -> bool {
     }
 }
 
-/// The expression without what its strings and brackets hold.
+/// Returns the expression with the contents of its strings and brackets removed.
 fn outside_brackets(inner: &str) -> String {
     let (mut outside, mut depth, mut quote) = (String::new(), 0_usize, None);
     for c in inner.chars() {
@@ -75,12 +78,12 @@ fn outside_brackets(inner: &str) -> String {
 mod tests {
     use super::*;
 
-    fn found(text: &str) -> usize {
+    fn count_findings(text: &str) -> usize {
         values_escaped(&[Source { path: "playbooks/templates/a.html.j2".into(), text: text.into() }]).len()
     }
 
     #[test]
-    fn a_value_that_is_not_escaped_as_a_whole_is_found() {
+    fn a_value_that_is_not_fully_escaped_is_reported() {
         for text in [
             "{{ name }}",
             "{{ name | upper }}",
@@ -91,12 +94,12 @@ mod tests {
             "{{ lookup('env', 'HOME') }}",
             "{{ a }}{{ b | e }}",
         ] {
-            assert_eq!(found(text), 1, "{text}");
+            assert_eq!(count_findings(text), 1, "{text}");
         }
     }
 
     #[test]
-    fn escaped_values_and_macros_are_not() {
+    fn escaped_values_and_macro_calls_are_accepted() {
         for text in [
             "{{ name | e }}",
             "{{ node.info[key] | default('-', true) | join(', ') | e }}",
@@ -105,7 +108,7 @@ mod tests {
             "{{ parts.badge('ok', a ~ b) }}",
             "{% macro cell(x) %}{% endmacro %}{{ cell(a) }}",
         ] {
-            assert_eq!(found(text), 0, "{text}");
+            assert_eq!(count_findings(text), 0, "{text}");
         }
         assert!(
             values_escaped(&[Source { path: "a.sudoers.j2".into(), text: "{{ name }}".into() }]).is_empty()

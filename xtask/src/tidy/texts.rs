@@ -1,33 +1,33 @@
-//! The texts that users read, taken out of the sources. Knows nothing about what is wrong with them.
+//! Extracts the user-facing texts from the sources. Other modules check them.
 
 use super::sources::Source;
 
-/// What people read of the product itself, each text with the line on which it begins.
-pub fn of_product(source: &Source) -> Vec<(usize, String)> {
-    let is_below = |folders: &[&str]| folders.iter().any(|folder| source.path.starts_with(folder));
-    let texts = if source.is("rs") && is_below(&["modules/"]) && !is_below(&["modules/ansible-module/"]) {
+/// Returns the product's user-facing texts in a file, each with the line on which it begins.
+pub fn user_facing(source: &Source) -> Vec<(usize, String)> {
+    let is_below = |directories: &[&str]| directories.iter().any(|directory| source.path.starts_with(directory));
+    let texts = if source.has_extension("rs") && is_below(&["modules/"]) && !is_below(&["modules/ansible-module/"]) {
         literals(source)
-    } else if source.is("py") && is_below(&["collection/plugins/"]) {
+    } else if source.has_extension("py") && is_below(&["collection/plugins/"]) {
         let code = source
             .lines()
             .filter(|(_, line)| !line.trim_start().starts_with('#') && !line.contains("\"\"\""));
         code.flat_map(|(number, line)| quoted(line, '"').map(move |text| (number, text.to_owned()))).collect()
     } else if !is_below(&["collection/roles/", "playbooks/"]) || source.path.ends_with(".test.yml") {
         Vec::new()
-    } else if source.is("yml") {
+    } else if source.has_extension("yml") {
         let is_one_word = |text: &str| text.split_once(": ").is_some_and(|(_, value)| !value.contains(' '));
         entries(source).into_iter().filter(|(_, text)| !is_condition(text) && !is_one_word(text)).collect()
-    } else if source.is("j2") || source.is("json") {
+    } else if source.has_extension("j2") || source.has_extension("json") {
         source.lines().map(|(number, line)| (number, line.to_owned())).collect()
     } else {
         Vec::new()
     };
-    // A name, a path or a field has no blank.
+    // A text without a space is a name, a path or a field.
     texts.into_iter().filter(|(_, text)| text.contains(' ')).collect()
 }
 
-/// A text with `value` in place of each placeholder of Rust or Jinja.
-pub fn filled(text: &str, value: &str) -> String {
+/// Returns the text with each Rust or Jinja placeholder replaced by `value`.
+pub fn fill_placeholders(text: &str, value: &str) -> String {
     let (mut filled, mut depth) = (String::new(), 0_usize);
     for letter in text.chars() {
         match (letter, depth) {
@@ -44,10 +44,10 @@ pub fn filled(text: &str, value: &str) -> String {
     filled
 }
 
-/// The keys and items of a YAML file, each on one line with its value.
+/// Returns the keys and list items of a YAML file, each joined with its value into one line.
 fn entries(source: &Source) -> Vec<(usize, String)> {
     let mut found: Vec<(usize, String)> = Vec::new();
-    // Indentation of the key whose value goes on.
+    // The indentation of the key whose value may continue on the next line.
     let mut open = None;
     for (number, line) in source.lines().filter(|(_, line)| !line.trim_start().starts_with('#')) {
         let text = line.trim_start_matches([' ', '-']);
@@ -64,20 +64,20 @@ fn entries(source: &Source) -> Vec<(usize, String)> {
     found
 }
 
-/// Whether an entry is Jinja without braces.
+/// Returns whether an entry is a condition, which is a Jinja expression without braces.
 fn is_condition(entry: &str) -> bool {
     ["when:", "that:", "until:", "failed_when:", "changed_when:"].iter().any(|key| entry.starts_with(key))
 }
 
-/// What stands between quotes.
+/// Returns the parts of a text that are enclosed in `quote`.
 pub fn quoted(text: &str, quote: char) -> impl Iterator<Item = &str> {
     text.split(quote).skip(1).step_by(2)
 }
 
-/// String literals of a program, with those that go over several lines as one.
+/// Returns the string literals of a Rust file. A literal that spans several lines is returned as one.
 fn literals(source: &Source) -> Vec<(usize, String)> {
     let mut found = Vec::new();
-    // Where the literal began that is open, its text so far, and whether it is a raw one, r#"…"#.
+    // The literal being read: its first line, its text so far, and whether it is a raw literal (r#"…"#).
     let mut open: Option<(usize, String, bool)> = None;
     for (number, line) in source.program_lines() {
         let mut before = ' ';
@@ -88,7 +88,8 @@ fn literals(source: &Source) -> Vec<(usize, String)> {
                     open = Some((number, String::new(), before == '#'));
                 }
                 None => {}
-                // At the end of a line it joins the next one; else what follows it is text, a quote as well.
+                // A backslash at the end of a line joins the next line. Elsewhere, the character after it is text, even
+                // if it is a quote.
                 Some((_, text, false)) if letter == '\\' => {
                     text.extend(rest.next().map(|next| if next == 'n' { '\n' } else { next }));
                 }

@@ -1,42 +1,44 @@
-//! The table of `pve_lab`.
+//! Options, return values and documentation of `pve_lab`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use serde::Deserialize;
 
-use crate::place::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
+use crate::selection::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// V(present) makes the nodes that are missing, and gives all of them power and network. V(absent) removes nodes,
-    /// networks, disks and O(inventory). Images stay.
+    /// V(present) creates any missing nodes and ensures that all nodes are powered on and connected. V(absent) removes
+    /// the nodes, networks, disks and O(inventory). Images are kept.
     #[option(choices = ["present", "absent"], default = "present")]
     pub state: String,
-    /// How many nodes. They are named pve1, pve2 and so on.
+    /// The number of nodes. They are named pve1, pve2 and so on.
     #[option(default = 3, range = 1..=99)]
     pub nodes: u8,
-    /// Whether the nodes are made one cluster, with two links. If not, new nodes are standalone.
+    /// Whether to form a cluster with two links from the nodes. Otherwise, new nodes are standalone.
     #[option(default = true)]
     pub cluster: bool,
-    /// Empty disks of 8 GiB for each node. Nodes with disks have Ceph's packages.
-    #[option(default = 0, range = 0..=lab_nodes::disks::MOST as i64)]
+    /// The number of empty 8 GiB disks per node. Nodes with disks also have the Ceph packages installed.
+    #[option(default = 0, range = 0..=lab_nodes::disks::MAX_PER_NODE as i64)]
     pub disks: u8,
-    /// Further Debian packages in the image. The nodes reach no mirror.
+    /// Additional Debian packages to include in the image. The nodes cannot reach a package mirror.
     #[option(default = [])]
     pub packages: Vec<String>,
-    /// Whether commands and tasks take as long as on Proxmox VE. Without delays, races stay hidden.
+    /// Whether commands and tasks take as long as they do on Proxmox VE. Without these delays, race conditions go
+    /// unnoticed.
     #[option(default = true)]
     pub delays: bool,
-    /// A file to write the inventory to, in INI. A file that the lab did not write is refused.
+    /// The file to write the inventory to, in INI format. An existing file that the lab did not write is refused.
     pub inventory: Option<String>,
-    /// A directory that keeps the slow part of the image, for machines whose engine begins empty.
+    /// A directory in which to cache the base layer of the image, which is slow to build. Use it on hosts whose
+    /// container engine starts without any images.
     pub cache: Option<String>,
-    /// An image of Debian 13 in which the nodes' image is made, with the mirror of its apt. By default C(debian:trixie),
-    /// or none where root runs this on Debian with mmdebstrap.
+    /// The Debian 13 image in which the node image is built, using the apt mirror configured in it. Defaults to
+    /// C(debian:trixie). If the module runs as root on a Debian host with mmdebstrap, no image is used by default.
     pub debian_image: Option<String>,
-    /// Whether V(absent) also removes a lab that another user or O(directory) has started.
+    /// Whether V(absent) also removes a lab that was started by another user or with a different O(directory).
     #[option(default = false)]
     pub force: bool,
     #[option(like = NUMBER)]
@@ -47,44 +49,47 @@ pub struct Args {
     pub directory: Option<String>,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says what would be done."],
+    check_mode_details: &["Reports the changes that would be made."],
     platforms: "posix",
     examples: EXAMPLES,
     returns: &[
         MSG,
-        Ret::new("inventory", Kind::Str, &["The path of the inventory, whose group is C(proxmox_nodes)."])
+        Ret::new("inventory", Kind::Str, &["The path of the inventory. The nodes are in the group C(proxmox_nodes)."])
             .returned("when O(state=present)"),
     ],
     notes: &[
-        "systemd, sshd, corosync and Ceph are real. Proxmox VE's own layer is an emulator, and a call that it does not model fails.",
-        "The first run on a machine makes the image, which takes some minutes.",
-        "Root's password on the nodes is C(Secret123!). The containers may mount file systems, so they are no security boundary.",
+        "systemd, sshd, corosync and Ceph are real. The Proxmox VE layer is emulated, and any call that the emulator \
+         does not model fails.",
+        "The first run on a host builds the image, which takes a few minutes.",
+        "The root password on the nodes is C(Secret123!). The containers are allowed to mount file systems, so they \
+         are not a security boundary.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_lab_fault", "Breaks a node of the lab.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_lab_fault", "Injects a fault into a lab node.")],
     requirements: REQUIREMENTS,
     author: AUTHOR,
     version_added: "1.0.0",
     ..Spec::new(
         "pve_lab",
-        "Start or remove Proxmox VE nodes in containers, for tests",
+        "Start or remove containerised Proxmox VE nodes for testing",
         &[
-            "Starts standalone nodes or a ready cluster in Docker or Podman, waits until they answer, and writes an inventory.",
+            "Starts standalone nodes or a complete cluster in Docker or Podman, waits until the nodes are reachable, \
+             and writes an inventory.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Start a cluster of three nodes
+const EXAMPLES: &str = r#"- name: Start a three-node cluster
   sddc.pve.pve_lab:
     inventory: "{{ playbook_dir }}/lab.ini"
   delegate_to: localhost
 
-- name: Remove it
+- name: Remove the lab
   sddc.pve.pve_lab:
     state: absent
     inventory: "{{ playbook_dir }}/lab.ini"

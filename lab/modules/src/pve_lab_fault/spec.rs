@@ -1,34 +1,34 @@
-//! The table of `pve_lab_fault`.
+//! Options, return values and documentation of `pve_lab_fault`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, SeeAlso, Spec};
 use serde::Deserialize;
 
-use crate::place::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
+use crate::selection::{AUTHOR, DIRECTORY, ENGINE, MSG, NUMBER, REQUIREMENTS};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// The node, such as V(pve2).
+    /// The name of the node, such as V(pve2).
     pub node: String,
-    /// V(power_off) stops the node without a shutdown. V(cable_out) unplugs O(link). V(disk_full) fails every write below
-    /// O(path). V(disk_broken) has O(disk) answer with I/O errors. V(guest_stuck) aborts each migration of O(vmid) away
-    /// from the node.
+    /// V(power_off) stops the node without shutting it down. V(cable_out) unplugs O(link). V(disk_full) makes every
+    /// write below O(path) fail. V(disk_broken) makes O(disk) return I/O errors. V(guest_stuck) aborts every migration
+    /// of O(vmid) away from the node.
     #[option(choices = ["power_off", "cable_out", "disk_full", "disk_broken", "guest_stuck"])]
     pub fault: String,
-    /// V(absent) ends the fault. After V(power_off) it waits until root can log in.
+    /// V(absent) clears the fault. For V(power_off), it also waits until root can log in.
     #[option(choices = ["present", "absent"], default = "present")]
     pub state: String,
-    /// For V(cable_out): link 0, which also carries ssh and the API, or link 1. By default both.
+    /// The link to unplug for V(cable_out): link 0, which also carries SSH and the API, or link 1. Defaults to both.
     #[option(range = 0..=1)]
     pub link: Option<u8>,
-    /// For V(disk_full): a directory of the node. By default the whole root disk.
+    /// The directory on the node to fill for V(disk_full). Defaults to the whole root disk.
     pub path: Option<String>,
-    /// For V(disk_broken): the number of the disk. By default 1.
+    /// The number of the disk to break for V(disk_broken). Defaults to 1.
     #[option(range = 1..=9)]
     pub disk: Option<u8>,
-    /// For V(guest_stuck), which needs it: the guest.
+    /// The guest ID. Required for V(guest_stuck).
     #[option(range = 100..=999_999_999)]
     pub vmid: Option<u32>,
     #[option(like = NUMBER)]
@@ -39,22 +39,22 @@ pub struct Args {
     pub directory: Option<String>,
 }
 
-/// The table.
+/// The module specification.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Says whether the node has the fault."],
+    check_mode_details: &["Reports whether the node has the fault."],
     platforms: "posix",
     examples: EXAMPLES,
     returns: &[MSG],
     notes: &[
-        "The task does not wait until the other nodes have noticed.",
-        "A boot of the node ends V(cable_out) and V(disk_full).",
-        "As on a genuine node, a change of C(/etc/pve) on a full disk fails with an I/O error. So does each later one, until \
-         C(pve-cluster) is restarted.",
-        "With V(disk_full) files can't be removed either, and C(df /) shows the room of the machine.",
+        "The task does not wait for the other nodes to detect the fault.",
+        "Rebooting the node clears V(cable_out) and V(disk_full).",
+        "As on a real node, a change to C(/etc/pve) fails with an I/O error when the disk is full. All later changes \
+         also fail until C(pve-cluster) is restarted.",
+        "With V(disk_full), files cannot be removed either, and C(df /) shows the free space of the lab host.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_lab", "Starts the lab.")],
     requirements: REQUIREMENTS,
@@ -62,21 +62,22 @@ const TABLE: Spec = Spec {
     version_added: "1.0.0",
     ..Spec::new(
         "pve_lab_fault",
-        "Break a node of the lab, or repair it",
+        "Inject a fault into a lab node, or clear it",
         &[
-            "Gives a node that M(sddc.pve.pve_lab) has started a fault, or takes it away. It can reach no other host.",
+            "Injects a fault into a node that was started by M(sddc.pve.pve_lab), or clears the fault. The module \
+             cannot reach any other host.",
         ],
     )
 };
 
-const EXAMPLES: &str = r"- name: Take the power away from pve3
+const EXAMPLES: &str = r"- name: Cut the power to pve3
   sddc.pve.pve_lab_fault:
     node: pve3
     fault: power_off
   delegate_to: localhost
   run_once: true
 
-- name: Switch it on again
+- name: Power pve3 on again
   sddc.pve.pve_lab_fault:
     node: pve3
     fault: power_off

@@ -1,5 +1,5 @@
-//! Whether root still gets in: a new ssh connection to each node, which no earlier one helps. The one owner of this look,
-//! for the scenarios, the fault matrix, the soak, the demo and Molecule.
+//! Verifies that root can still log in to each node, using a new SSH connection that does not reuse an existing one.
+//! The scenarios, the fault matrix, the soak test, the demo and Molecule all share this check.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,26 +10,27 @@ use super::Lab;
 use crate::layout::Node;
 use crate::ready;
 
-/// How long sshd of a node may take to answer, as after a boot. A refused key is never waited for.
-const ANSWERS: Duration = Duration::from_secs(30);
+/// Timeout for a node's sshd to respond, for example after booting. A rejected key fails immediately.
+const SSHD_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Lab<'_> {
-    /// Every one of these nodes lets root in by a new ssh connection; `when` is what the error says of the moment.
-    pub fn lets_root_in(&self, nodes: &[Node], when: &str) -> Result<()> {
+    /// Verifies that root can log in to each node over a new SSH connection. `when` describes the point in time for
+    /// error messages.
+    pub fn verify_root_login(&self, nodes: &[Node], when: &str) -> Result<()> {
         std::thread::scope(|threads| {
             let logins: Vec<_> =
-                nodes.iter().map(|node| threads.spawn(|| self.log_in_again(*node, when))).collect();
-            logins.into_iter().try_for_each(|one| one.join().unwrap_or_else(|_| bail!("a login panicked")))
+                nodes.iter().map(|node| threads.spawn(|| self.verify_new_connection(*node, when))).collect();
+            logins.into_iter().try_for_each(|one| one.join().unwrap_or_else(|_| bail!("a login thread panicked")))
         })
     }
 
-    fn log_in_again(&self, node: Node, when: &str) -> Result<()> {
-        ready::wait(&format!("{node} lets root in by ssh {when}"), ANSWERS, || {
+    fn verify_new_connection(&self, node: Node, when: &str) -> Result<()> {
+        ready::wait(&format!("root can log in to {node} over SSH {when}"), SSHD_TIMEOUT, || {
             let output = self.ssh(node).arg("true").stdin(Stdio::null()).output()?;
             let text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             ensure!(
                 !text.contains("Permission denied"),
-                "{node} refuses root's key in a new ssh connection {when}: {text}"
+                "{node} rejects root's key on a new SSH connection {when}: {text}"
             );
             Ok(if output.status.success() { Ok(()) } else { Err(text) })
         })

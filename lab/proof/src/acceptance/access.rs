@@ -78,7 +78,7 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
-    scene.lab.slow(joiner, Some("3"))?;
+    scene.lab.set_delay_factor(joiner, Some("3"))?;
     // Distinguished from what else runs on this machine.
     let mark = format!("controller={}", scene.dir().display());
     let outcome = thread::scope(|threads| {
@@ -103,7 +103,7 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
     // Created, pve2 and pve3 admitted together, once.
     same("config_version", &2, &scene.config_version(nodes[0])?)?;
     ensure!(again.output.contains("pve2"), "the second run says nothing of pve2");
-    scene.lab.slow(joiner, None)
+    scene.lab.set_delay_factor(joiner, None)
 }
 
 /// The join's own process is asked to end, and undoes; and it is killed: the next run finishes or undoes. It ends with a
@@ -113,7 +113,7 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
     let strike = |label: &str, line: &str| -> Result<Run> {
-        scene.lab.slow(joiner, Some("3"))?;
+        scene.lab.set_delay_factor(joiner, Some("3"))?;
         let run = thread::scope(|threads| {
             let play = threads.spawn(|| scene.play("site.yml", label).run());
             let begun = await_operation(scene, joiner, "join", || play.is_finished());
@@ -122,7 +122,7 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
             begun.and(struck).map(|_| run)
         })?;
         ensure!(!run.is_success, "the play succeeded though its join was {label}");
-        scene.lab.slow(joiner, None)?;
+        scene.lab.set_delay_factor(joiner, None)?;
         Ok(run)
     };
     let run = strike("asked-to-end", &format!("systemctl stop {UNIT}"))?;
@@ -144,7 +144,7 @@ pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
     let look = serde_json::json!({});
     scene.task("keep-the-binary", node, "pve_cluster_info", &look, &[])?;
     for (signal, name) in [("TERM", "SIGTERM"), ("HUP", "SIGHUP")] {
-        scene.lab.slow(node, Some("3"))?;
+        scene.lab.set_delay_factor(node, Some("3"))?;
         scene.sh(node, &TERMINATED.replace("SIGNAL", signal))?;
         let output = scene.sh(node, "cat /root/said; test ! -s /root/errors")?;
         let result: serde_json::Value = serde_json::from_str(&output)
@@ -154,7 +154,7 @@ pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
         ensure!(msg.contains(name), "the failure does not name {name}: {msg}");
         let state = scene.sh(node, &format!("systemctl is-active {UNIT} || true"))?;
         ensure!(state.trim().starts_with("activ"), "the operation ended with its module: {state}");
-        scene.lab.slow(node, None)?;
+        scene.lab.set_delay_factor(node, None)?;
         let create = serde_json::json!({ "cluster_name": CLUSTER });
         let again = scene.task("create-again", node, "pve_cluster_create", &create, &[])?;
         ensure!(again.is_success, "the next run fails: {}", again.messages());

@@ -69,7 +69,7 @@ fn each_difference(scene: &Scene<'_>) -> Result<()> {
         &"640",
         &scene.sh(nodes[0], "stat -c %a /etc/network/interfaces")?.trim(),
     )?;
-    scene.lab.offer(&nodes, &["keepalived"])?;
+    scene.lab.provide_packages(&nodes, &["keepalived"])?;
     for node in &nodes {
         scene.sh(*node, "apt-get install --yes keepalived")?;
         scene.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER)?;

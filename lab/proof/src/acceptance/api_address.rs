@@ -26,7 +26,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 
 fn follows(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    scene.lab.offer(&nodes, &["keepalived"])?;
+    scene.lab.provide_packages(&nodes, &["keepalived"])?;
     let address = LINKS[0].subnet().replace(".0/24", ".200");
     let play = |label: &str, address: &str| {
         scene.play("datacenter.yml", label).args(["-e", &format!("pve_api_address={address}")])

@@ -63,7 +63,7 @@ impl<'a> Rented<'a> {
     }
 
     fn play(&self, playbook: &str, label: &str, more: &[&str]) -> Result<Run> {
-        lab_nodes::say(&format!("{playbook}: {label}"));
+        lab_nodes::log_progress(&format!("{playbook}: {label}"));
         // By its whole path, since the lab has no containers to compare with docs/security.md.
         let (project, log) = (self.scene.project, self.scene.dir().join(format!("{label}.log")));
         let play = Play::new(project, project.path(&format!("playbooks/{playbook}")), log);

@@ -102,7 +102,7 @@ fn with_source(scene: &Scene<'_>, nodes: &[Node], release: &str) -> Result<()> {
 }
 
 fn stock(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.lab.stock(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
+    scene.lab.create_repository(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
 }
 
 fn upgrade(scene: &Scene<'_>, label: &str, more: &[&str]) -> Result<Run> {
@@ -205,8 +205,8 @@ fn every_day(scene: &Scene<'_>) -> Result<()> {
     let scene = scene.with_disks(2)?;
     let all = scene.fresh(4)?;
     let (nodes, host) = (&all[..3], all[3]);
-    scene.lab.offer(nodes, &NODE_PACKAGES)?;
-    scene.lab.offer(&[host], &HOST_PACKAGES)?;
+    scene.lab.provide_packages(nodes, &NODE_PACKAGES)?;
+    scene.lab.provide_packages(&[host], &HOST_PACKAGES)?;
     stock(&scene, nodes[0])?;
     with_source(&scene, nodes, "tentacle")?;
     let site = inventory(&scene, "site", "monitoring", nodes, host)?;

@@ -10,7 +10,7 @@ use super::Scenario;
 use super::scene::Scene;
 use crate::lab::Node;
 use xtask::command::Cmd;
-use xtask::unable::Unable;
+use xtask::cannot_run::CannotRun;
 
 pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 
@@ -47,7 +47,7 @@ pub(super) fn typed_by(scene: &Scene<'_>, name: &str, sh: impl Fn(&str) -> Resul
 
 fn genuine(scene: &Scene<'_>) -> Result<()> {
     let login = env::var("SDDC_PVE_GENUINE").map_err(|_| {
-        Unable(
+        CannotRun(
             "set SDDC_PVE_GENUINE to ssh's arguments for a node that you throw away, such as root@pve1"
                 .into(),
         )
@@ -66,7 +66,7 @@ fn variables(scene: &Scene<'_>) -> Result<()> {
         run.output
     );
 
-    scene.lab.offer(&nodes, &NODE_PACKAGES)?;
+    scene.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
     let booted = || scene.sh(nodes[0], "systemctl show --property=UserspaceTimestamp");
     let before = booted()?;
     scene.sh(nodes[0], "touch /run/reboot-required")?;

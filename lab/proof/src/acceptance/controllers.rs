@@ -41,7 +41,7 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
     let collection = "project/collections/ansible_collections/sddc/pve";
     tree.put_directory(Path::new(collection), &scene.project.staged())?;
     tree.put_file("inventory/hosts.ini", &scene.project.lab_inventory())?;
-    tree.place(&home)?;
+    tree.install(&home)?;
     fs::create_dir_all(home.join("env"))?;
     let variables = json!({ "ANSIBLE_COLLECTIONS_PATH": "/nonexistent" });
     fs::write(home.join("env/envvars"), variables.to_string())?;

@@ -23,8 +23,8 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[0], ha::STORAGE)?;
     scene.sh(nodes[0], ha::CT)?;
     nodes.iter().try_for_each(|node| scene.sh(*node, ha::MAIL).map(drop))?;
-    scene.lab.offer(nodes, &super::commands::NODE_PACKAGES)?;
-    scene.lab.offer(&[host], &monitoring::HOST_PACKAGES)?;
+    scene.lab.provide_packages(nodes, &super::commands::NODE_PACKAGES)?;
+    scene.lab.provide_packages(&[host], &monitoring::HOST_PACKAGES)?;
     scene.lab.write(host, "/root/receiver.py", monitoring::RECEIVER)?;
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
 

@@ -88,7 +88,7 @@ const DAILY: &[Line] = &[
     Line {
         typed: "ansible-playbook -i hosts.ini sddc.pve.update --check",
         // Package sources that the nodes reach.
-        given: |reader| reader.scene.lab.offer(&reader.nodes, &NODE_PACKAGES),
+        given: |reader| reader.scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES),
     },
     line("ansible-playbook -i hosts.ini sddc.pve.update"),
     line("ansible-playbook -i hosts.ini sddc.pve.upgrade --check"),
@@ -108,7 +108,7 @@ const CHANGES: &[Line] = &[
         typed: "ansible-playbook -i hosts.ini sddc.pve.ha --check --diff",
         given: |reader| {
             // The page on leaving says so.
-            reader.user.types(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
+            reader.user.run(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
             reader.scene.sh(reader.nodes[0], STORAGE)?;
             reader.scene.sh(reader.nodes[0], CT)?;
             let machine = "printf 'memory: 64\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
@@ -299,10 +299,10 @@ impl<'s, 'a> Reader<'s, 'a> {
         let wheel = packages.wheel.file_name().context("a wheel without a name")?;
         fs::copy(&packages.wheel, user.home().join(wheel))?;
         for line in readme_commands(scene.project, "pip install ./")? {
-            user.types(&line)?;
+            user.run(&line)?;
         }
         let config = scene.ssh_config(user.home())?;
-        user.set("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", config.display()));
+        user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", config.display()));
         let host = nodes.pop().context("no node")?;
         Ok(Reader { scene, user, nodes, host })
     }
@@ -336,7 +336,7 @@ impl<'s, 'a> Reader<'s, 'a> {
 
     /// The host beside the cluster reaches a mail server, a chat and Prometheus' packages.
     pub fn has_mail_server(&self) -> Result<()> {
-        self.scene.lab.offer(&[self.host], &HOST_PACKAGES)?;
+        self.scene.lab.provide_packages(&[self.host], &HOST_PACKAGES)?;
         self.scene.lab.write(self.host, "/root/receiver.py", RECEIVER)?;
         self.scene.sh(self.host, "systemd-run --quiet --unit receiver python3 /root/receiver.py").map(drop)
     }
@@ -344,7 +344,7 @@ impl<'s, 'a> Reader<'s, 'a> {
     /// The inventory that the collection writes, with the groups beside the nodes, which stand there as comments.
     fn has_inventory(&self) -> Result<()> {
         for line in readme_commands(self.scene.project, "ansible-playbook sddc.pve.inventory")? {
-            self.user.types(&line)?;
+            self.user.run(&line)?;
         }
         let written = fs::read_to_string(self.user.home().join("hosts.ini")).context("hosts.ini")?;
         let mut text = String::new();
@@ -370,7 +370,7 @@ impl<'s, 'a> Reader<'s, 'a> {
                 typed = typed.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], ids)?.trim());
             }
             let start = std::time::Instant::now();
-            let output = self.user.types(&typed)?;
+            let output = self.user.run(&typed)?;
             fs::write(self.scene.dir().join("last.log"), output)?;
             println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), line.typed);
         }
@@ -395,7 +395,7 @@ fn begins(scene: &Scene<'_>) -> Result<()> {
     for page in pages(scene.project.root())? {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {
             reader.writes("hosts.ini", &reader.own(documented)?)?;
-            let output = reader.user.types("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
+            let output = reader.user.run("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
             ensure!(output.contains("changed=0"), "{documented} is another cluster: {output}");
         }
     }

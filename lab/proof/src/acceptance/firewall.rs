@@ -59,7 +59,7 @@ fn predicted(scene: &Scene<'_>, node: Node) -> Result<()> {
 }
 
 fn gets_in(scene: &Scene<'_>, node: Node, when: &str) -> Result<()> {
-    scene.lab.lets_root_in(&[node], when)
+    scene.lab.verify_root_login(&[node], when)
 }
 
 /// A node as it is installed, one with a firewall of the user's own, one that Proxmox VE's firewall filters.

@@ -60,10 +60,10 @@ const FAULTS: [Fault; 6] = [
         id: "ha-links",
         word: "link 1",
         make: |scene, node| {
-            scene.lab.cut(node, Some("1".parse()?))?;
+            scene.lab.unplug(node, Some("1".parse()?))?;
             scene.until(node, "corosync-cfgtool -s | grep -q disconnected")
         },
-        repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+        repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
         ..PLAIN
     },
 ];

@@ -176,7 +176,7 @@ fn rejoin(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let play = |label: &str| scene.play("rejoin.yml", label).args(REJOIN);
     let busy = || {
         // It keeps its watchdog for ten more looks, which take their time there.
-        scene.lab.slow(leaver, None)?;
+        scene.lab.set_delay_factor(leaver, None)?;
         for (from, to) in [(first, leaver), (leaver, first)] {
             scene.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
             scene.until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;

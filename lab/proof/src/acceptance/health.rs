@@ -35,8 +35,8 @@ const FAULTS: &[Fault] = &[
         what: "one link is cut",
         id: "links-connected",
         is_own: false,
-        break_it: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
-        repair_it: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+        break_it: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
+        repair_it: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
     },
     Fault {
         what: "chrony is frozen",

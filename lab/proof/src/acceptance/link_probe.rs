@@ -147,13 +147,13 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ];
     reported(&run, true, "MTU 1400", &[narrow[0], narrow[1], "interface sends 1500"])?;
 
-    scene.lab.cut(three, Some(LINKS[1]))?;
+    scene.lab.unplug(three, Some(LINKS[1]))?;
     // Who was there a moment ago is remembered for some seconds.
     for node in nodes {
         scene.sh(*node, "ip neighbour flush dev nic1")?;
     }
     let run = probe(scene, "cut", nodes, 20);
-    scene.lab.heal(three, Some(LINKS[1]))?;
+    scene.lab.plug_in(three, Some(LINKS[1]))?;
     let cut = format!("the address of {three}: it is up, so its cable, VLAN or address is not right");
     reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut])
 }

@@ -154,7 +154,7 @@ fn arrived(scene: &Scene<'_>, nodes: &[Node], written: &str) -> Result<()> {
             scene.sh(*node, line)?;
         }
     }
-    scene.lab.lets_root_in(nodes, "after upgrade.yml")?;
+    scene.lab.verify_root_login(nodes, "after upgrade.yml")?;
     scene.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
     scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
     scene.healthy(nodes)?;
@@ -233,7 +233,7 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
         ensure!(
             scene
                 .lab
-                .exec_within(node, &["sh", "-c", hold], lab_nodes::ready::HANG.as_secs())?
+                .exec_within(node, &["sh", "-c", hold], lab_nodes::ready::HANG_TIMEOUT.as_secs())?
                 .status
                 .success(),
             "dpkg did not begin"

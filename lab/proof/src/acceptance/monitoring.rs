@@ -85,8 +85,8 @@ struct Fault {
 
 const LINK_DOWN: Fault = Fault {
     alert: "PveLinkDown",
-    make: |scene, node| scene.lab.cut(node, Some("1".parse()?)),
-    repair: |scene, node| scene.lab.heal(node, Some("1".parse()?)),
+    make: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
+    repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
 };
 
 /// The other faults, but for a node without power, which `messages` has.
@@ -141,8 +141,8 @@ impl<'s, 'a> Watched<'s, 'a> {
         );
         std::fs::write(&inventory, other + &variables)?;
         scene.play("site.yml", "form").inventory(inventory.clone()).args(AT_ONCE).succeed()?;
-        scene.lab.offer(&nodes, &NODE_PACKAGES)?;
-        scene.lab.offer(&[host], &[HOST_PACKAGES, TYPED_PACKAGES].concat())?;
+        scene.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
+        scene.lab.provide_packages(&[host], &[HOST_PACKAGES, TYPED_PACKAGES].concat())?;
         scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
         scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
         Ok(Watched { scene, nodes, host, inventory })

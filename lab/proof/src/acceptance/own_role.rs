@@ -38,17 +38,17 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
         page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let [tasks, check, ..] = blocks[..] else { anyhow::bail!("docs/lab.md has no role and no check of it") };
     // The engine has the base layer from here on, which a user would make from a registry's Debian.
-    scene.lab.base_layer()?;
+    scene.lab.ensure_base_layer()?;
     let mut user = installed(scene)?;
     let community = community(scene)?.display().to_string();
-    user.types("pip install --quiet --constraint requirements.txt molecule proxmoxer requests")?;
-    user.types(&format!(
+    user.run("pip install --quiet --constraint requirements.txt molecule proxmoxer requests")?;
+    user.run(&format!(
         "cp -r {community}/ansible_collections/community .ansible/collections/ansible_collections"
     ))?;
-    user.types("mkdir -p role/tasks")?;
-    user.give_up_root()?;
+    user.run("mkdir -p role/tasks")?;
+    user.drop_root()?;
     let role = user.home().join("role");
-    let types = |line: &str| user.types_in(&role, line);
+    let types = |line: &str| user.run_in(&role, line);
 
     types("ansible-playbook sddc.pve.scenario")?;
     fs::write(role.join("tasks/main.yml"), tasks)?;
@@ -80,21 +80,21 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
 fn playbook(scene: &Scene<'_>) -> Result<()> {
     let page = fs::read_to_string(scene.project.path("docs/lab.md"))?;
     let user = installed(scene)?;
-    tool::need("podman", "podman")?;
-    tool::or_install("netavark", "netavark", || Path::new("/usr/lib/podman/netavark").exists())?;
-    scene.lab.base_layer()?;
+    tool::require("podman", "podman")?;
+    tool::ensure_installed("netavark", "netavark", || Path::new("/usr/lib/podman/netavark").exists())?;
+    scene.lab.ensure_base_layer()?;
     let start = Instant::now();
     for line in commands(&page, "ansible-playbook ").iter().filter(|line| line.contains("lab")) {
-        user.types(line)?;
+        user.run(line)?;
         println!("{line}: {:.0} s in all", start.elapsed().as_secs_f32());
     }
     nothing_is_left("docker")?;
 
-    user.types("echo '[proxmox_nodes]' >hosts.ini")?;
-    let refused = user.types(&format!("! {UP} -e pve_lab_inventory=hosts.ini"))?;
+    user.run("echo '[proxmox_nodes]' >hosts.ini")?;
+    let refused = user.run(&format!("! {UP} -e pve_lab_inventory=hosts.ini"))?;
     ensure!(refused.contains("was not written by the lab"), "another inventory is not refused: {refused}");
     ensure!(
-        user.types(&format!("{UP} --check"))?.contains("would make pve1, pve2, pve3"),
+        user.run(&format!("{UP} --check"))?.contains("would make pve1, pve2, pve3"),
         "--check shows no plan"
     );
     nothing_is_left("docker")?;
@@ -106,41 +106,41 @@ fn playbook(scene: &Scene<'_>) -> Result<()> {
             "-e 'pve_lab_engine={engine} pve_lab_nodes=2 pve_lab_disks=1 pve_lab_packages=jq pve_lab_cache=cache \
              pve_lab_debian_image={debian}'"
         );
-        user.types(&format!("{UP} {options}"))?;
+        user.run(&format!("{UP} {options}"))?;
         ensure!(
-            user.types(&format!("{UP} {options}"))?.contains("changed=0"),
+            user.run(&format!("{UP} {options}"))?.contains("changed=0"),
             "{engine}: a second run changes something"
         );
         let look =
             "jq -n 1 && pvecm status | grep -q \"^Total votes: *2\" && test -b /dev/disk/by-id/*-disk1";
-        user.types(&format!("ansible -i lab.ini all -m shell -a '{look}'"))?;
+        user.run(&format!("ansible -i lab.ini all -m shell -a '{look}'"))?;
         let fault = |more: &str| {
-            user.types(&format!(
+            user.run(&format!(
                 "ansible localhost -m sddc.pve.pve_lab_fault -a 'engine={engine} node=pve2 {more}'"
             ))
         };
         let read = "ansible -i lab.ini pve2 -a 'dd if=/dev/disk/by-id/virtio-pve2-disk1 of=/dev/null count=1 iflag=direct'";
         for (name, is_reached) in [("disk_broken", true), ("cable_out", false), ("power_off", false)] {
             fault(&format!("fault={name}"))?;
-            let output = user.types(&format!("{read}; true"))?;
+            let output = user.run(&format!("{read}; true"))?;
             ensure!(
                 !output.contains("1+0 records in") && output.contains("UNREACHABLE") != is_reached,
                 "{name}: {output}"
             );
             fault(&format!("fault={name} state=absent"))?;
-            ensure!(user.types(read)?.contains("1+0 records in"), "{name} does not end");
+            ensure!(user.run(read)?.contains("1+0 records in"), "{name} does not end");
         }
         let foreign =
-            user.types(&format!("! {DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
+            user.run(&format!("! {DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
         ensure!(
             foreign.contains("started by another user"),
             "{engine}: another's lab is not refused: {foreign}"
         );
-        let base = user.types("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
-        user.types(&format!("{DOWN} -e pve_lab_engine={engine}"))?;
+        let base = user.run("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
+        user.run(&format!("{DOWN} -e pve_lab_engine={engine}"))?;
         nothing_is_left(engine)?;
         let made = "--format {{.Repository}}:{{.Tag}} | grep ceph-node";
-        user.types(&format!("{engine} rmi $({engine} images {made}) {base}"))?;
+        user.run(&format!("{engine} rmi $({engine} images {made}) {base}"))?;
     }
     Cmd::new("docker").args(["rmi", &debian]).read().map(drop)
 }
@@ -164,12 +164,12 @@ fn stand_in_for_debian(dir: &Path) -> Result<String> {
 fn installed(scene: &Scene<'_>) -> Result<Newcomer> {
     scene.lab.down(false)?;
     let mut user = Newcomer::new("lab", false)?;
-    user.set(lab_number::VARIABLE, lab_number::word());
+    user.set_env(lab_number::VARIABLE, lab_number::suffix());
     let tarball = package::tarball(scene.project, &scene.dir())?;
     fs::copy(scene.project.path("xtask/requirements.txt"), user.home().join("requirements.txt"))
         .context("versions")?;
-    user.types("pip install --quiet --constraint requirements.txt ansible-core")?;
-    user.types(&format!("ansible-galaxy collection install {}", tarball.display()))?;
+    user.run("pip install --quiet --constraint requirements.txt ansible-core")?;
+    user.run(&format!("ansible-galaxy collection install {}", tarball.display()))?;
     Ok(user)
 }
 

@@ -42,7 +42,7 @@ pub fn every_way(scene: &Scene<'_>) -> Result<()> {
             _ => {}
         }
         if name == "tarball" || name == "url" {
-            user.types("pip install 'ansible-core>=2.19'")?;
+            user.run("pip install 'ansible-core>=2.19'")?;
         }
         // `pip install .` also begins a line that names a file.
         let lines = match name {
@@ -53,22 +53,22 @@ pub fn every_way(scene: &Scene<'_>) -> Result<()> {
         let line =
             lines.iter().find(|line| name != "checkout" || *line == install).context("no such line")?;
         let reported = if name == "url" { Some(says_what_to_run(&user, &url, line)?) } else { None };
-        user.types_in(&present, &reported.as_ref().unwrap_or(line).replace("git+URL", &url))?;
+        user.run_in(&present, &reported.as_ref().unwrap_or(line).replace("git+URL", &url))?;
         forms(scene, &mut user, &present).with_context(|| format!("installed from the {name}"))?;
         let uninstall = readme_commands(scene.project, uninstall)?.join("; ");
-        user.types(&uninstall)?;
+        user.run(&uninstall)?;
 
-        user.types(&match name {
+        user.run(&match name {
             "tarball" => format!("ansible-galaxy collection install {}", former.tarball.display()),
             _ => format!("pip install {}", former.wheel.display()),
         })?;
         has_version(&user, "0.1.0")?;
-        user.types_in(&present, &line.replace("git+URL", &url))?;
+        user.run_in(&present, &line.replace("git+URL", &url))?;
         has_version(&user, env!("CARGO_PKG_VERSION"))?;
-        user.types_in(&present, "ansible-playbook -i hosts.ini sddc.pve.check")?;
-        user.types(&uninstall)?;
-        user.types("rm -rf checkout sddc?pve-*")?;
-        same("files left", &Vec::<String>::new(), &user.left()?)?;
+        user.run_in(&present, "ansible-playbook -i hosts.ini sddc.pve.check")?;
+        user.run(&uninstall)?;
+        user.run("rm -rf checkout sddc?pve-*")?;
+        same("files left", &Vec::<String>::new(), &user.leftover_files()?)?;
         println!("  {name}: installed, forms a cluster, replaces {FORMER}, removed");
     }
     Ok(())
@@ -76,7 +76,7 @@ pub fn every_way(scene: &Scene<'_>) -> Result<()> {
 
 /// Ansible finds one copy, and it has this version.
 fn has_version(user: &Newcomer, version: &str) -> Result<()> {
-    let listed = user.types("ansible-galaxy collection list sddc.pve")?;
+    let listed = user.run("ansible-galaxy collection list sddc.pve")?;
     let versions = listed.lines().filter_map(|line| line.strip_prefix("sddc.pve ")).map(str::trim);
     same("installed versions", &vec![version], &versions.collect())
 }
@@ -84,8 +84,8 @@ fn has_version(user: &Newcomer, version: &str) -> Result<()> {
 /// ansible-galaxy installs from the URL too, but no binary, and its copy is found first. The command that the first task says
 /// removes the copy and ends with this line.
 fn says_what_to_run(user: &Newcomer, url: &str, line: &str) -> Result<String> {
-    user.types(&format!("ansible-galaxy collection install {url}"))?;
-    let output = user.types("! ansible-playbook sddc.pve.site")?;
+    user.run(&format!("ansible-galaxy collection install {url}"))?;
+    let output = user.run("! ansible-playbook sddc.pve.site")?;
     let command = output.lines().find_map(|line| Some(line.split_once("run `")?.1.split_once('`')?.0));
     let command = command.with_context(|| format!("the first task says no command: {output}"))?;
     ensure!(command.ends_with(line), "the first task says {command:?}, not {line:?}");
@@ -95,13 +95,13 @@ fn says_what_to_run(user: &Newcomer, url: &str, line: &str) -> Result<String> {
 /// The README's lines from the inventory on, typed in one go.
 fn forms(scene: &Scene<'_>, user: &mut Newcomer, present: &Path) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    user.set("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", scene.ssh_config(user.home())?.display()));
+    user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", scene.ssh_config(user.home())?.display()));
     for line in readme_commands(scene.project, "ansible-playbook sddc.pve.inventory")? {
-        user.types_in(present, &line)?;
+        user.run_in(present, &line)?;
     }
-    user.types_in(present, NAMES)?;
+    user.run_in(present, NAMES)?;
     for line in readme_commands(scene.project, "ansible-playbook -i hosts.ini")? {
-        user.types_in(present, &line)?;
+        user.run_in(present, &line)?;
     }
     // Three names give one link.
     second_opinion::await_healthy(&scene.lab, &nodes, 1).map(drop)

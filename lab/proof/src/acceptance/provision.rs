@@ -140,7 +140,7 @@ impl Site<'_> {
 }
 
 fn mac(scene: &Scene<'_>, node: Node) -> Result<String> {
-    Ok(scene.sh(node, &format!("cat /sys/class/net/{}/address", LINKS[0].card()))?.trim().to_owned())
+    Ok(scene.sh(node, &format!("cat /sys/class/net/{}/address", LINKS[0].nic()))?.trim().to_owned())
 }
 
 fn own_key(scene: &Scene<'_>, node: Node) -> Result<String> {

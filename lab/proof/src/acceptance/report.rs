@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::scene::{Scene, same};
 use crate::lab::Node;
-use xtask::report::legible;
+use xtask::report::check_legible;
 
 const SCRIPT: &str = "<script>document.title=1</script>";
 const ESCAPED: &str = "&lt;script&gt;document.title=1&lt;/script&gt;";
@@ -71,7 +71,7 @@ fn write(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
     println!("  {label}: {:.1} s", run.elapsed.as_secs_f32());
     let mode = fs::metadata(&file).with_context(|| format!("no {}", file.display()))?.permissions().mode();
     same("mode of the report", &0o600, &(mode & 0o777))?;
-    legible(scene.project, scene.dir().join(format!("{label}-pictures")), &file)?;
+    check_legible(scene.project, scene.dir().join(format!("{label}-pictures")), &file)?;
     Ok(fs::read_to_string(&file)?)
 }
 

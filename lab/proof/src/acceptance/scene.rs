@@ -106,7 +106,7 @@ impl<'a> Scene<'a> {
             self.lab.reset(&old)?;
         }
         self.lab.up(count)?;
-        self.lab.delays(self.has_delays)?;
+        self.lab.set_delays(self.has_delays)?;
         Ok(nodes)
     }
 
@@ -117,7 +117,7 @@ impl<'a> Scene<'a> {
             && second_opinion::look(&self.lab, &nodes)
                 .is_ok_and(|views| second_opinion::faults(&views, LINKS).is_empty())
         {
-            self.lab.delays(self.has_delays)?;
+            self.lab.set_delays(self.has_delays)?;
             return Ok(nodes);
         }
         self.fresh(count)?;
@@ -127,9 +127,9 @@ impl<'a> Scene<'a> {
 
     /// Makes all nodes of the lab one cluster as quickly as site.yml can, for scenarios whose subject comes afterwards.
     pub fn form(&self, nodes: &[Node]) -> Result<()> {
-        self.lab.delays(false)?;
+        self.lab.set_delays(false)?;
         self.site("form", &AT_ONCE)?;
-        self.lab.delays(self.has_delays)?;
+        self.lab.set_delays(self.has_delays)?;
         self.healthy(nodes)
     }
 
@@ -142,7 +142,7 @@ impl<'a> Scene<'a> {
     /// site.yml, which must succeed and leave root's way in to every node that runs.
     pub fn site(&self, label: &str, args: &[&str]) -> Result<Run> {
         let run = self.play("site.yml", label).args(args.iter().copied()).succeed()?;
-        self.lab.lets_root_in(&Lab::running()?, "after site.yml")?;
+        self.lab.verify_root_login(&Lab::running()?, "after site.yml")?;
         Ok(run)
     }
 
@@ -253,7 +253,7 @@ impl<'a> Scene<'a> {
 
     /// A shell line on a node; its standard output.
     pub fn sh(&self, node: Node, line: &str) -> Result<String> {
-        self.lab.succeed(node, &["sh", "-c", line])
+        self.lab.exec_checked(node, &["sh", "-c", line])
     }
 
     /// Waits until a shell line succeeds on a node.

@@ -155,7 +155,7 @@ pub(super) fn join_and_search(scene: &Scene<'_>, nodes: &[Node], method: &str) -
         same(&format!("what is left on {node}"), &String::new(), &scene.sh(*node, "bash /root/left.sh")?)?;
     }
     ensure!(shadows()? == before, "/etc/shadow has changed");
-    scene.lab.lets_root_in(nodes, "after site.yml")?;
+    scene.lab.verify_root_login(nodes, "after site.yml")?;
     Ok(run)
 }
 
@@ -182,7 +182,7 @@ fn caught(scene: &Scene<'_>, nodes: &[Node], method: &str) -> Result<Vec<String>
 
 /// Whether a word is in the memory of a node's pmxcfs.
 fn is_in_memory(scene: &Scene<'_>, node: Node, word: &str) -> Result<bool> {
-    let output = scene.lab.succeed(node, &["python3", "-c", MEMORY, word])?;
+    let output = scene.lab.exec_checked(node, &["python3", "-c", MEMORY, word])?;
     ensure!(output.contains("read True"), "the memory of pmxcfs can't be read on {node}: {output}");
     Ok(output.contains("found"))
 }

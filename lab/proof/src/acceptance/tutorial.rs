@@ -77,7 +77,7 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
             Block::Commands(lines) => {
                 for line in lines.lines() {
                     println!("  {line}");
-                    printed = on_page(reader.user.types_in(&directory, &in_lab(line))?);
+                    printed = on_page(reader.user.run_in(&directory, &in_lab(line))?);
                     log += &format!("$ {line}\n{printed}\n");
                     fs::write(scene.dir().join("terminal.log"), &log)?;
                     let is_repetition = line.ends_with(" site.yml");
@@ -99,7 +99,7 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
     if std::env::var_os(REWRITE).is_some() {
         pages.iter().try_for_each(|(name, text)| fs::write(scene.project.path(name), text))?;
         let browser = Browser::at(scene.project, scene.dir().join("browser"))?;
-        return browser.first_screen(&report, &scene.project.path("docs/report.png"));
+        return browser.screenshot_top(&report, &scene.project.path("docs/report.png"));
     }
     for (name, text) in pages {
         let shown = fs::read_to_string(scene.project.path(name))?;
@@ -114,8 +114,8 @@ fn equipped<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
     let reader = Reader::new(scene, 3)?;
     // ssh takes its configuration from the account's home, not from HOME.
     reader.writes("bin/ssh", "#!/bin/sh\nexec /usr/bin/ssh -F \"$HOME/ssh_config\" \"$@\"\n")?;
-    reader.user.types("chmod +x bin/ssh")?;
-    scene.lab.offer(&reader.nodes, &NODE_PACKAGES)?;
+    reader.user.run("chmod +x bin/ssh")?;
+    scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES)?;
     reader.nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
     reader.has_mail_server()?;
     Ok(reader)

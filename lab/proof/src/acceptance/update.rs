@@ -74,11 +74,11 @@ fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     );
     scene.still_but(&before, &["/etc/pve"])?;
 
-    scene.lab.stays_off(nodes[1], true)?;
+    scene.lab.set_stays_off(nodes[1], true)?;
     let args = ["-e", "pve_update_boot_timeout=60"];
     let run = scene.play("update.yml", "stays-off").args(args).run()?;
     failed(&run, &["pve2 did not come back"])?;
-    scene.lab.stays_off(nodes[1], false)?;
+    scene.lab.set_stays_off(nodes[1], false)?;
     for node in [nodes[0], nodes[2]] {
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "{node} is not quorate while pve2 is off: {quorum}");

@@ -90,7 +90,7 @@ pub(super) fn archive(scene: &Scene<'_>) -> Result<PathBuf> {
 
 /// The page's command, with the password typed at its prompt.
 fn opened_by_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
-    tool::need("age", "age")?;
+    tool::require("age", "age")?;
     let line = format!("age --decrypt {} | tar xz", file.display());
     let password = PASSWORD.split_once('=').unwrap_or_default().1;
     let typed = format!("echo {password} | script --quiet --return --command '{line}' /dev/null");

@@ -75,7 +75,7 @@ pub fn play(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
         }
         Operation::JoinGuests => _ = proof::sh(cast.lab, cast.on, &format!("rm {GUEST}"))?,
         Operation::Remove => {
-            cast.lab.heal(cast.nodes[2], None)?;
+            cast.lab.plug_in(cast.nodes[2], None)?;
             let (controller, mut attempt) = (Controller::new(cast.lab, PATIENCE), Attempt::default());
             let is_apart = controller.leave(&mut attempt, cast.nodes[2], "cluster")?;
             ensure!(is_apart, "who was removed can't be separated: {}", attempt.text());
@@ -97,7 +97,7 @@ impl Cast<'_> {
         let (lab, operation) = (self.lab, self.row.operation);
         if operation == Operation::Remove {
             // To all others this is what a node without power is, and it need not boot afterwards.
-            lab.cut(self.nodes[2], None)?;
+            lab.unplug(self.nodes[2], None)?;
             proof::are_quorate(lab, &self.nodes[..2], 2)?;
         }
         if operation == Operation::JoinGuests {
@@ -142,7 +142,7 @@ impl Cast<'_> {
         self.goal().with_context(|| format!("in the end; first: {}; rerun: {}", cell.first, cell.rerun))?;
         proof::watched(lab, &bystanders, must_stay)?;
         self.kept()?;
-        lab.lets_root_in(&self.live, "in the end")?;
+        lab.verify_root_login(&self.live, "in the end")?;
         proof::sh(lab, self.nodes[0], "rm -f /etc/pve/nonce /etc/pve/nonce-own")?;
         Ok(cell)
     }
@@ -188,7 +188,7 @@ impl Cast<'_> {
             stop_at_step::await_ended(lab, self.on)?;
         }
         let reachable: Vec<Node> = self.live.iter().copied().filter(|node| !self.is_away(*node)).collect();
-        let access = lab.lets_root_in(&reachable, "under the fault");
+        let access = lab.verify_root_login(&reachable, "under the fault");
         column.lift(lab, &self.live, self.on, self.other)?;
         access
     }
@@ -197,7 +197,7 @@ impl Cast<'_> {
     fn nothing_lost(&self, state: &str) -> Result<()> {
         let lab = self.lab;
         let away: Vec<Node> = self.live.iter().copied().filter(|node| self.is_away(*node)).collect();
-        lab.lets_root_in(&away, "after the fault")?;
+        lab.verify_root_login(&away, "after the fault")?;
         proof::is_there(lab, self.nodes[0], "nonce", &self.nonce)?;
         if let Some(joiner) = self.joiner().filter(|joiner| *joiner == self.on && state == "rolled_back") {
             proof::is_there(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;

@@ -109,7 +109,7 @@ impl Column {
                      cp -a $dir/. {SMALL}$dir/; mount --bind {SMALL}$dir $dir; done; \
                      test \"$was\" != active || systemctl start corosync; systemctl start pve-cluster"
                 );
-                lab.succeed(on, &["sh", "-c", &lines])?;
+                lab.exec_checked(on, &["sh", "-c", &lines])?;
                 wait::on(lab, on, "test -e /etc/pve/.members")
             }
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
@@ -118,7 +118,7 @@ impl Column {
                      -keyout /root/foreign.key -out /root/foreign.crt 2>/dev/null; \
                      cat /root/foreign.key /root/foreign.crt >{FOREIGN}"
                 );
-                lab.succeed(*node, &["sh", "-c", &lines]).map(drop)
+                lab.exec_checked(*node, &["sh", "-c", &lines]).map(drop)
             }),
             _ => Ok(()),
         }
@@ -126,30 +126,30 @@ impl Column {
 
     /// Lets it befall the operation, which stands still. Killing the controller is the caller's.
     pub fn strike(self, lab: &Lab<'_>, nodes: &[Node], on: Node, other: Option<Node>) -> Result<()> {
-        let shell = |node: Node, line: &str| lab.succeed(node, &["sh", "-c", line]).map(drop);
+        let shell = |node: Node, line: &str| lab.exec_checked(node, &["sh", "-c", line]).map(drop);
         let api = |fault: &str| {
             let faults = format!("{{\"api\":[{fault}]}}");
-            nodes.iter().try_for_each(|node| lab.fault(*node, Some(&faults)))
+            nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, Some(&faults)))
         };
         match self {
             Self::Killed => crate::stop_at_step::kill(lab, on),
             Self::ControllerKilled => Ok(()),
             Self::NodeOff => lab.kill(on),
             Self::OtherOff => other.map_or(Ok(()), |other| lab.kill(other)),
-            Self::LinkCut => lab.cut(on, None),
+            Self::LinkCut => lab.unplug(on, None),
             Self::DiskFull => shell(
                 on,
                 &format!(
                     "cat /dev/zero >{SMALL}/filler 2>/dev/null; test $(df --output=avail {SMALL} | tail -1) = 0"
                 ),
             ),
-            Self::ReadOnly => lab.fault(on, Some(r#"{"pmxcfs":"read-only"}"#)),
+            Self::ReadOnly => lab.set_emulator_faults(on, Some(r#"{"pmxcfs":"read-only"}"#)),
             // The lab's own fault waits for a start of pmxcfs, and some operations start corosync before.
             Self::CorosyncRefuses => shell(on, "chmod 0644 /usr/sbin/corosync"),
             Self::ApiFails => api(r#"{"path":"/","status":500}"#),
             Self::ApiHangs => api(r#"{"path":"/","hang":true}"#),
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
-                lab.fault(*node, Some(&format!("{{\"wrong_certificate\":\"{FOREIGN}\"}}")))?;
+                lab.set_emulator_faults(*node, Some(&format!("{{\"wrong_certificate\":\"{FOREIGN}\"}}")))?;
                 shell(*node, "systemctl reload-or-restart pveproxy")
             }),
             Self::Clock => {
@@ -161,18 +161,18 @@ impl Column {
 
     /// Takes it away again, when the operation is over.
     pub fn lift(self, lab: &Lab<'_>, nodes: &[Node], on: Node, other: Option<Node>) -> Result<()> {
-        let shell = |node: Node, line: &str| lab.succeed(node, &["sh", "-c", line]).map(drop);
+        let shell = |node: Node, line: &str| lab.exec_checked(node, &["sh", "-c", line]).map(drop);
         match self {
             Self::Killed | Self::ControllerKilled => Ok(()),
             Self::NodeOff => lab.start(on),
             Self::OtherOff => other.map_or(Ok(()), |other| lab.start(other)),
-            Self::LinkCut => lab.heal(on, None),
+            Self::LinkCut => lab.plug_in(on, None),
             Self::DiskFull => shell(on, &format!("rm {SMALL}/filler")),
-            Self::ReadOnly => lab.fault(on, None),
+            Self::ReadOnly => lab.set_emulator_faults(on, None),
             Self::CorosyncRefuses => shell(on, "chmod 0755 /usr/sbin/corosync"),
-            Self::ApiFails | Self::ApiHangs => nodes.iter().try_for_each(|node| lab.fault(*node, None)),
+            Self::ApiFails | Self::ApiHangs => nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, None)),
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
-                lab.fault(*node, None)?;
+                lab.set_emulator_faults(*node, None)?;
                 shell(*node, "systemctl reload-or-restart pveproxy")
             }),
             Self::Clock => Ok(()),
@@ -187,7 +187,7 @@ pub fn without_small_disk(lab: &Lab<'_>, on: Node) -> Result<()> {
          umount -l $dir; test $dir = /var/log || find $dir -mindepth 1 -delete; cp -a {SMALL}$dir/. $dir/; done; umount {SMALL}; \
          test $was != active || systemctl start corosync; systemctl start pve-cluster; systemctl try-restart ssh"
     );
-    lab.succeed(on, &["sh", "-c", &lines]).map(drop)
+    lab.exec_checked(on, &["sh", "-c", &lines]).map(drop)
 }
 
 /// The jump itself, of the times that are stored on a node: the journals', the cluster's locks' and those that a journal
@@ -214,7 +214,7 @@ for path in glob.glob("/etc/pve/priv/lock/*") + glob.glob("/run/sddc-pve/*") + g
     except PermissionError:
         pass
 "#;
-    lab.succeed(on, &["python3", "-c", MOVE, &seconds.to_string()]).map(drop)
+    lab.exec_checked(on, &["python3", "-c", MOVE, &seconds.to_string()]).map(drop)
 }
 
 #[cfg(test)]

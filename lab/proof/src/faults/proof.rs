@@ -23,7 +23,7 @@ const ALONE: &str = "systemctl is-active --quiet corosync && echo corosync runs;
 
 /// A shell line on a node; its standard output.
 pub fn sh(lab: &Lab<'_>, node: Node, line: &str) -> Result<String> {
-    lab.succeed(node, &["sh", "-c", line])
+    lab.exec_checked(node, &["sh", "-c", line])
 }
 
 /// Asks until the answer is empty.

@@ -67,7 +67,7 @@ impl<'l> Group<'l> {
     pub fn recognise(&mut self) -> Result<()> {
         let there = Lab::nodes()?;
         let is_sound = |node: &Node| {
-            there.contains(node) && self.lab.heal(*node, None).is_ok() && sh(self.lab, *node, SOUND).is_ok()
+            there.contains(node) && self.lab.plug_in(*node, None).is_ok() && sh(self.lab, *node, SOUND).is_ok()
         };
         if !self.nodes.iter().all(is_sound) {
             return Ok(());

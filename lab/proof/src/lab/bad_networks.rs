@@ -26,7 +26,7 @@ pub struct BadNetworks<'a> {
 impl<'a> BadNetworks<'a> {
     /// Networks that are good so far.
     pub fn new(lab: &'a Lab<'a>) -> Result<BadNetworks<'a>> {
-        tool::need("nft", "nftables")?;
+        tool::require("nft", "nftables")?;
         let bad = BadNetworks { lab, cables: Vec::new(), relays: Vec::new() };
         bad.nft(&format!("add table bridge {0}; delete table bridge {0}; add table bridge {0}", table()))?;
         bad.nft(&format!("add chain bridge {} forward {{ type filter hook forward priority 0; }}", table()))?;
@@ -41,7 +41,7 @@ impl<'a> BadNetworks<'a> {
     /// Carries packets of so many bytes only on a node's link.
     pub fn narrow(&mut self, node: Node, link: Link, mtu: u32) -> Result<()> {
         self.cables.push((node, link));
-        cable::narrow(node, link, mtu)
+        cable::limit_mtu(node, link, mtu)
     }
 
     /// Makes answers late that a node gets from another one on link 0, by milliseconds and up to so many more. The relay is
@@ -57,7 +57,7 @@ impl<'a> BadNetworks<'a> {
             "setsid setpriv --reuid 65534 --clear-groups {EMULATOR} udp-relay {RELAY} {to}:{port} {delay} {jitter} \
              </dev/null >/dev/null 2>&1 & echo $! >/run/relay.pid"
         );
-        self.lab.succeed(node, &["sh", "-c", &format!("{rule} && {{ {start}; }}")]).map(drop)
+        self.lab.exec_checked(node, &["sh", "-c", &format!("{rule} && {{ {start}; }}")]).map(drop)
     }
 
     fn nft(&self, line: &str) -> Result<()> {
@@ -69,7 +69,7 @@ impl Drop for BadNetworks<'_> {
     fn drop(&mut self) {
         let _ = self.nft(&format!("delete table bridge {}", table()));
         for (node, link) in &self.cables {
-            let _ = cable::narrow(*node, *link, USUAL_MTU);
+            let _ = cable::limit_mtu(*node, *link, USUAL_MTU);
         }
         for node in &self.relays {
             let end = "nft delete table ip relay; kill $(cat /run/relay.pid); rm /run/relay.pid";

@@ -13,7 +13,7 @@ use lab_nodes::access::Access;
 use lab_nodes::engine::client;
 use lab_nodes::image::{self, Kind};
 use lab_nodes::layout::{CLUSTER, LINKS, Node, prefix};
-use lab_nodes::{ready, say};
+use lab_nodes::{ready, log_progress};
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::tool;
@@ -43,12 +43,12 @@ pub struct Machine {
 impl Machine {
     /// The first node of a lab with so many disks, booted. Its files are in `dir`.
     pub fn boot(project: &Project, dir: PathBuf, disks: u8) -> Result<Machine> {
-        tool::need("qemu-system-x86_64", "qemu-system-x86")?;
+        tool::require("qemu-system-x86_64", "qemu-system-x86")?;
         fs::create_dir_all(&dir)?;
         let (access, node) = (Access::prepare(&project.lab())?, Node::first(1)[0]);
         make_system(project, &access, node, &dir)?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        say(&format!("starting {node} as a virtual machine"));
+        log_progress(&format!("starting {node} as a virtual machine"));
         let process = command(&dir, node, disks, port)?.spawn().context("can't start qemu-system-x86_64")?;
         let machine = Machine { dir, process, port, key: access.key() };
         ready::until("the virtual machine has booted", || {
@@ -148,7 +148,7 @@ pub(super) fn unpack(project: &Project, kind: Kind, dir: &Path) -> Result<PathBu
 
 /// Makes a disk of a folder.
 pub(super) fn pack(root: &Path, disk: &Path) -> Result<()> {
-    tool::need("mke2fs", "e2fsprogs")?;
+    tool::require("mke2fs", "e2fsprogs")?;
     File::create(disk)?.set_len(SIZE)?;
     Cmd::new("mke2fs").args(["-q", "-F", "-t", "ext4", "-d"]).arg(root).arg(disk).read().map(drop)
 }

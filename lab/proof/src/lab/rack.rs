@@ -15,7 +15,7 @@ use super::wired::{self, Wired};
 use lab_nodes::access::Access;
 use lab_nodes::image::Kind;
 use lab_nodes::layout::{LINKS, Node};
-use lab_nodes::say;
+use lab_nodes::log_progress;
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{lab_number, tool};
@@ -37,7 +37,7 @@ impl Rack {
 
     /// Both, booted. Their files are in `dir`.
     pub fn boot(project: &Project, dir: PathBuf) -> Result<Rack> {
-        tool::need("qemu-system-x86_64", "qemu-system-x86")?;
+        tool::require("qemu-system-x86_64", "qemu-system-x86")?;
         fs::create_dir_all(&dir)?;
         let access = Access::prepare(&project.lab())?;
         let root = unpack(project, Kind::DebianMachine, &dir)?;
@@ -87,7 +87,7 @@ impl Rack {
     }
 
     fn start(&mut self, node: Node) -> Result<()> {
-        say(&format!("starting {node} as a virtual machine"));
+        log_progress(&format!("starting {node} as a virtual machine"));
         let [disk, monitor, console] = ["img", "qmp", "log"].map(|ending| self.file(node, ending));
         let mut words = format!(
             "-accel tcg -cpu Westmere -m 1024 -display none -nodefaults -serial file:{} -qmp unix:{},server,nowait -kernel {} \

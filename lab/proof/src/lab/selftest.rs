@@ -56,7 +56,7 @@ pub fn run(lab: &Lab<'_>) -> Result<()> {
 fn identities_differ(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for file in ["/etc/machine-id", "/etc/hostname", "/etc/ssh/ssh_host_ed25519_key.pub"] {
         let found: Result<BTreeSet<String>> =
-            nodes.iter().map(|node| lab.succeed(*node, &["cut", "-d ", "-f1-2", file])).collect();
+            nodes.iter().map(|node| lab.exec_checked(*node, &["cut", "-d ", "-f1-2", file])).collect();
         ensure!(found?.len() == nodes.len(), "{file} is the same on several nodes");
     }
     Ok(())
@@ -65,9 +65,9 @@ fn identities_differ(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 fn names_resolve(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let address = node.address(LINKS[0]);
-        let resolved = lab.succeed(*node, &["getent", "ahostsv4", &node.name()])?;
+        let resolved = lab.exec_checked(*node, &["getent", "ahostsv4", &node.name()])?;
         ensure!(resolved.starts_with(&address), "{node} resolves its name to {resolved:?}");
-        let bridge = lab.succeed(*node, &["ip", "-4", "-br", "address", "show", "dev", "vmbr0"])?;
+        let bridge = lab.exec_checked(*node, &["ip", "-4", "-br", "address", "show", "dev", "vmbr0"])?;
         let words: Vec<&str> = bridge.split_whitespace().collect();
         ensure!(words == ["vmbr0", "UP", &format!("{address}/24")], "{node}: {bridge:?}");
     }
@@ -76,12 +76,12 @@ fn names_resolve(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 
 fn root_may_log_in(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        let sshd = lab.succeed(*node, &["sshd", "-T"])?;
+        let sshd = lab.exec_checked(*node, &["sshd", "-T"])?;
         for setting in ["permitrootlogin yes", "passwordauthentication yes"] {
             ensure!(sshd.lines().any(|line| line == setting), "{node}: sshd has not {setting:?}");
         }
         // "P": the account has a password that can be used.
-        let account = lab.succeed(*node, &["passwd", "--status", "root"])?;
+        let account = lab.exec_checked(*node, &["passwd", "--status", "root"])?;
         ensure!(account.starts_with("root P "), "{node}: {account}");
     }
     Ok(())
@@ -89,38 +89,38 @@ fn root_may_log_in(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 
 fn clock_is_synchronised(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        let tracking = lab.succeed(*node, &["chronyc", "tracking"])?;
+        let tracking = lab.exec_checked(*node, &["chronyc", "tracking"])?;
         ensure!(tracking.contains("Leap status     : Normal"), "{node}: {tracking}");
     }
-    lab.succeed(nodes[0], &["systemctl", "stop", "chrony"])?;
+    lab.exec_checked(nodes[0], &["systemctl", "stop", "chrony"])?;
     let output = lab.exec(nodes[0], &["chronyc", "tracking"])?;
-    lab.succeed(nodes[0], &["systemctl", "start", "chrony"])?;
+    lab.exec_checked(nodes[0], &["systemctl", "start", "chrony"])?;
     ensure!(!output.status.success(), "chronyc answers although chrony was stopped");
     Ok(())
 }
 
 fn nothing_is_dockers(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let modes =
-        lab.succeed(nodes[2], &["stat", "-c%a %U", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"])?;
+        lab.exec_checked(nodes[2], &["stat", "-c%a %U", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"])?;
     ensure!(modes == "644 root\n".repeat(3), "modes and owners are {modes:?}");
     let script = "set -e; cd /etc; for f in hosts hostname resolv.conf; do cp -p $f .$f.new; mv .$f.new $f; done; \
                   echo '192.0.2.7 kept.over.restart' >>hosts";
-    lab.succeed(nodes[2], &["sh", "-c", script])?;
+    lab.exec_checked(nodes[2], &["sh", "-c", script])?;
     lab.stop(nodes[2])?;
     lab.start(nodes[2])?;
-    lab.succeed(nodes[2], &["getent", "hosts", "kept.over.restart"]).map(drop)
+    lab.exec_checked(nodes[2], &["getent", "hosts", "kept.over.restart"]).map(drop)
 }
 
 fn units_and_apt_work(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let run = ["systemd-run", "--wait", "--pipe", "--quiet", "--unit=lab-selftest", "echo", "ran"];
-    let printed = lab.succeed(nodes[0], &run)?;
+    let printed = lab.exec_checked(nodes[0], &run)?;
     ensure!(printed == "ran\n", "systemd-run said {printed:?}");
-    let journal = lab.succeed(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
+    let journal = lab.exec_checked(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
     ensure!(journal.contains("Started lab-selftest"), "the journal has {journal:?}");
-    lab.succeed(nodes[0], &["apt-get", "update", "-qq"])?;
-    lab.succeed(nodes[0], &["apt-get", "install", "-y", "-qq", "chrony", "sudo"])?;
+    lab.exec_checked(nodes[0], &["apt-get", "update", "-qq"])?;
+    lab.exec_checked(nodes[0], &["apt-get", "install", "-y", "-qq", "chrony", "sudo"])?;
     let version =
-        lab.succeed(nodes[0], &["dpkg-query", "-W", "-f", "${Status} ${Version}", "pve-manager"])?;
+        lab.exec_checked(nodes[0], &["dpkg-query", "-W", "-f", "${Status} ${Version}", "pve-manager"])?;
     ensure!(version == "install ok installed 9.1.10", "dpkg says of pve-manager: {version}");
     Ok(())
 }
@@ -129,9 +129,9 @@ fn cluster_forms(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let conf = corosync_conf(nodes);
     let key: String = (0..64).map(|number| format!("{:04x}", number * 977)).collect();
     for node in nodes {
-        lab.succeed(*node, &["sh", "-c", "umask 077; printf %s \"$1\" >/etc/corosync/authkey", "sh", &key])?;
+        lab.exec_checked(*node, &["sh", "-c", "umask 077; printf %s \"$1\" >/etc/corosync/authkey", "sh", &key])?;
         lab.write(*node, "/etc/corosync/corosync.conf", &conf)?;
-        lab.succeed(*node, &["systemctl", "start", "--no-block", "corosync"])?;
+        lab.exec_checked(*node, &["systemctl", "start", "--no-block", "corosync"])?;
     }
     for node in nodes {
         members(lab, *node, true, 3)?;
@@ -141,36 +141,36 @@ fn cluster_forms(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 fn one_link_breaks(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    lab.cut(nodes[2], Some(LINKS[1]))?;
+    lab.unplug(nodes[2], Some(LINKS[1]))?;
     links(lab, nodes[0], [2, 1])?;
     links(lab, nodes[2], [2, 0])?;
     members(lab, nodes[2], true, 3)?;
-    lab.heal(nodes[2], Some(LINKS[1]))?;
+    lab.plug_in(nodes[2], Some(LINKS[1]))?;
     links(lab, nodes[0], [2, 2])?;
-    lab.cut(nodes[2], Some(LINKS[0]))?;
+    lab.unplug(nodes[2], Some(LINKS[0]))?;
     links(lab, nodes[0], [1, 2])?;
     members(lab, nodes[2], true, 3)?;
-    lab.heal(nodes[2], None)?;
+    lab.plug_in(nodes[2], None)?;
     links(lab, nodes[2], [2, 2])
 }
 
 fn lonely_node_loses_quorum(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    lab.cut(nodes[2], None)?;
+    lab.unplug(nodes[2], None)?;
     members(lab, nodes[2], false, 1)?;
     members(lab, nodes[0], true, 2)?;
-    lab.heal(nodes[2], None)?;
+    lab.plug_in(nodes[2], None)?;
     members(lab, nodes[2], true, 3)
 }
 
 fn power_loss_heals(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    lab.succeed(nodes[2], &["logger", "--tag", "lab", "the lights go out"])?;
+    lab.exec_checked(nodes[2], &["logger", "--tag", "lab", "the lights go out"])?;
     lab.kill(nodes[2])?;
     members(lab, nodes[0], true, 2)?;
     lab.start(nodes[2])?;
     members(lab, nodes[2], true, 3)?;
     links(lab, nodes[2], [2, 2])?;
     services(lab, nodes[2])?;
-    let journal = lab.succeed(nodes[2], &["journalctl", "--no-pager", "-o", "cat", "-t", "lab"])?;
+    let journal = lab.exec_checked(nodes[2], &["journalctl", "--no-pager", "-o", "cat", "-t", "lab"])?;
     ensure!(journal.contains("the lights go out"), "the journal lost what was before the power loss");
     Ok(())
 }
@@ -184,9 +184,9 @@ fn shutdown_heals(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    let before = lab.succeed(nodes[2], &["cat", "/etc/machine-id"])?;
+    let before = lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?;
     lab.reset(&nodes[2..3])?;
-    ensure!(before != lab.succeed(nodes[2], &["cat", "/etc/machine-id"])?, "it is the same machine");
+    ensure!(before != lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?, "it is the same machine");
     ensure!(!lab.exec(nodes[2], &["test", "-e", "/etc/corosync/corosync.conf"])?.status.success());
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::wired::{self, Wired};
 use lab_nodes::access::Access;
 use lab_nodes::image::Kind;
 use lab_nodes::layout::{LINKS, Node};
-use lab_nodes::{base, ready, say};
+use lab_nodes::{base, ready, log_progress};
 use xtask::command::{Cmd, tail};
 use xtask::project::Project;
 use xtask::tool;
@@ -84,8 +84,8 @@ impl Server {
 
     /// Booted from its disk. Its files are in `dir`.
     pub fn boot(project: &Project, dir: PathBuf, make: Make) -> Result<Server> {
-        TOOLS.iter().try_for_each(|(program, package)| tool::need(program, package))?;
-        tool::or_install("UEFI for QEMU", "ovmf", || Path::new(FIRMWARE).exists())?;
+        TOOLS.iter().try_for_each(|(program, package)| tool::require(program, package))?;
+        tool::ensure_installed("UEFI for QEMU", "ovmf", || Path::new(FIRMWARE).exists())?;
         fs::create_dir_all(&dir)?;
         let access = Access::prepare(&project.lab())?;
         let mut server = Server { make, wired: Wired { dir, key: access.key() }, processes: Vec::new() };
@@ -95,7 +95,7 @@ impl Server {
         if make == Make::NetworkManager {
             server.serve_dhcp()?;
         }
-        say("starting the server, to install GRUB");
+        log_progress("starting the server, to install GRUB");
         let line = format!("root=LABEL=system {OPTIONS} quiet");
         server.start(&cables, &["-kernel", "kernel", "-initrd", "initrd", "-append", &line])?;
         server.sh("/root/install-grub && update-grub && systemd-run --on-active=1 --timer-property=AccuracySec=1 poweroff")?;
@@ -103,7 +103,7 @@ impl Server {
         let ended =
             ready::until("the server has powered off", || Ok(qemu.try_wait()?.ok_or("it runs".to_owned())));
         ended.inspect_err(|_| drop(qemu.kill()))?;
-        say("starting the server from its disk");
+        log_progress("starting the server from its disk");
         server.start(&cables, &[])?;
         Ok(server)
     }
@@ -134,7 +134,7 @@ impl Server {
     fn make_disks(&self, project: &Project, access: &Access) -> Result<()> {
         let (dir, node) = (&self.wired.dir, Server::node());
         unpack(project, Kind::DebianMachine, dir)?;
-        say("making the server's disks");
+        log_progress("making the server's disks");
         fs::write(dir.join("apt.conf"), base::apt_options()?)?;
         fs::copy(VARIABLES, dir.join("variables.img"))?;
         let log = dir.join("make.log");

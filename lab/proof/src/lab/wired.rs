@@ -18,7 +18,7 @@ pub struct Wired {
 impl Wired {
     /// Waits until a machine lets root in, and has started all of its units.
     pub fn until_booted(&self, node: Node) -> Result<()> {
-        ready::listening(node, 22, ready::HANG)?;
+        ready::listening(node, 22, ready::HANG_TIMEOUT)?;
         self.until(node, "true")?;
         self.sh(node, "systemctl is-system-running --wait || { systemctl --failed >&2; exit 1; }").map(drop)
     }
@@ -69,7 +69,7 @@ impl Wired {
 
 /// A cable from a slot of a machine to the bridge, as QEMU's `-netdev` takes it.
 pub(super) fn cable(node: Node, slot: u8) -> Result<String> {
-    nodes::make_network(LINKS[0])?;
+    nodes::ensure_network(LINKS[0])?;
     // A run that was killed leaves it.
     remove_cable(node, slot);
     let tap = tap(node, slot);

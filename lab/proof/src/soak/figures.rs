@@ -65,7 +65,7 @@ pub fn take(lab: &Lab<'_>, nodes: &[Node], earlier: &[&All]) -> Result<(All, Vec
         leaking = None;
         let mut all = All::new();
         for node in nodes {
-            let output = lab.succeed(*node, &["sh", "-c", LOOK])?;
+            let output = lab.exec_checked(*node, &["sh", "-c", LOOK])?;
             all.insert(node.name(), parse(&output).with_context(|| format!("figures of {node}"))?);
         }
         let leaks = leaks(earlier, &all);

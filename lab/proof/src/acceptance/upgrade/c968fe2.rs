@@ -72,7 +72,7 @@ fn own_firewall(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
 
 /// By new connections from here, over ssh and to the API.
 fn gets_in(home: &Home<'_, '_>, node: Node) -> Result<()> {
-    home.scene.lab.lets_root_in(&[node], "with a firewall that drops")?;
+    home.scene.lab.verify_root_login(&[node], "with a firewall that drops")?;
     let api = format!("{}:8006", node.address(LINKS[0])).parse()?;
     TcpStream::connect_timeout(&api, Duration::from_secs(5))
         .map(drop)
