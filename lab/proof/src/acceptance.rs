@@ -93,12 +93,12 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "delivery",
         what: "the same result by every way a module can come, with and without pipelining",
-        run: delivery::every_way,
+        run: delivery::every_method,
     },
     Scenario {
         name: "delivery-cache",
         what: "the same result from every state of the kept binary",
-        run: delivery::every_cache,
+        run: delivery::every_cache_state,
     },
     Scenario {
         name: "fresh",
@@ -108,12 +108,12 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "firewall",
         what: "who reached a node before it was prepared reaches it afterwards, whoever filters it, and after a boot",
-        run: firewall::lets_in_who_got_in,
+        run: firewall::access_is_preserved,
     },
     Scenario {
         name: "firewall-undone",
         what: "a node that lets no new connection in since its ports were changed undoes that",
-        run: firewall::undoes_it,
+        run: firewall::lockout_is_rolled_back,
     },
     Scenario {
         name: "fourth",
@@ -138,7 +138,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "health",
         what: "check.yml names a stopped node, a cut link, a frozen clock, a stopped service, a login that no migration passes",
-        run: health::faults_are_named,
+        run: health::faults_are_reported,
     },
     Scenario {
         name: "report",
@@ -153,7 +153,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "never-two",
         what: "no second cluster with --limit or a host down",
-        run: form::never_two,
+        run: form::no_second_cluster,
     },
     Scenario {
         name: "refused",

@@ -1,5 +1,5 @@
-//! Access and connections: who can log in during and after a join, and what becomes of a join whose controller or
-//! process dies.
+//! Scenarios for access and connections: which keys can log in during and after a join, and what happens to a join when
+//! its controller or its process dies.
 
 use std::fs;
 use std::path::Path;
@@ -20,8 +20,8 @@ use xtask::command::Cmd;
 const UNIT: &str = "sddc-pve-operation.service";
 const CLUSTER: &str = "sddc-cluster";
 
-/// Keys that only the joiner authorises let in before, during and after a join that succeeds and one that fails,
-/// and let in nowhere else.
+/// A key that only the joining node authorises works before, during and after both a successful and a failed join, and
+/// gives access to no other node.
 pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
@@ -34,30 +34,31 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     let public = fs::read_to_string(key.with_extension("pub"))?;
     let authorise = format!("echo '{}' >>/root/.ssh/authorized_keys", public.trim());
     scene.sh(joiner, &authorise)?;
-    ensure!(lets_in(scene, &key, joiner), "the key does not work before the join");
+    ensure!(can_log_in(scene, &key, joiner), "the key does not work before the join");
 
-    let (run, denied) = watched(scene, &key, joiner, || scene.site("join", &["--limit", "pve1,pve2,pve3"]))?;
+    let (run, denied) = with_login_attempts(scene, &key, joiner, || scene.site("join", &["--limit", "pve1,pve2,pve3"]))?;
     run?;
     scene.healthy(&nodes)?;
-    same("refused logins while pve2 joined", &Vec::<String>::new(), &denied)?;
-    ensure!(lets_in(scene, &key, joiner), "the key does not work after the join");
-    foreign_nowhere(scene, &key, &public, &nodes, joiner)?;
+    same("logins refused while pve2 was joining", &Vec::<String>::new(), &denied)?;
+    ensure!(can_log_in(scene, &key, joiner), "the key does not work after the join");
+    assert_key_is_local(scene, &key, &public, &nodes, joiner)?;
 
-    // A join that fails on the joiner: corosync can't be started there.
+    // Make the join fail on the joining node by preventing corosync from starting there.
     let nodes = scene.fresh(3)?;
     scene.sh(joiner, &authorise)?;
     let before = scene.untouched(&[joiner])?;
     scene.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
-    let (run, denied) = watched(scene, &key, joiner, || scene.play("site.yml", "join-fails").run())?;
+    let (run, denied) = with_login_attempts(scene, &key, joiner, || scene.play("site.yml", "join-fails").run())?;
     let run = run?;
-    ensure!(!run.is_success, "the join succeeded without corosync");
-    ensure!(run.messages().contains("corosync"), "the failure does not name corosync: {}", run.messages());
-    same("refused logins while the join failed", &Vec::<String>::new(), &denied)?;
+    ensure!(!run.is_success, "the join succeeded although corosync cannot start");
+    ensure!(run.messages().contains("corosync"), "the error does not mention corosync: {}", run.messages());
+    same("logins refused during the failing join", &Vec::<String>::new(), &denied)?;
     scene.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
-    ensure!(lets_in(scene, &key, joiner), "the key does not work after the failed join");
-    let seen = scene.sh(member, "corosync-quorumtool -s | grep Quorate:")?;
-    ensure!(seen.contains("Yes"), "the cluster lost quorum over a failed join: {seen}");
-    // What node_prepare did to the joiner is no part of the join, and what turns over the audit trail stays with it.
+    ensure!(can_log_in(scene, &key, joiner), "the key does not work after the failed join");
+    let quorum = scene.sh(member, "corosync-quorumtool -s | grep Quorate:")?;
+    ensure!(quorum.contains("Yes"), "the cluster lost quorum because of a failed join: {quorum}");
+    // The changes that node_prepare made on the joining node are not part of the join, and the logrotate configuration
+    // is kept along with the audit log.
     let prepared = [
         "/etc/logrotate.d/sddc-pve",
         "/etc/hosts",
@@ -69,106 +70,107 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
     scene.still_but(&before, &prepared)?;
 
     let again = scene.site("join-after-failure", &[])?;
-    ensure!(again.is_success, "the join does not succeed once the cause is gone");
+    ensure!(again.is_success, "the join still fails after the cause was removed");
     scene.healthy(&nodes)
 }
 
-/// The controller dies in the middle of a join: the join goes on, and the next run attaches to it.
+/// The controller dies in the middle of a join. The join continues, and the next run attaches to it.
 pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
     scene.lab.set_delay_factor(joiner, Some("3"))?;
-    // Distinguished from what else runs on this machine.
+    // This marker distinguishes the controller's processes from everything else that runs on this host.
     let mark = format!("controller={}", scene.dir().display());
     let outcome = thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("site.yml", "dies").args(["-e", &mark]).run());
-        let begun = await_operation(scene, joiner, "join", || play.is_finished());
-        // All of it: the controller's processes and the connections they hold.
+        let started = await_operation(scene, joiner, "join", || play.is_finished());
+        // Kill the whole controller: its processes and their SSH connections.
         Cmd::new("pkill").args(["-KILL", "-f", &mark]).succeeds();
         for node in &nodes {
             Cmd::new("pkill").args(["-KILL", "-f", &format!("ssh.*{}", node.address(LINKS[0]))]).succeeds();
         }
-        let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-        begun.map(|()| run)
+        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        started.map(|()| run)
     })?;
-    ensure!(!outcome.is_success, "the killed play succeeded");
+    ensure!(!outcome.is_success, "the playbook succeeded although it was killed");
     let state = scene.sh(joiner, &format!("systemctl is-active {UNIT} || true"))?;
     ensure!(
         state.trim() == "active" || state.trim() == "activating",
-        "the join ended with its controller: {state}"
+        "the join stopped when its controller died: {state}"
     );
     let again = scene.site("attaches", &[])?;
     scene.healthy(&nodes)?;
-    // Created, pve2 and pve3 admitted together, once.
+    // Version 1 is the creation, and version 2 the single admission of both pve2 and pve3.
     same("config_version", &2, &scene.config_version(nodes[0])?)?;
-    ensure!(again.output.contains("pve2"), "the second run says nothing of pve2");
+    ensure!(again.output.contains("pve2"), "the output of the second run does not mention pve2");
     scene.lab.set_delay_factor(joiner, None)
 }
 
-/// The join's own process is asked to end, and undoes; and it is killed: the next run finishes or undoes. It ends with a
-/// healthy cluster.
+/// A join process that receives SIGTERM rolls back. If it is killed instead, the next run completes the join or rolls
+/// it back. The cluster is healthy in the end.
 pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[1];
-    let strike = |label: &str, line: &str| -> Result<Run> {
+    let interrupt = |label: &str, line: &str| -> Result<Run> {
         scene.lab.set_delay_factor(joiner, Some("3"))?;
         let run = thread::scope(|threads| {
             let play = threads.spawn(|| scene.play("site.yml", label).run());
-            let begun = await_operation(scene, joiner, "join", || play.is_finished());
-            let struck = scene.sh(joiner, line);
-            let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-            begun.and(struck).map(|_| run)
+            let started = await_operation(scene, joiner, "join", || play.is_finished());
+            let signalled = scene.sh(joiner, line);
+            let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+            started.and(signalled).map(|_| run)
         })?;
-        ensure!(!run.is_success, "the play succeeded though its join was {label}");
+        ensure!(!run.is_success, "the playbook succeeded although its join was interrupted ({label})");
         scene.lab.set_delay_factor(joiner, None)?;
         Ok(run)
     };
-    let run = strike("asked-to-end", &format!("systemctl stop {UNIT}"))?;
-    ensure!(run.output.contains("it was stopped (SIGTERM)"), "not reported why: {}", run.messages());
+    let run = interrupt("asked-to-end", &format!("systemctl stop {UNIT}"))?;
+    ensure!(run.output.contains("it was stopped (SIGTERM)"), "the error does not report the cause: {}", run.messages());
     let left = scene.sh(joiner, second_opinion::OF_A_CLUSTER)?;
-    ensure!(left.is_empty(), "{left} is left of the join that was asked to end");
-    // What came to its end by itself is no earlier operation for the next strike.
+    ensure!(left.is_empty(), "the join that received SIGTERM left files behind: {left}");
+    // Remove the journal of the finished operation, so that it is not mistaken for the next join.
     scene.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;
-    strike("killed", &format!("systemctl kill --signal=KILL {UNIT}"))?;
+    interrupt("killed", &format!("systemctl kill --signal=KILL {UNIT}"))?;
     scene.site("after-kill", &[])?;
     scene.healthy(&nodes)
 }
 
-/// The module itself is asked to end while its operation runs: it says so in one JSON object, the operation goes on,
-/// and the next run attaches to it.
+/// The module itself receives a termination signal while its operation is running. It reports this in a single JSON
+/// object, the operation continues, and the next run attaches to it.
 pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let node = scene.fresh(2)?[0];
-    let look = serde_json::json!({});
-    scene.task("keep-the-binary", node, "pve_cluster_info", &look, &[])?;
+    let no_args = serde_json::json!({});
+    scene.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
     for (signal, name) in [("TERM", "SIGTERM"), ("HUP", "SIGHUP")] {
         scene.lab.set_delay_factor(node, Some("3"))?;
-        scene.sh(node, &TERMINATED.replace("SIGNAL", signal))?;
+        scene.sh(node, &SIGNAL_MODULE_SCRIPT.replace("SIGNAL", signal))?;
         let output = scene.sh(node, "cat /root/said; test ! -s /root/errors")?;
         let result: serde_json::Value = serde_json::from_str(&output)
-            .map_err(|error| anyhow!("not one JSON object: {error}: {output:?}"))?;
-        ensure!(result["failed"] == true, "the interrupted module does not say that it failed: {output}");
+            .map_err(|error| anyhow!("the output is not a single JSON object: {error}: {output:?}"))?;
+        ensure!(result["failed"] == true, "the interrupted module does not report a failure: {output}");
         let msg = result["msg"].as_str().unwrap_or_default();
-        ensure!(msg.contains(name), "the failure does not name {name}: {msg}");
+        ensure!(msg.contains(name), "the error does not mention {name}: {msg}");
         let state = scene.sh(node, &format!("systemctl is-active {UNIT} || true"))?;
-        ensure!(state.trim().starts_with("activ"), "the operation ended with its module: {state}");
+        ensure!(state.trim().starts_with("activ"), "the operation stopped when its module exited: {state}");
         scene.lab.set_delay_factor(node, None)?;
         let create = serde_json::json!({ "cluster_name": CLUSTER });
         let again = scene.task("create-again", node, "pve_cluster_create", &create, &[])?;
-        ensure!(again.is_success, "the next run fails: {}", again.messages());
+        ensure!(again.is_success, "the next run failed: {}", again.messages());
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "the cluster is not quorate: {quorum}");
         same("config_version", &1, &scene.config_version(node)?)?;
         scene.lab.reset(&[node])?;
-        scene.task("keep-the-binary", node, "pve_cluster_info", &look, &[])?;
+        scene.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
     }
     Ok(())
 }
 
-/// Starts the kept binary, waits until its operation runs, and signals the module alone.
-const TERMINATED: &str = r#"
+/// Shell script that starts the cached binary, waits until its operation is running, and sends a signal to the module
+/// only.
+const SIGNAL_MODULE_SCRIPT: &str = r#"
     program=$(echo /root/.ansible/tmp/sddc.pve-*/pve)
     echo '{"cluster_name": "sddc-cluster", "_ansible_module_name": "pve_cluster_create"}' |
         "$program" - >/root/said 2>/root/errors & module=$!
@@ -176,44 +178,46 @@ const TERMINATED: &str = r#"
     kill -SIGNAL $module
     ! wait $module"#;
 
-/// There is no room for corosync's files on the joiner: it stays as it was, the cluster counts on it no longer, and
-/// the next run joins it.
+/// The joining node has no free space for corosync's files. The node is left unchanged, the cluster removes it from the
+/// node list again, and the next run joins it.
 pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let (member, joiner) = (nodes[0], nodes[2]);
     scene.sh(joiner, "mount -t tmpfs -o size=4k,mode=755 tmpfs /etc/corosync")?;
     let run = scene.play("site.yml", "full").run()?;
-    ensure!(!run.is_success, "the join succeeded without room for its files");
+    ensure!(!run.is_success, "the join succeeded although there is no space for its files");
     let reasons = run.messages().matches("No space left").count();
-    ensure!(reasons == 1, "the failure says why {reasons} times: {}", run.messages());
+    ensure!(reasons == 1, "the error reports the cause {reasons} times instead of once: {}", run.messages());
     let left =
         scene.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
-    same("what the failed join left", &"inactive\nactive\n".to_owned(), &left)?;
+    same("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &left)?;
     scene.healthy(&nodes[..2])?;
-    let listed = scene.sh(member, "cat /etc/pve/corosync.conf")?;
-    ensure!(!listed.contains("pve3"), "the cluster still lists pve3: {listed}");
+    let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
+    ensure!(!conf.contains("pve3"), "pve3 is still in corosync.conf: {conf}");
     scene.sh(joiner, "umount /etc/corosync")?;
     scene.site("room-again", &[])?;
     scene.healthy(&nodes)
 }
 
-/// Waits until the node is inside an operation of this kind, or what was to begin it has ended.
+/// Waits until an operation of the given kind is running on the node. Fails if `is_over` reports that the playbook
+/// finished first.
 fn await_operation(scene: &Scene<'_>, node: Node, kind: &str, is_over: impl Fn() -> bool) -> Result<()> {
-    let look = format!("systemctl is-active {UNIT}; grep -ls '{kind}' /var/lib/sddc-pve/operations/*.json");
-    wait::until(&format!("{node} is inside a {kind}"), || {
+    let query = format!("systemctl is-active {UNIT}; grep -ls '{kind}' /var/lib/sddc-pve/operations/*.json");
+    wait::until(&format!("a {kind} operation is running on {node}"), || {
         let is_last = is_over();
-        let output = scene.lab.exec(node, &["sh", "-c", &look])?;
+        let output = scene.lab.exec(node, &["sh", "-c", &query])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if text.starts_with("active") && text.contains("/operations/") {
             return Ok(Ok(()));
         }
-        ensure!(!is_last, "the play ended and {node} was never seen inside a {kind}: {text}");
+        ensure!(!is_last, "the playbook finished before a {kind} operation was seen on {node}: {text}");
         Ok(Err(text))
     })
 }
 
-/// Does something while a key is tried on a node all the time; returns the refused tries too.
-fn watched<T>(
+/// Runs `act` while repeatedly trying to log in to the node with the key. Returns the result of `act` and the times of
+/// the refused attempts.
+fn with_login_attempts<T>(
     scene: &Scene<'_>,
     key: &Path,
     node: Node,
@@ -227,7 +231,7 @@ fn watched<T>(
             let (mut denied, mut tries) = (Vec::new(), 0);
             while !stop.load(Ordering::Relaxed) {
                 tries += 1;
-                if !lets_in(scene, key, node) {
+                if !can_log_in(scene, key, node) {
                     denied.push(format!("{:.1} s", start.elapsed().as_secs_f64()));
                 }
                 thread::sleep(Duration::from_millis(500));
@@ -236,14 +240,14 @@ fn watched<T>(
         });
         let done = act();
         is_over.store(true, Ordering::Relaxed);
-        let (denied, tries) = watch.join().map_err(|_| anyhow!("the watcher panicked"))?;
+        let (denied, tries) = watch.join().map_err(|_| anyhow!("the login thread panicked"))?;
         ensure!(tries > 5, "the key was tried only {tries} times");
         Ok((done, denied))
     })
 }
 
-/// Whether a key logs root in.
-fn lets_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
+/// Returns whether root can log in to the node with the key.
+fn can_log_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
     Cmd::new("ssh")
         .arg(format!("-oIdentityFile={}", key.display()))
         .args([
@@ -257,13 +261,13 @@ fn lets_in(scene: &Scene<'_>, key: &Path, node: Node) -> bool {
         .succeeds()
 }
 
-/// The key lets in on no other node, and the cluster's authorized_keys does not hold it.
-fn foreign_nowhere(scene: &Scene<'_>, key: &Path, public: &str, nodes: &[Node], own: Node) -> Result<()> {
+/// Verifies that the key gives access to no node other than `own`, and that it is not in the cluster's authorized_keys.
+fn assert_key_is_local(scene: &Scene<'_>, key: &Path, public: &str, nodes: &[Node], own: Node) -> Result<()> {
     let body = public.split_whitespace().nth(1).unwrap_or(public);
     for node in nodes {
         let found = scene.sh(*node, &format!("grep -c '{body}' /etc/pve/priv/authorized_keys || true"))?;
-        same("the joiner's key in the cluster's authorized_keys", &"0", &found.trim())?;
-        ensure!(*node == own || !lets_in(scene, key, *node), "the joiner's key is root on {node}");
+        same("occurrences of the joining node's key in the cluster's authorized_keys", &"0", &found.trim())?;
+        ensure!(*node == own || !can_log_in(scene, key, *node), "the joining node's key gives root access to {node}");
     }
     Ok(())
 }

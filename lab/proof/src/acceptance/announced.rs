@@ -1,4 +1,5 @@
-//! Nodes that somebody has set up before: what a playbook changes on them was in its preview, and what runs is kept.
+//! Scenarios for nodes that were configured by hand beforehand: every change that a playbook makes appears in its
+//! preview, and the existing configuration stays in effect.
 
 use std::collections::BTreeSet;
 
@@ -13,59 +14,61 @@ use crate::lab::{LINKS, Node};
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "announced",
-        what: "each difference that site, network and datacenter make was in their preview, and a joining node keeps its own files",
-        run: each_difference,
+        what: "every change made by site.yml, network.yml and datacenter.yml appears in the preview, and a joining \
+             node keeps its own files",
+        run: every_change_is_previewed,
     },
     Scenario {
         name: "taken-over",
-        what: "a cluster that was made by hand on a private network stays there, and gets its next node there",
-        run: private,
+        what: "a cluster that was created by hand on a private network stays on that network, and the next node joins \
+             it there",
+        run: stays_on_private_network,
     },
 ];
 
-const STRICT: &str = "sed -i 's/^PermitRootLogin.*/PermitRootLogin prohibit-password/' /etc/ssh/sshd_config; \
+const HARDEN_NODE: &str = "sed -i 's/^PermitRootLogin.*/PermitRootLogin prohibit-password/' /etc/ssh/sshd_config; \
                       chmod 600 /etc/ssh/sshd_config; chmod 640 /etc/network/interfaces; systemctl reload ssh";
-const OWN: &str = r"set -e; cd /etc/pve; mkdir -p /srv/tank
+const ADD_LOCAL_CONFIG: &str = r"set -e; cd /etc/pve; mkdir -p /srv/tank
     printf '\ndir: tank\n\tpath /srv/tank\n\tcontent backup\n' >>storage.cfg
     printf 'user:jane@pve:1:0::::::\ntoken:jane@pve!ci:0:1::\n' >>user.cfg
     printf 'vzdump: nightly\n\tall 1\n\tschedule 02:00\n\tstorage tank\n' >jobs.cfg
     printf '[OPTIONS]\nnosmurfs: 1\n' >local/host.fw
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=bought -days 90 -keyout /root/key -out /root/pem 2>/dev/null
     cp /root/key local/pveproxy-ssl.key; cp /root/pem local/pveproxy-ssl.pem; systemctl restart pveproxy";
-const LOST: &str = "job nightly; storage tank; token jane@pve!ci; user jane@pve. A copy";
-/// What daemons do, whatever their files say.
-const EFFECTIVE: &str = "sshd -T; stat -c '%n %a %U' /etc/ssh/sshd_config /etc/network/interfaces; chronyd -p; \
+const LOSS_WARNING: &str = "job nightly; storage tank; token jane@pve!ci; user jane@pve. A copy";
+/// Shell command that prints the effective configuration of the daemons, regardless of how their files are written.
+const PRINT_EFFECTIVE_CONFIG: &str = "sshd -T; stat -c '%n %a %U' /etc/ssh/sshd_config /etc/network/interfaces; chronyd -p; \
                          cd /etc/pve/local; cat host.fw pveproxy-ssl.* 2>/dev/null; true";
 
-fn each_difference(scene: &Scene<'_>) -> Result<()> {
+fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
     let mut nodes = Vec::new();
-    // By our own steps, and by Proxmox VE's.
+    // The brokered method uses our own join steps, and the API method uses those of Proxmox VE.
     for method in ["brokered", "api"] {
         nodes = scene.fresh(2)?;
-        nodes.iter().try_for_each(|node| scene.sh(*node, STRICT).map(drop))?;
-        scene.sh(nodes[1], OWN)?;
-        let effective = || nodes.iter().map(|node| scene.sh(*node, EFFECTIVE)).collect::<Result<Vec<_>>>();
+        nodes.iter().try_for_each(|node| scene.sh(*node, HARDEN_NODE).map(drop))?;
+        scene.sh(nodes[1], ADD_LOCAL_CONFIG)?;
+        let effective = || nodes.iter().map(|node| scene.sh(*node, PRINT_EFFECTIVE_CONFIG)).collect::<Result<Vec<_>>>();
         let before = effective()?;
         let variables = json!({"pve_join_method": method, "pve_join_password": PASSWORD}).to_string();
-        for output in previewed(scene, &nodes, "site", &variables)? {
+        for output in preview_and_run(scene, &nodes, "site", &variables)? {
             ensure!(
-                output.split_whitespace().collect::<Vec<_>>().join(" ").contains(LOST),
-                "{method}: no {LOST:?} in:\n{output}"
+                output.split_whitespace().collect::<Vec<_>>().join(" ").contains(LOSS_WARNING),
+                "{method}: {LOSS_WARNING:?} is missing from the output:\n{output}"
             );
         }
-        same("what the daemons do", &before, &effective()?)?;
+        same("effective configuration of the daemons", &before, &effective()?)?;
         let served = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
         scene.until(nodes[1], served)?;
         let copies = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
-        same("mode of the copies' folder, and their number", &"700\n1", &scene.sh(nodes[1], copies)?.trim())?;
+        same("mode of the backup directory and number of backups", &"700\n1", &scene.sh(nodes[1], copies)?.trim())?;
     }
     for node in &nodes {
         scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
     }
     let bridge = json!({"pve_networks": [{"name": "vmbr1", "ports": ["nic1"]}]});
-    previewed(scene, &nodes, "network", &bridge.to_string())?;
+    preview_and_run(scene, &nodes, "network", &bridge.to_string())?;
     same(
-        "the mode of interfaces",
+        "mode of /etc/network/interfaces",
         &"640",
         &scene.sh(nodes[0], "stat -c %a /etc/network/interfaces")?.trim(),
     )?;
@@ -80,12 +83,13 @@ fn each_difference(scene: &Scene<'_>) -> Result<()> {
         "pve_migration_network": LINKS[1].subnet(), "pve_backup_storage": "local", "pve_api_address": LINKS[0].address(200),
         "pve_notification_mail": "admin@example.org", "pve_monitoring_smarthost": "127.0.0.1:25",
     });
-    previewed(scene, &nodes, "datacenter", &settings.to_string())?;
+    preview_and_run(scene, &nodes, "datacenter", &settings.to_string())?;
     scene.lab.down(false)
 }
 
-/// Plays with `--check --diff`, then without; what both printed.
-fn previewed(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str) -> Result<[String; 2]> {
+/// Runs a playbook with `--check --diff` and then for real, and verifies that the preview mentions every file that
+/// changed. Returns the output of both runs.
+fn preview_and_run(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str) -> Result<[String; 2]> {
     let play = |label: &str| {
         scene.play(&format!("{playbook}.yml"), &format!("{playbook}{label}")).args(["-e", variables])
     };
@@ -93,21 +97,22 @@ fn previewed(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str)
     let before = files()?;
     let preview = play("-check").args(["--check", "--diff"]).succeed()?.output;
     let run = play("").succeed()?.output;
-    let named: BTreeSet<&str> = preview
+    let mentioned: BTreeSet<&str> = preview
         .split([' ', '\n', ',', ':', '(', ')', '+'])
         .filter(|word| word.matches('/').count() > 1 && *word != "/etc/")
         .collect();
-    let (mut changes, mut silent) = (0, Vec::new());
+    let (mut changes, mut unannounced) = (0, Vec::new());
     for ((node, before), after) in nodes.iter().zip(before).zip(files()?) {
         let (before, after): (BTreeSet<&str>, BTreeSet<&str>) =
             (before.lines().collect(), after.lines().collect());
         for line in before.symmetric_difference(&after) {
             let path = line.split(' ').next().unwrap_or_default();
-            let is_named = |name: &&str| match name.strip_suffix('/') {
-                // Only a node that joins loses all of it.
+            let is_mentioned = |name: &&str| match name.strip_suffix('/') {
+                // Only on a joining node is the whole directory replaced.
                 Some("/etc/pve") if *node == nodes[0] => false,
-                Some(folder) => path == folder || path.starts_with(name),
-                // A folder comes with its file, and a unit with the link that enables it.
+                Some(directory) => path == directory || path.starts_with(name),
+                // A mentioned file also covers its parent directories, and a mentioned unit covers the symlink that
+                // enables it.
                 None => {
                     *name == path
                         || name.starts_with(&format!("{path}/"))
@@ -115,15 +120,15 @@ fn previewed(scene: &Scene<'_>, nodes: &[Node], playbook: &str, variables: &str)
                 }
             };
             changes += 1;
-            silent.extend((!named.iter().any(is_named)).then(|| format!("{node}: {line}")));
+            unannounced.extend((!mentioned.iter().any(is_mentioned)).then(|| format!("{node}: {line}")));
         }
     }
-    ensure!(changes > 0, "{playbook} has changed nothing");
-    ensure!(silent.is_empty(), "the preview of {playbook} does not name:\n{}", silent.join("\n"));
+    ensure!(changes > 0, "{playbook} did not change anything");
+    ensure!(unannounced.is_empty(), "the preview of {playbook} does not mention these changes:\n{}", unannounced.join("\n"));
     Ok([preview, run])
 }
 
-fn private(scene: &Scene<'_>) -> Result<()> {
+fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let private: Vec<String> = nodes.iter().map(|node| node.address(LINKS[1])).collect();
     let names = format!("{} pve1.example.net pve1\n{} pve2.example.net pve2", private[0], private[1]);
@@ -154,18 +159,18 @@ fn private(scene: &Scene<'_>) -> Result<()> {
     )?;
     let inventory = without_links(scene)?;
     scene.play("site.yml", "site").inventory(inventory.clone()).succeed()?;
-    // What is not known of a member in this run is known to the others.
+    // The details of members that are excluded from this run must come from the remaining member.
     let limited =
         scene.play("site.yml", "limited").inventory(inventory).args(["--limit", "pve1"]).succeed()?;
-    same("changes of a run on one member", &Vec::<String>::new(), &limited.changed)?;
+    same("changes in a run limited to one member", &Vec::<String>::new(), &limited.changed)?;
     for node in &nodes {
         let resolved = scene.sh(
             *node,
             "for name in pve1 pve2 pve3; do getent ahostsv4 $name | awk '{ print $1; exit }'; done",
         )?;
-        same("the addresses of the names", &private, &resolved.lines().map(str::to_owned).collect())?;
+        same("addresses that the node names resolve to", &private, &resolved.lines().map(str::to_owned).collect())?;
         let links = scene.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
-        same("the addresses of link 0", &private, &links.lines().map(str::to_owned).collect())?;
+        same("addresses of link 0", &private, &links.lines().map(str::to_owned).collect())?;
     }
     scene.lab.down(false)
 }

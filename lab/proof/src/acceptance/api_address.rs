@@ -1,4 +1,5 @@
-//! One address for the cluster's API, by Debian's keepalived: it follows a living node, and no node loses anything by it.
+//! Scenario for the cluster's shared API address, which Debian's keepalived provides: the address moves to a working
+//! node, and the nodes keep their own addresses and routes.
 
 use std::fs;
 
@@ -11,8 +12,9 @@ use crate::lab::{LINKS, Node};
 use crate::wait;
 use xtask::command::Cmd;
 
-/// Prints the node that answers at the address, if one other than `$3` does so with a certificate that is good for it.
-const ASK: &str = r#"name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
+/// Shell script that prints the name of the node that responds at the address. It succeeds only if that node is not
+/// `$3` and its certificate is valid for the address.
+const PRINT_HOLDER: &str = r#"name=$(timeout 3 openssl s_client -connect "$1:8006" -CAfile "$2" -verify_ip "$1" -verify_return_error </dev/null 2>/dev/null |
     sed -n 's/^subject=.*CN *= *//p')
 [ -n "$name" ] && [ "$name" != "$3" ] && echo "$name""#;
 
@@ -20,11 +22,12 @@ const CLUSTER_FW: &str = "/etc/pve/firewall/cluster.fw";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "api-address",
-    what: "the API's address leaves a node without API, quorum or power; one that is taken is refused; absent leaves nothing",
-    run: follows,
+    what: "the API address moves away from a node that loses its API, quorum or power; an address in use is refused; \
+         absent removes everything",
+    run: address_fails_over,
 }];
 
-fn follows(scene: &Scene<'_>) -> Result<()> {
+fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     scene.lab.provide_packages(&nodes, &["keepalived"])?;
     let address = LINKS[0].subnet().replace(".0/24", ".200");
@@ -34,7 +37,7 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
     let networks = || -> Result<Vec<String>> {
         nodes.iter().map(|node| scene.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
     };
-    let (own, before) = (networks()?, scene.untouched(&nodes)?);
+    let (initial_networks, before) = (networks()?, scene.untouched(&nodes)?);
     refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
     scene.still(&before)?;
 
@@ -44,57 +47,57 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
     };
     vrrp("-I")?;
     failed(&play("unheard", &address).run()?, &["do not hear each other"])?;
-    same("nodes with the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
+    same("nodes that hold the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
     let state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
     let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, state)).collect::<Result<_>>()?;
     same("keepalived", &"active enabled\ninactive disabled\ninactive disabled", &states.concat().trim())?;
     vrrp("-D")?;
 
-    filter(scene, &nodes)?;
+    enable_firewall(scene, &nodes)?;
     play("set-up", &address).succeed()?;
     for node in &nodes {
         let rules = scene.sh(*node, "iptables -w -S PVEFW-HOST-IN | grep -cE -- '-p (112|vrrp) '")?;
-        same("rules for VRRP", &"3", &rules.trim())?;
+        same("number of VRRP rules", &"3", &rules.trim())?;
     }
-    same("changes of the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
-    stop_filtering(scene, &nodes)?;
-    same("changes of site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
-    let authority = scene.dir().join("authority.pem");
-    fs::write(&authority, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
-    let holder = |but: &str| -> Result<Node> {
-        let ask = || Cmd::new("sh").args(["-c", ASK, "ask", &address]).arg(&authority).arg(but).read();
-        let name = wait::until_ok(&format!("a node answers at {address}"), ask)?;
+    same("changes in the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
+    disable_firewall(scene, &nodes)?;
+    same("changes made by site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
+    let ca_file = scene.dir().join("authority.pem");
+    fs::write(&ca_file, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
+    let holder = |except: &str| -> Result<Node> {
+        let query = || Cmd::new("sh").args(["-c", PRINT_HOLDER, "ask", &address]).arg(&ca_file).arg(except).read();
+        let name = wait::until_ok(&format!("a node responds at {address}"), query)?;
         nodes
             .iter()
             .copied()
             .find(|node| node.name() == name.trim())
-            .with_context(|| format!("{name} answers"))
+            .with_context(|| format!("an unknown node responds: {name}"))
     };
-    let mut has_it = holder("")?;
+    let mut current = holder("")?;
     for unit in ["pveproxy", "corosync"] {
-        scene.sh(has_it, &format!("systemctl stop {unit}"))?;
-        let next = holder(&has_it.name())?;
-        scene.sh(has_it, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
+        scene.sh(current, &format!("systemctl stop {unit}"))?;
+        let next = holder(&current.name())?;
+        scene.sh(current, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
         scene.healthy(&nodes)?;
-        has_it = next;
+        current = next;
     }
-    scene.lab.kill(has_it)?;
-    holder(&has_it.name())?;
-    scene.lab.start(has_it)?;
+    scene.lab.kill(current)?;
+    holder(&current.name())?;
+    scene.lab.start(current)?;
     scene.healthy(&nodes)?;
 
-    // Proxmox VE renews the node's certificate.
+    // Simulate Proxmox VE renewing the node's certificate.
     let served = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
     let renew = "pvecm updatecerts --force && systemctl start sddc-pve-api-certificate";
     scene.sh(nodes[0], &format!("was=$({served}) && {renew} && [ \"$was\" != \"$({served})\" ]"))?;
     scene.play("check.yml", "check").succeed()?;
 
     play("absent", "absent").succeed()?;
-    same("addresses and routes", &own, &networks()?)?;
+    same("addresses and routes", &initial_networks, &networks()?)?;
     scene.sh(nodes[0], &format!("! grep sddc {CLUSTER_FW}"))?;
     for node in &nodes {
         same(
-            "what is left",
+            "leftover files",
             &"",
             &scene.sh(*node, "find /etc -name '*sddc-pve-api*' -o -name 'pveproxy-ssl.*'")?.trim(),
         )?;
@@ -102,8 +105,8 @@ fn follows(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)
 }
 
-/// Has Proxmox VE's firewall filter the nodes, and let everybody manage them.
-fn filter(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Enables the Proxmox VE firewall on the nodes, with management access for the whole lab network.
+fn enable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(
         nodes[0],
         &format!("mkdir -p /etc/pve/firewall; printf '[OPTIONS]\\n\\nenable: 1\\n' >{CLUSTER_FW}"),
@@ -122,8 +125,8 @@ fn filter(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Switches it off; its rules stay in the file.
-fn stop_filtering(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Disables the firewall, but leaves its rules in the file.
+fn disable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(
         nodes[0],
         &format!("text=$(sed 's/^enable: 1/enable: 0/' {CLUSTER_FW}) && echo \"$text\" >{CLUSTER_FW}"),

@@ -1,19 +1,19 @@
-//! ceph.yml with what a pool does not need: databases on disks of their own, a device class, a CephFS and its metadata servers. Ceph's own
-//! library reads and writes the files.
+//! Scenario for the optional features of ceph.yml: OSD databases on separate disks, a device class, and a CephFS with
+//! its metadata servers. The files are written and read with Ceph's own library.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{becomes_healthy, begin_with, disk, is_healthy};
+use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, assert_ceph_healthy};
 use super::scene::{Scene, same};
 use crate::lab::Node;
 
-/// One for the OSD, one for its database, one that replaces the first.
+/// Disks per node: one for the OSD, one for its database, and one to replace the first.
 const DISKS: u8 = 3;
 const NAME: &str = "shared";
-/// Writes a hundred files, or reads them; prints the hash of all contents.
-const FILES: &str = r#"
+/// Python script that writes or reads a hundred files, and prints the hash of their contents.
+const FILES_SCRIPT: &str = r#"
 import cephfs, hashlib, os, sys
 files = cephfs.LibCephFS(conffile="/etc/ceph/ceph.conf")
 files.mount()
@@ -33,11 +33,12 @@ print(total.hexdigest())
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-filesystem",
-    what: "OSDs with databases on other disks, a class and a CephFS: a disk is replaced, a metadata server moves, no file is lost",
+    what: "with separate database disks, a device class and a CephFS, a disk is replaced and a metadata server moves \
+         without losing a file",
     run: filesystem,
 }];
 
-/// What the inventory has; the first disk of a node may be another one.
+/// Returns the inventory variables, extended by `more`. `first` selects the number of each node's data disk.
 fn variables(nodes: &[Node], first: &dyn Fn(Node) -> u8, more: &Value) -> String {
     let osd = |node: Node| json!([{ "device": disk(node, first(node)), "db_device": disk(node, 2), "class": "fast" }]);
     let osds: serde_json::Map<String, Value> = nodes.iter().map(|node| (node.name(), osd(*node))).collect();
@@ -49,62 +50,62 @@ fn variables(nodes: &[Node], first: &dyn Fn(Node) -> u8, more: &Value) -> String
 }
 
 fn files(scene: &Scene<'_>, node: Node, verb: &str) -> Result<String> {
-    scene.lab.write(node, "/root/files.py", FILES)?;
+    scene.lab.write(node, "/root/files.py", FILES_SCRIPT)?;
     scene.sh(node, &format!("python3 /root/files.py {verb}"))
 }
 
-/// Every OSD has its database on another disk, and its class.
-fn has_databases(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> {
+/// Verifies that there are `count` OSDs with a database on a separate disk and with the requested device class.
+fn assert_separate_databases(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> {
     let reported: Value = serde_json::from_str(&scene.sh(node, "ceph osd metadata --format json")?)?;
-    let of_own =
+    let with_database =
         reported.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
-    same("OSDs with a database on another disk", &count, &of_own)?;
-    let of_class = scene.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
-    same("OSDs of the class", &count.to_string().as_str(), &of_class.trim())
+    same("OSDs with a database on a separate disk", &count, &with_database)?;
+    let in_class = scene.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
+    same("OSDs in the device class", &count.to_string().as_str(), &in_class.trim())
 }
 
 fn filesystem(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = begin_with(scene, 4, DISKS)?;
+    let (scene, nodes) = form_with_disk_count(scene, 4, DISKS)?;
     let play = |label: &str, first: &dyn Fn(Node) -> u8, more: &Value| {
         scene.play("ceph.yml", label).args(["-e", &variables(&nodes, first, more)]).succeed()
     };
     let first = |_: Node| 1;
     play("ceph", &first, &json!({}))?;
-    is_healthy(&scene, nodes[1])?;
-    has_databases(&scene, nodes[0], 4)?;
+    assert_ceph_healthy(&scene, nodes[1])?;
+    assert_separate_databases(&scene, nodes[0], 4)?;
     let storages = scene.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
     ensure!(
         storages.contains(&format!("cephfs: {NAME}")),
-        "there is no storage of the file system:\n{storages}"
+        "no storage is defined for the file system:\n{storages}"
     );
     let written = files(&scene, nodes[0], "write")?;
     same("files", &written, &files(&scene, nodes[3], "read")?)?;
     let again = play("again", &first, &json!({}))?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
 
     let other = |node: Node| if node == nodes[2] { 3 } else { 1 };
     let id = scene.sh(nodes[2], "ls /var/lib/ceph/osd | sed s/ceph-//")?;
     play("replace", &other, &json!({ "pve_ceph_replace": id.trim() }))?;
-    becomes_healthy(&scene, nodes[0])?;
-    has_databases(&scene, nodes[0], 4)?;
+    await_ceph_healthy(&scene, nodes[0])?;
+    assert_separate_databases(&scene, nodes[0], 4)?;
     same("files", &written, &files(&scene, nodes[3], "read")?)?;
 
-    // The node whose metadata server is at work.
+    // Find the node that runs the active metadata server.
     let reported: Value =
         serde_json::from_str(&scene.sh(nodes[0], "ceph fs status --format json 2>/dev/null")?)?;
     let active = reported["mdsmap"].as_array().into_iter().flatten().find(|one| one["state"] == "active");
     let active = active.and_then(|one| one["name"].as_str()).unwrap_or_default();
-    println!("  the metadata server of {active} works, and its node is emptied");
+    println!("  draining {active}, which runs the active metadata server");
     play("drain", &other, &json!({ "pve_ceph_drain": active }))?;
-    becomes_healthy(&scene, nodes[0])?;
+    await_ceph_healthy(&scene, nodes[0])?;
     let left = scene.sh(nodes[0], "ceph node ls --format json")?;
-    ensure!(!left.contains(active), "something of {active} is left: {left}");
+    ensure!(!left.contains(active), "Ceph still has daemons on {active}: {left}");
     same("files", &written, &files(&scene, nodes[3], "read")?)?;
 
-    // Both of its disks can be used again.
+    // Both disks of the drained node must be usable again.
     play("back", &other, &json!({}))?;
-    becomes_healthy(&scene, nodes[0])?;
-    has_databases(&scene, nodes[0], 4)?;
+    await_ceph_healthy(&scene, nodes[0])?;
+    assert_separate_databases(&scene, nodes[0], 4)?;
     same("files", &written, &files(&scene, nodes[3], "read")?)?;
     scene.lab.down(false)
 }

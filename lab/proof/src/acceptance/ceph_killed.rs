@@ -1,24 +1,25 @@
-//! ceph.yml, killed at each of its steps: the next run goes on, or refuses and says by which command it can.
+//! Scenario that kills ceph.yml at each of its steps. The next run either continues, or refuses and reports the command
+//! that lets it continue.
 
 use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{becomes_healthy, begin, disk, is_healthy, killed, killed_at_disk, objects, wanted};
+use super::ceph::{await_ceph_healthy, form_with_disks, disk, assert_ceph_healthy, run_and_kill, kill_during_osd_creation, objects, osd_variables};
 use super::scene::{Scene, refused, same};
 use crate::lab::Node;
 
-/// What the first node does before there is a Ceph that has an OSD.
-const BEFORE: [&str; 3] = ["write ceph.conf", "make a monitor", "make a manager"];
+/// The steps that the first node runs before Ceph has an OSD.
+const INITIAL_STEPS: [&str; 3] = ["write ceph.conf", "make a monitor", "make a manager"];
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-killed",
-    what: "ceph.yml goes on after it was killed at each of its steps, and no object is lost",
-    run: at_each_step,
+    what: "ceph.yml resumes after being killed at each of its steps, and no object is lost",
+    run: killed_at_each_step,
 }];
 
-/// ceph-osd writes to the disk, and then fails.
-fn fails_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
+/// Makes ceph-osd fail after it has written to the disk, and verifies that the run reports its error.
+fn fail_during_osd_creation(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
     let failing = "#!/bin/sh\ncase \"$*\" in *--mkfs*) /usr/bin/ceph-osd.real \"$@\"; echo a sector is bad >&2; exit 1;; esac\n\
                    exec /usr/bin/ceph-osd.real \"$@\"\n";
     scene.sh(node, "mv /usr/bin/ceph-osd /usr/bin/ceph-osd.real")?;
@@ -29,33 +30,33 @@ fn fails_at_disk(scene: &Scene<'_>, node: Node, variables: &str) -> Result<()> {
     refused(&run?, &["a sector is bad"])
 }
 
-fn at_each_step(scene: &Scene<'_>) -> Result<()> {
+fn killed_at_each_step(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
-    let (scene, nodes) = begin(scene, 3)?;
-    let (first, mut variables) = (nodes[0], wanted(&nodes));
-    for step in BEFORE {
-        killed(&scene, first, step, &step.replace(' ', "-"), &variables)?;
+    let (scene, nodes) = form_with_disks(scene, 3)?;
+    let (first, mut variables) = (nodes[0], osd_variables(&nodes));
+    for step in INITIAL_STEPS {
+        run_and_kill(&scene, first, step, &step.replace(' ', "-"), &variables)?;
     }
-    killed_at_disk(&scene, first, &variables)?;
-    is_healthy(&scene, first)?;
+    kill_during_osd_creation(&scene, first, &variables)?;
+    assert_ceph_healthy(&scene, first)?;
     let written = objects(&scene, first, "write")?;
 
     let mut more: Value = serde_json::from_str(&variables)?;
     more["pve_ceph_osds"][first.name()] = json!([disk(first, 1), disk(first, 2)]);
     more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }]);
     variables = more.to_string();
-    fails_at_disk(&scene, first, &variables)?;
-    killed_at_disk(&scene, first, &variables)?;
-    // What was cut off is recreated: a pool that Ceph has by now is there with all that belongs to it.
+    fail_during_osd_creation(&scene, first, &variables)?;
+    kill_during_osd_creation(&scene, first, &variables)?;
+    // The interrupted step is repeated, so a pool that already exists in Ceph still gets its complete configuration.
     more["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);
     variables = more.to_string();
-    killed(&scene, first, "make pool", "make-pool", &variables)?;
+    run_and_kill(&scene, first, "make pool", "make-pool", &variables)?;
     scene.play("ceph.yml", "last").args(["-e", &variables]).succeed()?;
-    becomes_healthy(&scene, first)?;
+    await_ceph_healthy(&scene, first)?;
     let storages = scene.sh(nodes[1], "grep '^rbd: ' /etc/pve/storage.cfg | sort")?;
     same("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
     same("objects", &written, &objects(&scene, nodes[2], "read")?)?;
     let again = scene.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
-    same("changes of the last run", &Vec::<String>::new(), &again.changed)?;
+    same("changes in the last run", &Vec::<String>::new(), &again.changed)?;
     scene.lab.down(false)
 }

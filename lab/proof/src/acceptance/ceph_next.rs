@@ -1,5 +1,5 @@
-//! Ceph 20, from Debian's testing suite: upgrade.yml takes real daemons there from Ceph 18 while a client writes, and the playbooks of
-//! every day are right on them.
+//! Scenarios for Ceph 20 from Debian's testing suite: upgrade.yml upgrades real daemons from Ceph 18 while a client is
+//! writing, and the routine playbooks work with the new release.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{becomes_healthy, begin_with, disk, objects, wanted};
+use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, objects, osd_variables};
 use super::commands::NODE_PACKAGES;
 use super::major::{killed_in_ceph, says};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
@@ -20,25 +20,27 @@ use crate::lab::Node;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph-next",
-        what: "Ceph 18 becomes 20 while a client writes, killed in each phase; no data is lost or falls below min_size; keys are replaced",
-        run: upgraded,
+        what: "Ceph 18 is upgraded to 20 under load and killed in each phase; no data is lost or falls below min_size; \
+             the keys are replaced",
+        run: upgrade_under_load,
     },
     Scenario {
         name: "ceph-20",
-        what: "ceph, check, report, monitoring, maintenance and update are right on Ceph 20; too few nodes are reported at once",
-        run: every_day,
+        what: "ceph, check, report, monitoring, maintenance and update work with Ceph 20; too few nodes are reported \
+             immediately",
+        run: routine_playbooks,
     },
 ];
 
-/// The suite of Debian that has Ceph 20.
+/// The Debian suite that contains Ceph 20.
 const SUITE: &str = "forky";
 const PACKAGES: [&str; 6] = ["ceph", "ceph-common", "ceph-fuse", "ceph-mds", "ceph-osd", "ceph-volume"];
-/// All nodes have it. The releases lie side by side there, as on Proxmox's servers.
+/// Package mirror in a directory that all nodes share. The releases are stored side by side, as on the Proxmox servers.
 const MIRROR: &str = "/var/lib/pve-lab/shared";
-const TO: [&str; 2] = ["-e", "pve_upgrade_ceph=tentacle"];
-const ROTATE: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
+const TARGET_RELEASE: [&str; 2] = ["-e", "pve_upgrade_ceph=tentacle"];
+const ROTATION_SCRIPT: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
 const ADMIN_KEY: &str = "/etc/pve/priv/ceph.client.admin.keyring";
-/// A step of each phase.
+/// One step from each phase of the upgrade.
 const PHASES: [&str; 6] = [
     "install the packages of Ceph",
     "restart mon",
@@ -47,9 +49,10 @@ const PHASES: [&str; 6] = [
     "restart mds",
     "admit no older OSD",
 ];
-/// `write` goes on until /root/stop is there, and notes each object that Ceph has taken, and each state of its placement groups.
-/// `compare` reads all those objects; `read` also looks at each map of OSDs since then.
-const CLIENT: &str = r#"
+/// Python client with three modes. `write` runs until /root/stop exists, and records the objects that Ceph accepted and
+/// every placement group state. `compare` reads those objects back. `read` does the same, and also checks every OSD map
+/// since the start.
+const CLIENT_SCRIPT: &str = r#"
 import hashlib, json, os, rados, sys, threading, time
 
 def content(number):
@@ -93,31 +96,31 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
         print(f"{seen['count']} objects are right; the longest write took {seen['longest']:.0f} s; {len(maps)} maps of OSDs")
 "#;
 
-/// Gives the nodes a source of Ceph, named as Proxmox's are. That of Reef offers nothing new.
-fn with_source(scene: &Scene<'_>, nodes: &[Node], release: &str) -> Result<()> {
+/// Configures a Ceph package source on the nodes, named like those of Proxmox. The source for Reef is empty.
+fn set_package_source(scene: &Scene<'_>, nodes: &[Node], release: &str) -> Result<()> {
     scene.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
     let source = format!("echo 'deb [trusted=yes] file:{MIRROR}/ceph-{release} ./' >ceph.list");
     let line = format!("cd /etc/apt/sources.list.d; rm -f *.sources; {source}");
     nodes.iter().try_for_each(|node| scene.sh(*node, &line).map(drop))
 }
 
-fn stock(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn fill_mirror(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.lab.create_repository(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
 }
 
 fn upgrade(scene: &Scene<'_>, label: &str, more: &[&str]) -> Result<Run> {
-    scene.play("upgrade.yml", label).args(TO).args(more.iter().copied()).run()
+    scene.play("upgrade.yml", label).args(TARGET_RELEASE).args(more.iter().copied()).run()
 }
 
-fn upgraded(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes) = begin_with(scene, 3, 1)?;
+fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
+    let (scene, nodes) = form_with_disk_count(scene, 3, 1)?;
     let (first, client) = (nodes[0], nodes[2]);
     scene
         .play("ceph.yml", "ceph")
-        .args(["-e", "pve_ceph_filesystem=files", "-e", &wanted(&nodes)])
+        .args(["-e", "pve_ceph_filesystem=files", "-e", &osd_variables(&nodes)])
         .succeed()?;
     scene.sh(first, "ceph fs set files allow_standby_replay true")?;
-    with_source(&scene, &nodes, "reef")?;
+    set_package_source(&scene, &nodes, "reef")?;
 
     let before = scene.untouched(&nodes)?;
     let refusal = [
@@ -125,14 +128,15 @@ fn upgraded(scene: &Scene<'_>) -> Result<()> {
         "pve1, pve2, pve3: [ERROR ceph-packages] apt fails with the source of tentacle",
     ];
     says(&upgrade(&scene, "no-source", &[])?, false, &refusal)?;
-    stock(&scene, first)?;
+    fill_mirror(&scene, first)?;
     let plan = ["Ceph: from reef (18) to tentacle (20)", "no way back: pve1, pve2, pve3"];
     says(&upgrade(&scene, "check", &["--check"])?, true, &plan)?;
     scene.still_but(&before, &["/etc/pve"])?;
 
-    scene.lab.write(client, "/root/client.py", CLIENT)?;
+    scene.lab.write(client, "/root/client.py", CLIENT_SCRIPT)?;
     scene.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
-    // Managers restart with a new monitor. This one has used up its starts then.
+    // Managers restart when they connect to an upgraded monitor. Simulate a manager that has reached its start limit by
+    // then.
     let unit = "/etc/systemd/system/ceph-mgr@.service.d";
     scene.sh(
         first,
@@ -141,24 +145,25 @@ fn upgraded(scene: &Scene<'_>) -> Result<()> {
         ),
     )?;
     for step in PHASES {
-        killed_in_ceph(&scene, &nodes, step, &TO)?;
+        killed_in_ceph(&scene, &nodes, step, &TARGET_RELEASE)?;
     }
     says(&upgrade(&scene, "rest", &[])?, true, &["Running VMs keep the old library", "keys insecure"])?;
     scene.sh(client, "systemctl is-active client && touch /root/stop")?;
     scene.until(client, "! systemctl is-active client")?;
     print!("  {}", scene.sh(client, "python3 /root/client.py read")?);
 
-    runs_twenty(&scene, first)?;
+    assert_runs_ceph_20(&scene, first)?;
     scene.sh(first, "ceph osd dump | grep -qx 'require_osd_release tentacle'")?;
     scene.sh(first, "ceph fs get files | grep -q allow_standby_replay")?;
     let again = upgrade(&scene, "again", &[])?;
-    ensure!(again.is_success && again.changed.is_empty(), "the second run is not idle:\n{}", again.output);
-    old_keys(&scene, &nodes)?;
+    ensure!(again.is_success && again.changed.is_empty(), "the second run failed or made changes:\n{}", again.output);
+    replace_old_keys(&scene, &nodes)?;
     scene.lab.down(false)
 }
 
-/// Ceph 20 calls the keys of Ceph 18 an error.
-fn old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Ceph 20 reports the keys of Ceph 18 as an error. Verifies that check.yml reports them and that ceph.yml replaces
+/// them.
+fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, client) = (nodes[0], nodes[2]);
     let keys = |step: &str, more: &[&str]| {
         let play =
@@ -167,16 +172,16 @@ fn old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     };
     let check = scene.play("check.yml", "old-keys").run()?;
     says(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
-    ensure!(!check.output.contains("AUTH_INSECURE"), "old keys are more than one finding:\n{}", check.output);
+    ensure!(!check.output.contains("AUTH_INSECURE"), "the old keys are reported in more than one finding:\n{}", check.output);
     says(&keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
 
     let version =
         "sed -i '/^Package: pve-manager$/,/^$/s/^Version: .*/Version: 9.2.20/' /var/lib/dpkg/status";
-    scene.sh(first, &format!("{version}; install -D /dev/null {ROTATE}"))?;
-    scene.lab.write(first, ROTATE, include_str!("../../releases/rotate-keys"))?;
-    scene.sh(first, &format!("chmod 755 {ROTATE}; cp {ADMIN_KEY} /root/old.keyring"))?;
+    scene.sh(first, &format!("{version}; install -D /dev/null {ROTATION_SCRIPT}"))?;
+    scene.lab.write(first, ROTATION_SCRIPT, include_str!("../../releases/rotate-keys"))?;
+    scene.sh(first, &format!("chmod 755 {ROTATION_SCRIPT}; cp {ADMIN_KEY} /root/old.keyring"))?;
     let has_old_key = || scene.sh(first, "ceph --keyring /root/old.keyring health").is_ok();
-    // As a destroyed encrypted OSD leaves it.
+    // Destroying an encrypted OSD leaves a key like this behind.
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
     scene.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
     says(&keys("clients", &[])?, false, &["the daemons go first"])?;
@@ -186,29 +191,30 @@ fn old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         first,
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
-    same("changes of the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
     says(&keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
     says(&keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
     scene.sh(first, &format!("ceph auth rm {orphan}"))?;
-    ensure!(has_old_key(), "the old key has ended without anybody's word");
+    ensure!(has_old_key(), "the old key was revoked without confirmation");
     says(&keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
     ensure!(!has_old_key(), "the old key still works");
     scene.sh(client, "python3 /root/client.py compare")?;
-    // These expire within hours. Also: no noout is left.
+    // The rotating service keys expire within hours. The wait for health also verifies that no noout flag is left.
     scene.sh(first, "ceph health mute AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE")?;
-    becomes_healthy(scene, first)
+    await_ceph_healthy(scene, first)
 }
 
-/// New nodes get Ceph 20. Two of them begin, which is too few for the managers' pool.
-fn every_day(scene: &Scene<'_>) -> Result<()> {
+/// Installs Ceph 20 on new nodes and runs the routine playbooks. It starts with two nodes, which is too few for the
+/// manager pool.
+fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let scene = scene.with_disks(2)?;
     let all = scene.fresh(4)?;
     let (nodes, host) = (&all[..3], all[3]);
     scene.lab.provide_packages(nodes, &NODE_PACKAGES)?;
     scene.lab.provide_packages(&[host], &HOST_PACKAGES)?;
-    stock(&scene, nodes[0])?;
-    with_source(&scene, nodes, "tentacle")?;
+    fill_mirror(&scene, nodes[0])?;
+    set_package_source(&scene, nodes, "tentacle")?;
     let site = inventory(&scene, "site", "monitoring", nodes, host)?;
     let play = |name: &str, label: &str, variables: Value| {
         let play = scene.play(&format!("{name}.yml"), label).inventory(site.clone());
@@ -223,55 +229,55 @@ fn every_day(scene: &Scene<'_>) -> Result<()> {
         let variables = json!({"pve_ceph_osds": osds, "pve_ceph_pools": pools, "pve_ceph_version": release, "pve_ceph_repository": repository});
         play("ceph", label, variables)
     };
-    let short = ceph("two-nodes", 2)?;
+    let undersized = ceph("two-nodes", 2)?;
     says(
-        &short,
+        &undersized,
         true,
         &["Ceph can't become healthy: 3 nodes must have OSDs for the copies of .mgr, and 2 have"],
     )?;
     ensure!(
-        !short.output.contains("still copying"),
-        "it waited for copies that can't come:\n{}",
-        short.output
+        !undersized.output.contains("still copying"),
+        "the run waited for replicas that cannot be placed:\n{}",
+        undersized.output
     );
     scene.until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
     let written = objects(&scene, nodes[0], "write")?;
     ceph("three-nodes", 3)?;
-    becomes_healthy(&scene, nodes[0])?;
-    runs_twenty(&scene, nodes[0])?;
-    same("changes of the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
+    await_ceph_healthy(&scene, nodes[0])?;
+    assert_runs_ceph_20(&scene, nodes[0])?;
+    same("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
     let check = play("check", "check", json!({}))?;
-    ensure!(!check.output.contains("ceph-"), "a healthy Ceph is not silent:\n{}", check.output);
+    ensure!(!check.output.contains("ceph-"), "check.yml reports findings for a healthy Ceph:\n{}", check.output);
     let page = scene.dir().join("report.html");
     play("report", "report", json!({"pve_report_file": page}))?;
-    ensure!(std::fs::read_to_string(&page)?.contains("6 OSDs"), "the report does not count the OSDs");
+    ensure!(std::fs::read_to_string(&page)?.contains("6 OSDs"), "the report does not show the number of OSDs");
 
     scene.lab.write(host, "/root/receiver.py", RECEIVER)?;
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
     play("monitoring", "monitoring", json!({"pve_monitoring_mail": "admin@example.org"}))?;
-    has_metrics(&scene, host)?;
+    assert_metrics(&scene, host)?;
 
-    let waits = "ceph osd dump --format json | grep -q '\"pve2\":\\[\"noout\"\\]'";
+    let has_noout = "ceph osd dump --format json | grep -q '\"pve2\":\\[\"noout\"\\]'";
     play("maintenance", "out", json!({"pve_maintenance": "pve2"}))?;
-    scene.sh(nodes[0], waits)?;
+    scene.sh(nodes[0], has_noout)?;
     play("maintenance", "back", json!({"pve_maintenance": "pve2", "pve_maintenance_state": "absent"}))?;
-    scene.sh(nodes[0], &format!("! {waits}"))?;
+    scene.sh(nodes[0], &format!("! {has_noout}"))?;
     for version in ["1", "2"] {
         publish(&scene, nodes, version)?;
     }
     play("update", "update", json!({}))?;
-    becomes_healthy(&scene, nodes[0])?;
+    await_ceph_healthy(&scene, nodes[0])?;
     same("objects", &written, &objects(&scene, nodes[2], "read")?)?;
     scene.lab.down(false)
 }
 
-fn runs_twenty(scene: &Scene<'_>, node: Node) -> Result<()> {
+fn assert_runs_ceph_20(scene: &Scene<'_>, node: Node) -> Result<()> {
     let versions = scene.sh(node, "ceph versions | grep -o 'ceph version [0-9]*' | sort -u")?;
-    same("releases that run", &"ceph version 20", &versions.trim())
+    same("running Ceph releases", &"ceph version 20", &versions.trim())
 }
 
-/// Prometheus has each metric of Ceph that a rule reads, and raises no alert of Ceph.
-fn has_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
+/// Verifies that Prometheus has every Ceph metric that the rules use, and that no Ceph alert is active.
+fn assert_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
     let rules = scene.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
     let rules = std::fs::read_to_string(rules)?;
     let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
@@ -280,7 +286,7 @@ fn has_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
     scene.until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
     let known = scene.sh(host, &format!("{api}/label/__name__/values"))?;
     let missing = Vec::from_iter(names.into_iter().filter(|name| !known.contains(&format!("\"{name}\""))));
-    // A label, and what is there only after Ceph's first warning.
-    same("metrics that Ceph lacks", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
+    // The first is a label rather than a metric, and the second only appears after Ceph's first warning.
+    same("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
     scene.until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
 }

@@ -1,5 +1,6 @@
-//! ceph.yml on a node whose kernel has device-mapper: OSDs are encrypted, share a disk, have databases on another, and leave the disks
-//! empty. Ceph's and LVM's own programs report.
+//! Scenario for ceph.yml on a node whose kernel has device-mapper: OSDs are encrypted, share a disk, keep their
+//! databases on another disk, and leave the disks empty when destroyed. The results are verified with the Ceph and LVM
+//! tools.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -12,12 +13,13 @@ use crate::lab::{Machine, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-volumes",
-    what: "ceph.yml encrypts OSDs, puts two on a disk and a database on another, once, and frees all disks",
+    what: "ceph.yml encrypts OSDs, puts two on one disk and a database on another, is idempotent, and frees all disks \
+         again",
     run: volumes,
 }];
 
-/// What each disk has of OSDs, and whether it is encrypted.
-fn used(machine: &Machine) -> Result<Vec<String>> {
+/// Returns one line for each OSD volume: its disk, its type, and whether it is encrypted.
+fn osd_volumes(machine: &Machine) -> Result<Vec<String>> {
     let listed: Value = serde_json::from_str(&machine.sh("ceph-volume lvm list --format json")?)?;
     let parts = listed.as_object().context("ceph-volume lists no OSDs")?.values().filter_map(Value::as_array);
     let line = |part: &Value| {
@@ -39,7 +41,7 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
         play.args(["-e", &variables.to_string()]).succeed()
     };
     play("site.yml", "form", &json!({}))?;
-    // With its third OSD Ceph makes the pool `.mgr`, whose three copies must fit on this one node.
+    // When the third OSD appears, Ceph creates the pool `.mgr`, whose three replicas must fit on this single node.
     machine.sh("sed -i 's/^CEPH_ARGS=\"/&--osd-crush-chooseleaf-type=0 /' /etc/default/ceph")?;
     let shared = json!({ "device": disk(node, 1), "encrypted": true, "osds": 2 });
     let with_database =
@@ -47,9 +49,9 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     let wanted = json!({ "pve_ceph_osds": { node.name(): [shared, with_database] }, "pve_ceph_pools": [] });
     play("ceph.yml", "ceph", &wanted)?;
     let expected = ["/dev/vdb block true", "/dev/vdb block true", "/dev/vdc block true", "/dev/vdd db true"];
-    same("parts of OSDs", &expected.map(str::to_owned).to_vec(), &used(&machine)?)?;
+    same("OSD volumes", &expected.map(str::to_owned).to_vec(), &osd_volumes(&machine)?)?;
     let again = play("ceph.yml", "again", &wanted)?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
 
     typed_by(scene, "volumes", |line| machine.sh(line))?;
 
@@ -60,5 +62,5 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     same("volumes", &"", &left.trim())?;
     let left =
         machine.sh("for disk in vdb vdc vdd; do head -c 200M /dev/$disk | tr -d '\\0' | wc -c; done")?;
-    same("bytes that are left on the disks", &"0\n0\n0\n", &left.as_str())
+    same("non-zero bytes left on the disks", &"0\n0\n0\n", &left.as_str())
 }

@@ -1,5 +1,8 @@
-//! Two controllers at once: over the same fresh nodes, as creators of one name, joining and removing, joining and resetting.
-//! One wins, the other attaches or reports; there is never a second cluster, and nobody who is a member loses quorum.
+//! Scenarios with two concurrent controllers: both run on the same fresh nodes, both create a cluster of the same name,
+//! or one joins a node while the other removes a node or resets the cluster.
+//!
+//! One controller wins, and the other attaches or reports the conflict. There is never a second cluster, and no member
+//! loses quorum.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -10,31 +13,32 @@ use super::scene::{AT_ONCE, Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{OFTEN, proven, start};
 
-/// What two controllers at once may do.
+/// The scenarios with two concurrent controllers.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "concurrent",
-        what: "two controllers at once over the same fresh nodes: one cluster, and the second run finds nothing to do",
-        run: sites,
+        what: "two concurrent controllers on the same fresh nodes form one cluster, and a further run changes nothing",
+        run: site_twice,
     },
     Scenario {
         name: "concurrent-creators",
-        what: "two controllers who would each have another node create the cluster: one does",
-        run: creators,
+        what: "two controllers each choose a different node to create the cluster, and only one cluster is created",
+        run: competing_creators,
     },
     Scenario {
         name: "concurrent-changes",
-        what: "the same creation and join twice at once, a join beside a removal and beside a reset: never a lost quorum",
-        run: changes,
+        what: "quorum is never lost when a creation or a join runs twice concurrently, or when a join overlaps a \
+             removal or a reset",
+        run: overlapping_changes,
     },
 ];
 
 const CLUSTER: &str = "sddc-cluster";
-/// Seconds by which the second controller is later.
+/// Start delays of the second controller, in seconds.
 const OFFSETS: [f64; 2] = [0.0, 5.0];
 
-/// site.yml twice over fresh nodes.
-fn sites(scene: &Scene<'_>) -> Result<()> {
+/// Runs site.yml twice concurrently on fresh nodes.
+fn site_twice(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     for offset in OFFSETS {
         let nodes = scene.fresh(3)?;
@@ -42,24 +46,25 @@ fn sites(scene: &Scene<'_>) -> Result<()> {
         let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs =
             at_once(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
-        ensure!(runs.iter().any(|run| run.is_success), "neither controller ended well");
+        ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         one_cluster(scene, &nodes)?;
         settles(scene, &format!("{offset}"), &nodes)?;
         proven(&scene.lab, &nodes)?;
         let created =
             runs.iter().flat_map(|run| &run.changed).filter(|line| line.ends_with("Create the cluster"));
-        ensure!(created.count() >= 1, "nobody created the cluster");
+        ensure!(created.count() >= 1, "neither controller created the cluster");
     }
     Ok(())
 }
 
-/// Two inventories, each with the other half of the nodes first: two who would create the cluster.
-fn creators(scene: &Scene<'_>) -> Result<()> {
+/// Uses two inventories that list different halves of the nodes first, so that each controller chooses a different node
+/// to create the cluster.
+fn competing_creators(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     for offset in OFFSETS {
         let nodes = scene.fresh(4)?;
-        let turned: Vec<Node> = nodes[2..].iter().chain(&nodes[..2]).copied().collect();
-        let other = inventory(scene, "turned", &turned)?;
+        let rotated: Vec<Node> = nodes[2..].iter().chain(&nodes[..2]).copied().collect();
+        let other = inventory(scene, "turned", &rotated)?;
         start(&scene.lab, &nodes, OFTEN)?;
         let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = at_once(
@@ -67,15 +72,15 @@ fn creators(scene: &Scene<'_>) -> Result<()> {
             &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").over(other).after(offset)],
         )?;
         one_cluster(scene, &nodes)?;
-        ensure!(runs.iter().any(|run| run.is_success), "neither controller ended well");
+        ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         settles(scene, &format!("{offset}"), &nodes)?;
         proven(&scene.lab, &nodes)?;
     }
     Ok(())
 }
 
-/// The same creation and the same join twice; a node joins while another one is removed; all are reset while one joins.
-fn changes(scene: &Scene<'_>) -> Result<()> {
+/// Runs the same creation twice, the same join twice, a join during a removal, and a join during a reset.
+fn overlapping_changes(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     created_twice(scene)?;
     joined_twice(scene)?;
@@ -90,12 +95,12 @@ fn created_twice(scene: &Scene<'_>) -> Result<()> {
     let args = json!({ "cluster_name": CLUSTER, "links": links, "audit": "best_effort" });
     let create = |label| Rival::task(scene, label, nodes[0], "pve_cluster_create", &args);
     let runs = at_once(scene, &[create("create-first")?, create("create-second")?])?;
-    ensure!(runs.iter().any(|run| run.is_success), "nobody created the cluster");
+    ensure!(runs.iter().any(|run| run.is_success), "neither controller created the cluster");
     same("members", &nodes[..1].to_vec(), &one_cluster(scene, &nodes)?)?;
-    same("creations by the node's own record", &1, &recorded(scene, nodes[0], "create")?)
+    same("cluster creations in the node's audit log", &1, &count_successful(scene, nodes[0], "create")?)
 }
 
-/// A cluster of one, and two controllers who let the same second node in.
+/// Two controllers join the same node to a single-node cluster.
 fn joined_twice(scene: &Scene<'_>) -> Result<()> {
     for offset in [0.0, 4.0] {
         let nodes = scene.fresh(2)?;
@@ -106,19 +111,19 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
         let args = json!({ "cluster_name": CLUSTER, "links": links, "audit": "best_effort" });
         let label = format!("create-{offset}");
         let created = scene.task(&label, nodes[0], "pve_cluster_create", &args, &[])?;
-        ensure!(created.is_success, "no cluster: {}", created.messages());
+        ensure!(created.is_success, "cannot create the cluster: {}", created.messages());
         let (first, second) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
         let runs =
             at_once(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
-        ensure!(runs.iter().any(|run| run.is_success), "neither controller ended well");
+        ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         one_cluster(scene, &nodes)?;
         settles(scene, &format!("join-{offset}"), &nodes)?;
-        same("joins by the node's own record", &1, &recorded(scene, nodes[1], "join")?)?;
+        same("joins in the node's audit log", &1, &count_successful(scene, nodes[1], "join")?)?;
     }
     Ok(())
 }
 
-/// pve4 joins while pve3 is removed, now the one a little later, now the other.
+/// pve4 joins while pve3 is being removed. Each operation starts slightly ahead of the other once.
 fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
     for (join, removal) in [(0.0, 3.0), (4.0, 0.0)] {
         let nodes = scene.fresh(4)?;
@@ -142,7 +147,7 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// pve4 joins while the cluster that it joins is taken apart.
+/// pve4 joins while the cluster is being reset.
 fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
     for (join, reset) in [(0.0, 4.0), (2.0, 0.0)] {
         let nodes = scene.fresh(4)?;
@@ -163,9 +168,9 @@ fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Operations of a kind that ended well, by the node's own record.
-fn recorded(scene: &Scene<'_>, node: Node, operation: &str) -> Result<usize> {
-    let trail = scene.sh(node, "cat /var/log/pve-cluster-audit.jsonl")?;
-    let word = format!("\"operation\":\"{operation}\"");
-    Ok(trail.lines().filter(|line| line.contains(&word) && line.contains("\"succeeded\"")).count())
+/// Counts the successful operations of the given kind in the node's audit log.
+fn count_successful(scene: &Scene<'_>, node: Node, operation: &str) -> Result<usize> {
+    let audit_log = scene.sh(node, "cat /var/log/pve-cluster-audit.jsonl")?;
+    let field = format!("\"operation\":\"{operation}\"");
+    Ok(audit_log.lines().filter(|line| line.contains(&field) && line.contains("\"succeeded\"")).count())
 }

@@ -1,4 +1,5 @@
-//! A controller in a container of the nodes' own image, with an ansible-core of its own. Knows nothing of what is run.
+//! A controller that runs in a container of the node image, with its own version of ansible-core. This file is
+//! independent of the playbooks that are run.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,7 +11,7 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::venv;
 
-/// What ansible-core needs, for the Python of the nodes' image.
+/// The dependencies of ansible-core, for the Python version of the node image.
 const LIBRARIES: [&str; 8] = [
     "cffi==2.1.1",
     "cryptography==50.0.2",
@@ -21,25 +22,26 @@ const LIBRARIES: [&str; 8] = [
     "PyYAML==6.0.3",
     "resolvelib==1.2.1",
 ];
-/// The Python of that image.
+/// The Python version of the node image.
 pub const PYTHON: &str = "3.13";
 
-/// A controller in a container beside the nodes.
+/// A controller in a container on the same network as the nodes.
 #[derive(Clone)]
 pub struct Container {
-    /// Where its Python packages are.
+    /// The directory that contains its Python packages.
     pub packages: PathBuf,
 }
 
 impl Container {
-    /// ansible-core and what it needs, in a folder that a container of the nodes' image takes as its own.
+    /// Installs the given version of ansible-core and its dependencies into a directory that the container uses as its
+    /// Python path.
     pub fn with_core(project: &Project, version: &str) -> Result<Container> {
-        let folder = project.target().join("controllers").join(version);
-        let marker = folder.join("made-from.txt");
-        let wanted = LIBRARIES.join("\n");
-        if !fs::read_to_string(&marker).is_ok_and(|made| made == wanted) {
-            if folder.exists() {
-                fs::remove_dir_all(&folder)?;
+        let directory = project.target().join("controllers").join(version);
+        let marker = directory.join("made-from.txt");
+        let requirements = LIBRARIES.join("\n");
+        if !fs::read_to_string(&marker).is_ok_and(|installed| installed == requirements) {
+            if directory.exists() {
+                fs::remove_dir_all(&directory)?;
             }
             venv::program(project, "python")
                 .args([
@@ -59,16 +61,16 @@ impl Container {
                     "manylinux2014_x86_64",
                     "--target",
                 ])
-                .arg(&folder)
+                .arg(&directory)
                 .arg(format!("ansible-core=={version}"))
                 .args(LIBRARIES)
                 .run()?;
-            fs::write(&marker, wanted)?;
+            fs::write(&marker, requirements)?;
         }
-        Ok(Container { packages: folder })
+        Ok(Container { packages: directory })
     }
 
-    /// ansible-playbook in it, beside the nodes.
+    /// Returns the command that runs ansible-playbook in the container.
     pub fn playbook(&self, project: &Project, environment: &[(String, String)]) -> Result<Cmd> {
         let node = Node::first(1)[0];
         let link = LINKS[0];

@@ -1,4 +1,5 @@
-//! Controllers that users have: other versions of ansible-core, and ansible-runner. The playbooks are the same, and so is what they do.
+//! Scenarios for other controllers that users may have: newer versions of ansible-core, and ansible-runner. The same
+//! playbooks must give the same results.
 
 use std::fs;
 use std::path::Path;
@@ -13,31 +14,33 @@ use xtask::command::Cmd;
 use xtask::tree::{self, Tree};
 use xtask::venv;
 
-/// Debian 13 as controller, with the newest ansible-core and the one before. All other scenarios are run by the
-/// version of `target/venv`, which is the newest for Python 3.11 and the oldest that is still maintained; newer ones
-/// need a newer Python: that of the nodes' own Debian.
+/// Uses Debian 13 as the controller, with the two newest versions of ansible-core.
+///
+/// All other scenarios use the version in `target/venv`, which is the newest for Python 3.11 and the oldest that is
+/// still maintained. Newer versions need a newer Python, which the Debian release of the node image provides.
 pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
     for version in &venv::TESTED[1..] {
-        let there = scene.by(Container::with_core(scene.project, version)?)?;
-        let nodes = there.fresh(3)?;
-        delivery::both_ways(&there).with_context(|| format!("ansible-core {version}"))?;
-        there.site(&format!("site-{version}"), &[]).with_context(|| format!("ansible-core {version}"))?;
-        there.healthy(&nodes)?;
-        let again = there.site(&format!("again-{version}"), &[])?;
-        same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+        let in_container = scene.by(Container::with_core(scene.project, version)?)?;
+        let nodes = in_container.fresh(3)?;
+        delivery::with_pipelining(&in_container).with_context(|| format!("ansible-core {version}"))?;
+        in_container.site(&format!("site-{version}"), &[]).with_context(|| format!("ansible-core {version}"))?;
+        in_container.healthy(&nodes)?;
+        let again = in_container.site(&format!("again-{version}"), &[])?;
+        same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
         println!("  ansible-core {version} on Debian 13, Python {PYTHON}");
     }
     Ok(())
 }
 
-/// site.yml by ansible-runner, as large sites run it: transmitted to a worker, its events processed at home.
+/// Runs site.yml through ansible-runner as large sites do: the job is transmitted to a worker, and its events are
+/// processed by the sender.
 pub fn runner(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let (home, worker, back) =
+    let (home, worker, results) =
         (scene.dir().join("home"), scene.dir().join("worker"), scene.dir().join("back"));
     let mut tree = Tree::default();
     tree.put_directory(Path::new("project"), &scene.project.path("playbooks"))?;
-    // What is transmitted carries the collection, and with it the binary.
+    // The transmitted job contains the collection, and therefore the binary.
     let collection = "project/collections/ansible_collections/sddc/pve";
     tree.put_directory(Path::new(collection), &scene.project.staged())?;
     tree.put_file("inventory/hosts.ini", &scene.project.lab_inventory())?;
@@ -45,8 +48,8 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
     fs::create_dir_all(home.join("env"))?;
     let variables = json!({ "ANSIBLE_COLLECTIONS_PATH": "/nonexistent" });
     fs::write(home.join("env/envvars"), variables.to_string())?;
-    for folder in [&worker, &back] {
-        fs::create_dir_all(folder)?;
+    for directory in [&worker, &results] {
+        fs::create_dir_all(directory)?;
     }
     let path = std::env::var("PATH").unwrap_or_default();
     let script = "set -e; ansible-runner transmit \"$1\" -p site.yml >\"$4\"/sent; \
@@ -54,35 +57,35 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
                   ansible-runner process \"$3\" <\"$4\"/done";
     let output = Cmd::new("sh")
         .args(["-c", script, "runner"])
-        .args([&home, &worker, &back, &scene.dir()])
+        .args([&home, &worker, &results, &scene.dir()])
         .env("PATH", format!("{}:{path}", scene.project.venv().join("bin").display()))
         .output()?;
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     fs::write(scene.dir().join("runner.log"), &printed)?;
     ensure!(output.status.success(), "ansible-runner: {}\n{}", output.status, xtask::command::tail(&printed));
-    let artifacts = back.join("artifacts");
+    let artifacts = results.join("artifacts");
     let files = tree::list(&artifacts)?;
     let read = |name: &str| {
         let file = files.iter().find(|path| path.file_name().is_some_and(|file| file == name));
-        fs::read_to_string(file.with_context(|| format!("no {name} below {}", artifacts.display()))?)
+        fs::read_to_string(file.with_context(|| format!("there is no file {name} below {}", artifacts.display()))?)
             .with_context(|| name.to_owned())
     };
     same("status of the run", &"successful", &read("status")?.trim())?;
-    same("its exit code", &"0", &read("rc")?.trim())?;
+    same("exit code of the run", &"0", &read("rc")?.trim())?;
     ensure!(read("stdout")?.contains(" is healthy."), "the job's output has no summary");
-    let mut ours = 0;
+    let mut our_tasks = 0;
     for event in files.iter().filter(|path| path.parent().is_some_and(|dir| dir.ends_with("job_events"))) {
         let event: Value = serde_json::from_str(&fs::read_to_string(event)?)?;
         if event["event"] == "runner_on_ok"
-            && event["event_data"]["task_action"].as_str().is_some_and(is_ours)
+            && event["event_data"]["task_action"].as_str().is_some_and(is_our_module)
         {
-            ours += 1;
+            our_tasks += 1;
         }
     }
-    ensure!(ours >= nodes.len(), "only {ours} tasks of our modules among the events");
+    ensure!(our_tasks >= nodes.len(), "the events contain only {our_tasks} tasks that use our modules");
     scene.healthy(&nodes)
 }
 
-fn is_ours(action: &str) -> bool {
+fn is_our_module(action: &str) -> bool {
     action.starts_with("sddc.pve.")
 }

@@ -1,5 +1,5 @@
-//! What a new cluster needs before people use it: a login with which community.proxmox works and does nothing else, the cluster's
-//! settings, and a check that names guests without a backup.
+//! Scenario for what a new cluster needs before it goes into use: an API token that works with community.proxmox and
+//! permits nothing more, the datacenter settings, and a check that reports guests without a backup.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -16,50 +16,52 @@ use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::venv;
 
-/// The package that has community.proxmox 2.1.0, and the library that this needs beside requests.
+/// The version of the `ansible` package that contains community.proxmox 2.1.0. The collection needs proxmoxer in
+/// addition to requests.
 const ANSIBLE: &str = "15.0.0";
 const PROXMOXER: &str = "proxmoxer==2.3.0";
-const UNPACK: &str = "import sys, zipfile; wheel = zipfile.ZipFile(sys.argv[1]); \
+const UNPACK_SCRIPT: &str = "import sys, zipfile; wheel = zipfile.ZipFile(sys.argv[1]); \
     wheel.extractall(sys.argv[2], [name for name in wheel.namelist() if name.startswith('ansible_collections/community/proxmox/')])";
 const PASSWORD: &str = "mail-Secret-1";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "day-after",
-    what: "the example with community.proxmox works by a token that is rotated and revoked; mail arrives; missing backups are named",
+    what: "the community.proxmox example works with a token that is then rotated and revoked; mail arrives; missing \
+         backups are reported",
     run: |scene| {
         let nodes = scene.fresh(2)?;
         scene.sh(nodes[0], CT)?;
         let home = scene.dir().join("home");
         example(scene, &home)?;
-        logins(scene, nodes[1], &home)?;
+        api_tokens(scene, nodes[1], &home)?;
         settings(scene, &nodes)?;
         backups(scene, nodes[0])?;
         scene.lab.down(false)
     },
 }];
 
-/// A folder with community.proxmox and proxmoxer.
-pub(super) fn community(scene: &Scene<'_>) -> Result<PathBuf> {
-    let folder = scene.project.target().join(format!("community-proxmox-{ANSIBLE}"));
-    if !folder.join("proxmoxer").exists() {
+/// Returns a directory that contains community.proxmox and proxmoxer, and downloads them if necessary.
+pub(super) fn community_proxmox_dir(scene: &Scene<'_>) -> Result<PathBuf> {
+    let directory = scene.project.target().join(format!("community-proxmox-{ANSIBLE}"));
+    if !directory.join("proxmoxer").exists() {
         let python = || venv::program(scene.project, "python");
         let pip = |verb: &str| {
             python().args(["-m", "pip", verb, "--quiet", "--disable-pip-version-check", "--no-deps"])
         };
-        // The package asks for a newer Python than the one collection in it does.
-        let wanted =
+        // The package requires a newer Python than the one collection that is used from it.
+        let options =
             ["--only-binary=:all:", "--python-version=3.13", &format!("ansible=={ANSIBLE}"), "--dest"];
-        pip("download").args(wanted).arg(&folder).run()?;
-        let wheel = folder.join(format!("ansible-{ANSIBLE}-py3-none-any.whl"));
-        python().args(["-c", UNPACK]).arg(&wheel).arg(&folder).run()?;
+        pip("download").args(options).arg(&directory).run()?;
+        let wheel = directory.join(format!("ansible-{ANSIBLE}-py3-none-any.whl"));
+        python().args(["-c", UNPACK_SCRIPT]).arg(&wheel).arg(&directory).run()?;
         fs::remove_file(wheel)?;
-        pip("install").args([PROXMOXER, "--target"]).arg(&folder).run()?;
+        pip("install").args([PROXMOXER, "--target"]).arg(&directory).run()?;
     }
-    Ok(folder)
+    Ok(directory)
 }
 
 fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
-    let community = community(scene)?.display().to_string();
+    let community = community_proxmox_dir(scene)?.display().to_string();
     let play = |label: &str| {
         Play::new(scene.project, "docs/examples/site.yml", scene.dir().join(format!("{label}.log")))
             .env("HOME", &home.display().to_string())
@@ -72,13 +74,13 @@ fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
     };
     let first = play("example")?;
     ensure!(first.output.contains("guests: lxc/101"), "the guest is not listed:\n{}", first.output);
-    same("changes of the second run", &Vec::<String>::new(), &play("example-again")?.changed)
+    same("changes in the second run", &Vec::<String>::new(), &play("example-again")?.changed)
 }
 
-fn logins(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
+fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
     let files = home.join(".config/sddc-pve/sddc-cluster");
     let file = files.join("ansible.token");
-    let read = || fs::read_to_string(&file).context("the token's file");
+    let read = || fs::read_to_string(&file).context("cannot read the token file");
     let status = |secret: &str, method: &str, path: &str| {
         Cmd::new("curl")
             .args([
@@ -102,92 +104,92 @@ fn logins(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
         play.args(more.iter().copied()).succeed()
     };
     let first = read()?;
-    same("mode of the token's file", &0o600, &(fs::metadata(&file)?.permissions().mode() & 0o777))?;
-    for (method, path, wanted) in [
+    same("mode of the token file", &0o600, &(fs::metadata(&file)?.permissions().mode() & 0o777))?;
+    for (method, path, expected) in [
         ("GET", "/cluster/status", "200"),
         ("POST", "/access/users", "403"),
         ("PUT", "/cluster/options", "403"),
     ] {
-        same(path, &wanted, &status(&first, method, path)?.trim())?;
+        same(path, &expected, &status(&first, method, path)?.trim())?;
     }
 
     let rotated = play("rotate", &["-e", "pve_access_rotate=ansible", "-vvv", "--diff"])?;
     let second = read()?;
-    ensure!(rotated.output.contains("api_user: ansible@pve"), "nothing to paste is shown");
+    ensure!(rotated.output.contains("api_user: ansible@pve"), "the output does not show the settings to paste");
     let logged =
         scene.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
     ensure!(!logged.contains(&first) && !logged.contains(&second), "a secret was logged");
-    same("the former secret", &"401", &status(&first, "GET", "/version")?.trim())?;
-    same("the new secret", &"200", &status(&second, "GET", "/version")?.trim())?;
-    // It is let in, and lacks parameters.
-    same("a purpose that a rotation does not name", &"400", &status(&second, "POST", "/storage")?.trim())?;
+    same("HTTP status with the old secret", &"401", &status(&first, "GET", "/version")?.trim())?;
+    same("HTTP status with the new secret", &"200", &status(&second, "GET", "/version")?.trim())?;
+    // Status 400 means that the request was authorised and only lacks parameters.
+    same("HTTP status for a purpose that the rotation did not specify", &"400", &status(&second, "POST", "/storage")?.trim())?;
 
     let vault = ["-e", "pve_access_vault_password=open"];
     play("vault", &vault)?;
     fs::write(home.join("password"), "open")?;
     let view = venv::program(scene.project, "ansible-vault").args(["view", "--vault-password-file"]);
     same(
-        "the secret in the vault",
+        "secret in the vault",
         &second.as_str(),
         &view.arg(home.join("password")).arg(&file).read()?.trim(),
     )?;
-    same("changes of the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
 
     let encrypted = fs::read(&file)?;
-    let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"]).err().context("no refusal")?;
+    let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"]).err().context("the rotation without a vault password was not refused")?;
     ensure!(format!("{refusal:#}").contains("would be replaced by plain text"), "{refusal:#}");
-    same("the encrypted file", &encrypted, &fs::read(&file)?)?;
-    same("the secret that was not rotated", &"200", &status(&second, "GET", "/version")?.trim())?;
+    same("content of the encrypted file", &encrypted, &fs::read(&file)?)?;
+    same("HTTP status after the refused rotation", &"200", &status(&second, "GET", "/version")?.trim())?;
 
     play("revoke", &["-e", "pve_access_revoke=ansible"])?;
-    same("the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
-    ensure!(!file.exists(), "the file of a revoked token is left");
+    same("HTTP status with the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
+    ensure!(!file.exists(), "the file of the revoked token still exists");
     scene.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
 }
 
 fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let wanted = format!(
+    let variables = format!(
         "pve_migration_network={} pve_notification_mail=admin@example.org pve_monitoring_smarthost=127.0.0.1:25 \
          pve_monitoring_login=jane pve_monitoring_password={PASSWORD} pve_backup_storage=backup pve_backup_keep=keep-last=3",
         LINKS[1].subnet()
     );
-    let play = |book: &str, label: &str| scene.play(book, label).args(["-e", &wanted]);
-    let receive = |node: Node| {
+    let play = |playbook: &str, label: &str| scene.play(playbook, label).args(["-e", &variables]);
+    let start_receiver = |node: Node| {
         scene.lab.write(node, "/root/receiver.py", RECEIVER)?;
         scene.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
         scene.until(node, "ss -ltn | grep -q :25")
     };
-    receive(nodes[0])?;
+    start_receiver(nodes[0])?;
     let before = scene.untouched(nodes)?;
     refused(&play("datacenter.yml", "no-mail-server").run()?, &["[ERROR mail-server] pve2 can't reach"])?;
     scene.still(&before)?;
 
-    receive(nodes[1])?;
+    start_receiver(nodes[1])?;
     let deployed = play("deploy.yml", "deploy").succeed()?;
     ensure!(
         deployed.output.contains("101 (none yet)"),
-        "the guest without a backup is not named:\n{}",
+        "the guest without a backup is not reported:\n{}",
         deployed.output
     );
     let again = play("datacenter.yml", "again").args(["-vvv"]).succeed()?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
-    ensure!(!again.output.contains(PASSWORD), "the mail server's password is shown");
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure!(!again.output.contains(PASSWORD), "the output contains the mail server password");
     for node in nodes {
         same("test messages", &"1", &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim())?;
     }
     let stored = scene.sh(nodes[1], "cd /etc/pve; cat datacenter.cfg jobs.cfg priv/notifications.cfg")?;
     for line in [&format!("network={}", LINKS[1].subnet()), "prune-backups keep-last=3", PASSWORD] {
-        ensure!(stored.contains(line), "{line} is not in:\n{stored}");
+        ensure!(stored.contains(line), "{line} is missing from the configuration:\n{stored}");
     }
     Ok(())
 }
 
 fn backups(scene: &Scene<'_>, node: Node) -> Result<()> {
-    for (made, is_named) in [("2 days ago", true), ("now", false)] {
-        let name = format!("vzdump-lxc-101-$(date -d '{made}' +%Y_%m_%d-%H_%M_%S).tar.zst");
+    for (date, is_reported) in [("2 days ago", true), ("now", false)] {
+        let name = format!("vzdump-lxc-101-$(date -d '{date}' +%Y_%m_%d-%H_%M_%S).tar.zst");
         scene.sh(node, &format!("mkdir -p /mnt/backup/dump && touch /mnt/backup/dump/{name}"))?;
         let output = scene.play("check.yml", "check").succeed()?.output;
-        same(&format!("a warning for a backup of {made}"), &is_named, &output.contains("backups-recent"))?;
+        same(&format!("whether a backup dated \"{date}\" causes a warning"), &is_reported, &output.contains("backups-recent"))?;
     }
     Ok(())
 }

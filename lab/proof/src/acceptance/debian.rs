@@ -1,5 +1,6 @@
-//! deploy.yml on three servers with plain Debian, whose networks are set up by ifupdown, by netplan and by DHCP. They are containers, with
-//! a script in GRUB's place; a fourth one is the hoster's DHCP server.
+//! Scenario for deploy.yml on three plain Debian servers, whose networks are configured by ifupdown, netplan and DHCP
+//! respectively. The servers are containers in which a script replaces GRUB. A fourth container is the hosting
+//! provider's DHCP server.
 
 use std::path::PathBuf;
 
@@ -7,7 +8,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::interfaces::{STATE, nothing_on_trial};
+use super::interfaces::{PRINT_NETWORK, assert_no_trial};
 use super::play::{Play, Run};
 use super::qdevice::inventory;
 use super::scene::{Scene, failed, refused, same};
@@ -15,14 +16,15 @@ use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "debian",
-    what: "servers with plain Debian become a cluster; one that a package or a reboot cuts off goes back, and a killed run goes on",
-    run: rented,
+    what: "plain Debian servers become a cluster; a server that a package or a reboot makes unreachable rolls back, \
+         and a killed run resumes",
+    run: rented_servers,
 }];
 
 const MIRROR: &str = "file:/srv/proxmox";
-const KEY_SUM: &str = "sha256sum /srv/proxmox/*.gpg | cut -c-64";
-const KERNEL: &str = "cat /proc/sys/kernel/osrelease";
-const SHUT_OUT: &str = "nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; tcp dport 22 reject; }'";
+const PRINT_KEY_CHECKSUM: &str = "sha256sum /srv/proxmox/*.gpg | cut -c-64";
+const PRINT_KERNEL: &str = "cat /proc/sys/kernel/osrelease";
+const BLOCK_SSH: &str = "nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; tcp dport 22 reject; }'";
 
 struct Servers<'a> {
     scene: &'a Scene<'a>,
@@ -33,7 +35,7 @@ struct Servers<'a> {
 
 impl Servers<'_> {
     fn play(&self, playbook: &str, label: &str, args: &[&str]) -> Result<Run> {
-        // By its whole path, the nodes are not compared with docs/security.md: these have services of their own.
+        // The absolute path skips the comparison with docs/security.md, because these nodes run additional services.
         let (project, log) = (self.scene.project, self.scene.dir().join(format!("{label}.log")));
         let play = Play::new(project, project.path(&format!("playbooks/{playbook}")), log);
         let play = play.inventory(self.inventory.clone());
@@ -41,15 +43,15 @@ impl Servers<'_> {
     }
 }
 
-fn rented(scene: &Scene<'_>) -> Result<()> {
+fn rented_servers(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let scene = &scene.with_debian()?;
     let all = scene.fresh(4)?;
-    let (nodes, hoster) = (&all[..3], all[3]);
-    as_hosters_leave_them(scene, nodes, hoster)?;
+    let (nodes, provider) = (&all[..3], all[3]);
+    configure_like_providers(scene, nodes, provider)?;
     let variables = json!({
         "pve_mirror": MIRROR,
-        "pve_mirror_key_checksum": scene.sh(hoster, KEY_SUM)?.trim(),
+        "pve_mirror_key_checksum": scene.sh(provider, PRINT_KEY_CHECKSUM)?.trim(),
         "pve_install_domain": "example.com",
         "pve_debian_ignore": ["debian-machine"],
         "pve_convert": nodes.iter().map(|node| node.name()).collect::<Vec<_>>().join(","),
@@ -57,39 +59,39 @@ fn rented(scene: &Scene<'_>) -> Result<()> {
         "pve_networks": [{"name": "nic1", "address": "{{ pve_link1 }}/24"}],
     });
     let servers =
-        Servers { scene, nodes, inventory: inventory(scene, "servers", "hoster", nodes, hoster)?, variables };
+        Servers { scene, nodes, inventory: inventory(scene, "servers", "hoster", nodes, provider)?, variables };
     refusals(&servers)?;
-    goes_back(&servers)?;
+    rolls_back(&servers)?;
 
     let run = servers.play("deploy.yml", "deploy", &[])?;
     ensure!(run.is_success, "deploy.yml failed: {}", run.messages());
     scene.healthy(nodes)?;
-    nothing_on_trial(scene, nodes)?;
+    assert_no_trial(scene, nodes)?;
     reboot(scene, nodes)?;
     scene.healthy(nodes)?;
     for node in nodes {
         let expected = format!("6.17.2-1-pve\n{node}.example.com\n{}\n", node.address(LINKS[0]));
         same(
-            "kernel and name",
+            "kernel, host name and address",
             &expected,
             &scene.sh(
                 *node,
-                &format!("{KERNEL}; hostname -f; getent hosts {node} | head -1 | cut -d' ' -f1"),
+                &format!("{PRINT_KERNEL}; hostname -f; getent hosts {node} | head -1 | cut -d' ' -f1"),
             )?,
         )?;
-        let gone = "! ls /boot/*amd64 && ! command -v os-prober && ! pgrep 'dhcpcd|systemd-network' && ! ip address | grep dynamic";
+        let no_leftovers = "! ls /boot/*amd64 && ! command -v os-prober && ! pgrep 'dhcpcd|systemd-network' && ! ip address | grep dynamic";
         scene.sh(
             *node,
             &format!(
-                "{gone} && apt-get update --error-on=any && grep -q 'nameserver {}' /etc/resolv.conf",
+                "{no_leftovers} && apt-get update --error-on=any && grep -q 'nameserver {}' /etc/resolv.conf",
                 LINKS[0].gateway()
             ),
         )?;
-        let state = scene.sh(*node, STATE)?;
+        let state = scene.sh(*node, PRINT_NETWORK)?;
         let route = format!("198.51.100.0/24 via {} dev vmbr0", LINKS[0].gateway());
         ensure!(
             state.contains(&route) && state.contains("default via"),
-            "routes of {node} are lost:\n{state}"
+            "{node} has lost routes:\n{state}"
         );
     }
     scene.sh(
@@ -98,10 +100,10 @@ fn rented(scene: &Scene<'_>) -> Result<()> {
     )?;
     let later = scene
         .sh(nodes[0], "apt-get --simulate --install-recommends install proxmox-kernel-6.17.4-1-pve-signed")?;
-    ensure!(!later.contains("Inst grub"), "a later kernel brings another boot loader:\n{later}");
+    ensure!(!later.contains("Inst grub"), "a newer kernel would install another boot loader:\n{later}");
     let again = servers.play("deploy.yml", "again", &[])?;
     ensure!(again.is_success, "the second run failed: {}", again.messages());
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     scene.lab.down(false)
 }
 
@@ -112,10 +114,11 @@ fn reboot(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.up(4).map(drop)
 }
 
-/// The first has ifupdown and a service, the second netplan, the third DHCP and cloud-init.
-fn as_hosters_leave_them(scene: &Scene<'_>, nodes: &[Node], hoster: Node) -> Result<()> {
+/// Configures the servers as hosting providers deliver them: the first with ifupdown and a running service, the second
+/// with netplan, and the third with DHCP and cloud-init.
+fn configure_like_providers(scene: &Scene<'_>, nodes: &[Node], provider: Node) -> Result<()> {
     let (gateway, leased) = (LINKS[0].gateway(), nodes[2].address(LINKS[0]));
-    scene.sh(hoster, &format!(
+    scene.sh(provider, &format!(
         "systemd-run --quiet dnsmasq --keep-in-foreground --port=0 --dhcp-range={leased},{leased},5m --dhcp-option=3,{gateway} \
          --dhcp-option=6,{gateway} --dhcp-option=121,198.51.100.0/24,{gateway},0.0.0.0/0,{gateway} --no-ping"
     ))?;
@@ -147,7 +150,7 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
     ];
     refused(&run, &reasons)?;
     let run = servers.play("deploy.yml", "check", &["--check", "--diff"])?;
-    ensure!(run.is_success, "--check fails: {}", run.messages());
+    ensure!(run.is_success, "the run with --check failed: {}", run.messages());
     for shown in [
         "+\tbridge-ports nic0",
         "+\tpost-up ip address replace 192.0.2.7/32 dev vmbr0",
@@ -159,34 +162,35 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
     servers.scene.still(&before)
 }
 
-/// The second server lets nobody in under the new kernel, after a package's script, then under the new network. dpkg is killed in between.
-fn goes_back(servers: &Servers<'_>) -> Result<()> {
+/// Makes the second server unreachable three times: with the new kernel, through a package script, and with the new
+/// network configuration. It must roll back each time. In between, dpkg is killed once.
+fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     let (scene, node) = (servers.scene, servers.nodes[1]);
     let play = |label: &str| servers.play("provision.yml", label, &["--limit", &node.name()]);
     let fault = |condition: &str| {
-        scene.lab.write(node, "/var/lib/pve-lab/at-boot", &format!("if {condition}; then {SHUT_OUT}; fi"))
+        scene.lab.write(node, "/var/lib/pve-lab/at-boot", &format!("if {condition}; then {BLOCK_SSH}; fi"))
     };
-    let state = scene.sh(node, STATE)?;
+    let state = scene.sh(node, PRINT_NETWORK)?;
     fault("grep -q pve /run/osrelease")?;
     failed(&play("kernel-cuts-off")?, &["nobody got in", "went back to Debian's kernel"])?;
-    same("kernel", &"6.12.48+deb13-amd64\n", &scene.sh(node, KERNEL)?.as_str())?;
+    same("kernel", &"6.12.48+deb13-amd64\n", &scene.sh(node, PRINT_KERNEL)?.as_str())?;
 
     fault("test -L /etc/systemd/system/systemd-networkd.service")?;
     scene.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
-    let strike = "#!/bin/sh\nif grep -q 'corosync.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; \
+    let hook = "#!/bin/sh\nif grep -q 'corosync.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; \
                   systemctl kill --signal=KILL sddc-pve-operation; fi";
-    scene.lab.write(node, "/root/strike", strike)?;
+    scene.lab.write(node, "/root/strike", hook)?;
     scene.sh(node, "chmod +x /root/strike")?;
     failed(&play("killed")?, &["ended in the middle"])?;
     scene.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
-    let strike = format!(
-        "#!/bin/sh\nif grep -q 'proxmox-ve.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; {SHUT_OUT}; fi; cat >/dev/null"
+    let hook = format!(
+        "#!/bin/sh\nif grep -q 'proxmox-ve.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; {BLOCK_SSH}; fi; cat >/dev/null"
     );
-    scene.lab.write(node, "/root/strike", &strike)?;
+    scene.lab.write(node, "/root/strike", &hook)?;
     scene.sh(node, "chmod +x /root/strike")?;
     failed(&play("package-cuts-off")?, &["after the packages were installed", "went back to the network"])?;
-    same("the network", &state, &scene.sh(node, STATE)?)?;
+    same("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
     failed(&play("network-cuts-off")?, &["went back to the network that it had before"])?;
-    same("the network", &state, &scene.sh(node, STATE)?)?;
+    same("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
     scene.sh(node, "systemctl is-active systemd-networkd && rm /var/lib/pve-lab/at-boot").map(drop)
 }

@@ -1,5 +1,5 @@
-//! How modules reach a node: as every kind of user, with every keyword of a task, from every state of the copy that
-//! the node keeps. What a module returns is the same, field by field, whichever way it came.
+//! Scenarios for the delivery of modules to a node: as every kind of user, with every task keyword, and with the node's
+//! cached binary in every state. A module must return the same result, field by field, however it was delivered.
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value, json};
@@ -8,8 +8,9 @@ use super::play::Run;
 use super::scene::{Scene, same};
 use crate::lab::Node;
 
-/// Users of the nodes: with sudo, with sudo that asks for a password, with nothing.
-const USERS: &str = "\
+/// Shell script that creates three users: one with passwordless sudo, one whose sudo requires a password, and one
+/// without sudo.
+const CREATE_USERS: &str = "\
 for u in alice bob carol; do id $u >/dev/null 2>&1 || useradd -m -s /bin/bash $u; done
 echo 'carol:Open-Sesame-7' | chpasswd
 for u in alice carol; do
@@ -19,57 +20,57 @@ done
 echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice
 echo 'carol ALL=(ALL) ALL' >/etc/sudoers.d/carol";
 const SUDO_PASSWORD: &str = "Open-Sesame-7";
-/// An argument that the module's table calls a secret.
+/// A value for an option that the module declares as secret.
 const SECRET: &str = "Hunter-2-Hunter";
-/// Where the plugin keeps the binary by default.
+/// The default directory in which the action plugin caches the binary.
 const CACHE: &str = "/root/.ansible/tmp/sddc.pve-*";
 
-/// A way for modules to travel: what it is, and the variables of the controller that make Ansible take it.
-type Way = (&'static str, &'static [(&'static str, &'static str)]);
+/// A delivery method: its name, and the controller environment variables that make Ansible use it.
+type Method = (&'static str, &'static [(&'static str, &'static str)]);
 
-/// The collection's own way, the same without pipelining, and Ansible's way with and without it: keeping remote
-/// files is what the plugin leaves to Ansible.
-const WAYS: [Way; 4] = [
+/// The collection's action plugin and Ansible's own mechanism, each with and without pipelining. The plugin defers to
+/// Ansible when remote files are to be kept.
+const METHODS: [Method; 4] = [
     ("plugin", &[]),
     ("plugin-no-pipelining", &[("ANSIBLE_PIPELINING", "0")]),
     ("core", &[("ANSIBLE_KEEP_REMOTE_FILES", "1")]),
     ("core-no-pipelining", &[("ANSIBLE_KEEP_REMOTE_FILES", "1"), ("ANSIBLE_PIPELINING", "0")]),
 ];
 
-/// Users and keywords, with and without the plugin.
-pub fn both_ways(scene: &Scene<'_>) -> Result<()> {
-    compare(scene, &[WAYS[0], WAYS[2]])
+/// Compares the results for all users and keywords with and without the action plugin.
+pub fn with_pipelining(scene: &Scene<'_>) -> Result<()> {
+    compare(scene, &[METHODS[0], METHODS[2]])
 }
 
-/// The same, each also without pipelining.
-pub fn every_way(scene: &Scene<'_>) -> Result<()> {
-    compare(scene, &WAYS)
+/// Like `with_pipelining`, but also tests both methods without pipelining.
+pub fn every_method(scene: &Scene<'_>) -> Result<()> {
+    compare(scene, &METHODS)
 }
 
-fn compare(scene: &Scene<'_>, ways: &[Way]) -> Result<()> {
-    let nodes = prepared(scene)?;
+fn compare(scene: &Scene<'_>, methods: &[Method]) -> Result<()> {
+    let nodes = prepare_nodes(scene)?;
     let mut first: Option<Map<String, Value>> = None;
-    for (way, environment) in ways.iter().copied() {
-        let (run, rows) = play(scene, way, &rows(), environment)?;
-        check(&rows, &run).with_context(|| format!("by way of {way}"))?;
-        let kept = scene.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
-        ensure!(kept.trim() == "1", "{} copies of the binary are kept on {}", kept.trim(), nodes[0]);
+    for (method, environment) in methods.iter().copied() {
+        let (run, rows) = play(scene, method, &test_tasks(), environment)?;
+        assert_results(&rows, &run).with_context(|| format!("with the delivery method {method}"))?;
+        let copies = scene.sh(nodes[0], &format!("ls -d {CACHE} 2>/dev/null | wc -l"))?;
+        ensure!(copies.trim() == "1", "{} copies of the binary are cached on {} instead of one", copies.trim(), nodes[0]);
         match &first {
             None => first = Some(rows),
-            Some(first) => equal(first, &rows).with_context(|| format!("{way} differs"))?,
+            Some(first) => assert_equal(first, &rows).with_context(|| format!("the results with {method} differ"))?,
         }
     }
-    println!("  {} rows, {} ways", rows().len(), ways.len());
+    println!("  {} tasks, {} delivery methods", test_tasks().len(), methods.len());
     Ok(())
 }
 
-/// Every state that the kept copy can be in, and what a node can do to it.
-pub fn every_cache(scene: &Scene<'_>) -> Result<()> {
-    let node = prepared(scene)?[0];
-    let look = json!({ "sddc.pve.pve_cluster_info": {} });
-    let expected = one(scene, "fresh", &look)?;
-    let whole = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
-    let harms = [
+/// Tests every state of the cached binary, and the conditions on a node that can affect it.
+pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
+    let node = prepare_nodes(scene)?[0];
+    let info_task = json!({ "sddc.pve.pve_cluster_info": {} });
+    let expected = run_one(scene, "fresh", &info_task)?;
+    let intact_hash = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
+    let corruptions = [
         ("missing", "rm -rf $c"),
         ("empty", ": >$c/pve"),
         ("truncated", "truncate -s 1000000 $c/pve"),
@@ -79,80 +80,80 @@ pub fn every_cache(scene: &Scene<'_>) -> Result<()> {
         ("directory-writable", "chmod 777 $c/pve"),
         ("of-another-user", "chown -R bob: $c"),
     ];
-    for (name, harm) in harms {
-        scene.sh(node, &format!("c=$(echo {CACHE}); {harm}"))?;
-        let seen = one(scene, name, &look)?;
-        same(name, &settled(&expected), &settled(&seen)).context("the result differs")?;
+    for (name, corruption) in corruptions {
+        scene.sh(node, &format!("c=$(echo {CACHE}); {corruption}"))?;
+        let result = run_one(scene, name, &info_task)?;
+        same(name, &normalise(&expected), &normalise(&result)).context("the result differs")?;
         if name == "of-another-user" {
             let own = scene.sh(node, &format!("ls -d {CACHE}-0/pve"))?;
-            ensure!(!own.is_empty(), "no copy of root's own beside that of bob");
+            ensure!(!own.is_empty(), "root did not create its own copy next to the one that bob owns");
             scene.sh(node, &format!("rm -rf {CACHE}"))?;
         } else {
             let now = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
-            same(name, &whole, &now).context("the copy was not made whole")?;
+            same(name, &intact_hash, &now).context("the cached binary was not repaired")?;
         }
     }
-    places(scene, node, &expected)?;
-    at_once(scene, node)?;
-    foreign_machine(scene, node)
+    cache_locations(scene, node, &expected)?;
+    concurrent_uploads(scene, node)?;
+    unsupported_architecture(scene, node)
 }
 
-/// Other places for the copy: another remote_tmp, one that nothing can be started from, one that is full.
-fn places(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()> {
+/// Tests other cache locations through remote_tmp: one that is mounted noexec, and one that is full.
+fn cache_locations(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()> {
     let at =
         |place: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": place } });
     scene.sh(node, "mount -o remount,noexec /tmp")?;
-    let seen = one(scene, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
-    same("noexec /tmp", &settled(expected), &settled(&seen))?;
-    let seen = one(scene, "noexec", &at("/tmp/ansible"))?;
-    says(&seen, &["does not start", "noexec", "ansible_remote_tmp"])?;
+    let result = run_one(scene, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
+    same("noexec /tmp", &normalise(expected), &normalise(&result))?;
+    let result = run_one(scene, "noexec", &at("/tmp/ansible"))?;
+    assert_fails_with(&result, &["does not start", "noexec", "ansible_remote_tmp"])?;
     scene.sh(node, "mount -o remount,exec /tmp")?;
 
     scene.sh(node, "mkdir -p /small && mount -t tmpfs -o size=1m none /small")?;
-    let seen = one(scene, "full", &at("/small/ansible"))?;
-    says(&seen, &["cannot keep the binary on the host", "No space left on device"])?;
+    let result = run_one(scene, "full", &at("/small/ansible"))?;
+    assert_fails_with(&result, &["cannot keep the binary on the host", "No space left on device"])?;
     let left = scene.sh(node, "find /small -type f")?;
-    ensure!(left.is_empty(), "half a binary stays on a full disk: {left}");
-    // Room for the binary and nothing else: once it is there, a full disk does not matter.
+    ensure!(left.is_empty(), "a partial binary was left on the full disk: {left}");
+    // Provide just enough space for the binary. Once it is cached, a full disk does not matter.
     scene.sh(node, "mount -o remount,size=16m /small")?;
-    one(scene, "full-warm", &at("/small/ansible"))?;
+    run_one(scene, "full-warm", &at("/small/ansible"))?;
     scene.sh(node, "dd if=/dev/zero of=/small/fill bs=64k status=none; true")?;
-    let seen = one(scene, "full-kept", &at("/small/ansible"))?;
-    same("a full disk with a kept copy", &settled(expected), &settled(&seen))?;
+    let result = run_one(scene, "full-kept", &at("/small/ansible"))?;
+    same("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
     scene.sh(node, "umount /small && rmdir /small").map(drop)
 }
 
-/// Two controllers at once, neither of which finds a copy.
-fn at_once(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Runs two controllers concurrently while the cache is empty.
+fn concurrent_uploads(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, &format!("rm -rf {CACHE}"))?;
-    let look = json!({ "sddc.pve.pve_cluster_info": {} });
+    let info_task = json!({ "sddc.pve.pve_cluster_info": {} });
     let results: Vec<Result<Value>> = std::thread::scope(|threads| {
         let plays = ["at-once-a", "at-once-b"].map(|name| {
-            let look = &look;
-            threads.spawn(move || one(scene, name, look))
+            let info_task = &info_task;
+            threads.spawn(move || run_one(scene, name, info_task))
         });
-        plays.into_iter().map(|play| play.join().expect("a play's thread does not panic")).collect()
+        plays.into_iter().map(|play| play.join().expect("the playbook thread panicked")).collect()
     });
     for result in results {
-        ensure!(result?["failed"] == false, "one of two plays at once failed");
+        ensure!(result?["failed"] == false, "one of the two concurrent playbooks failed");
     }
     let files = scene.sh(node, &format!("ls {CACHE}"))?;
-    same("what two plays at once leave", &"pve", &files.trim())
+    same("files in the cache after two concurrent playbooks", &"pve", &files.trim())
 }
 
-/// A machine that no binary is shipped for.
-fn foreign_machine(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Tests a host whose architecture has no binary in the collection.
+fn unsupported_architecture(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, &format!("rm -rf {CACHE}"))?;
     let fake = "#!/bin/sh\n[ \"$1\" = -m ] && echo riscv64 || exec /usr/bin/uname \"$@\"";
     scene.lab.write(node, "/usr/local/bin/uname", fake)?;
     scene.sh(node, "chmod 755 /usr/local/bin/uname")?;
-    let seen = one(scene, "foreign-machine", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
+    let result = run_one(scene, "foreign-machine", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
     scene.sh(node, "rm /usr/local/bin/uname")?;
-    says(&seen, &["riscv64 is not supported", "Linux x86_64"])
+    assert_fails_with(&result, &["riscv64 is not supported", "Linux x86_64"])
 }
 
-/// Two nodes with users; what they were before does not matter.
-fn prepared(scene: &Scene<'_>) -> Result<Vec<Node>> {
+/// Returns two standalone nodes with the test users, regardless of the previous state of the lab.
+fn prepare_nodes(scene: &Scene<'_>) -> Result<Vec<Node>> {
     let mut nodes = crate::lab::Lab::nodes()?;
     if nodes.len() < 2 {
         nodes = scene.fresh(2)?;
@@ -163,19 +164,19 @@ fn prepared(scene: &Scene<'_>) -> Result<Vec<Node>> {
         scene.lab.reset(&nodes)?;
     }
     for node in &nodes {
-        scene.sh(*node, USERS)?;
+        scene.sh(*node, CREATE_USERS)?;
         scene.sh(*node, "rm -rf /root/.ansible /home/*/.ansible")?;
     }
     Ok(nodes)
 }
 
-/// The tasks of the first test, by name.
-fn rows() -> Vec<(&'static str, Value)> {
-    let info = |more: Value| with(json!({ "sddc.pve.pve_cluster_info": {} }), more);
-    let who = json!({ "sddc.pve.pve_preflight": {
+/// The named tasks whose results are compared across the delivery methods.
+fn test_tasks() -> Vec<(&'static str, Value)> {
+    let info = |more: Value| merged(json!({ "sddc.pve.pve_cluster_info": {} }), more);
+    let user_check = json!({ "sddc.pve.pve_preflight": {
         "cluster_name": "x", "nodes": [], "only": ["running-as-root"], "report_only": true
     }});
-    let who = |more: Value| with(who.clone(), more);
+    let user_check = |more: Value| merged(user_check.clone(), more);
     let create = json!({ "sddc.pve.pve_cluster_create": { "cluster_name": "delivered" }});
     let join = |nodeid: &str| {
         json!({ "sddc.pve.pve_cluster_join": {
@@ -184,20 +185,20 @@ fn rows() -> Vec<(&'static str, Value)> {
     };
     vec![
         ("root", info(json!({}))),
-        ("check", with(create.clone(), json!({ "check_mode": true }))),
-        ("diff", with(create, json!({ "check_mode": true, "diff": true }))),
-        ("as_root", who(json!({}))),
-        ("sudo", who(json!({ "become": true, "vars": { "ansible_user": "alice" } }))),
+        ("check", merged(create.clone(), json!({ "check_mode": true }))),
+        ("diff", merged(create, json!({ "check_mode": true, "diff": true }))),
+        ("as_root", user_check(json!({}))),
+        ("sudo", user_check(json!({ "become": true, "vars": { "ansible_user": "alice" } }))),
         (
             "sudo_password",
-            who(
+            user_check(
                 json!({ "become": true, "vars": { "ansible_user": "carol", "ansible_become_password": SUDO_PASSWORD } }),
             ),
         ),
-        ("become_other", who(json!({ "become": true, "become_user": "bob" }))),
+        ("become_other", user_check(json!({ "become": true, "become_user": "bob" }))),
         (
             "sudo_other",
-            who(json!({ "become": true, "become_user": "bob", "vars": {
+            user_check(json!({ "become": true, "become_user": "bob", "vars": {
                 "ansible_user": "alice", "ansible_shell_allow_world_readable_temp": true
             }})),
         ),
@@ -206,7 +207,7 @@ fn rows() -> Vec<(&'static str, Value)> {
         ("async", info(json!({ "async": 60, "poll": 1 }))),
         (
             "loop",
-            with(
+            merged(
                 json!({ "sddc.pve.pve_cluster_info": { "timeout": "{{ item }}" } }),
                 json!({ "loop": [8, 9] }),
             ),
@@ -220,8 +221,8 @@ fn rows() -> Vec<(&'static str, Value)> {
     ]
 }
 
-/// What each row must show, whichever way it came.
-fn check(rows: &Map<String, Value>, run: &Run) -> Result<()> {
+/// Verifies the expected result of each task, which does not depend on the delivery method.
+fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
     let node = |row: &str| rows[row]["info"]["node"].as_str().unwrap_or_default().to_owned();
     for row in ["root", "no_log", "async", "once", "environment", "other_tmp", "text"] {
         ensure!(rows[row]["failed"] == false, "{row} failed: {}", rows[row]);
@@ -229,13 +230,13 @@ fn check(rows: &Map<String, Value>, run: &Run) -> Result<()> {
     }
     same("delegated", &"pve2".to_owned(), &node("delegated"))?;
     same(
-        "once, on the other node",
+        "run_once result on the other node",
         &"pve1",
         &rows["once_elsewhere"]["info"]["node"].as_str().unwrap_or_default(),
     )?;
-    ensure!(rows["check"]["changed"] == true, "check mode predicts nothing: {}", rows["check"]);
-    ensure!(rows["check"].get("diff").is_none(), "a diff that was not asked for");
-    ensure!(!rows["diff"]["diff"].is_null(), "no diff: {}", rows["diff"]);
+    ensure!(rows["check"]["changed"] == true, "check mode does not predict a change: {}", rows["check"]);
+    ensure!(rows["check"].get("diff").is_none(), "the result contains a diff that was not requested");
+    ensure!(!rows["diff"]["diff"].is_null(), "the result contains no diff: {}", rows["diff"]);
     let user = |row: &str| rows[row]["checks"][0]["finding"].as_str().unwrap_or_default().to_owned();
     for row in ["as_root", "sudo", "sudo_password"] {
         same(row, &"runs as root".to_owned(), &user(row))?;
@@ -244,18 +245,19 @@ fn check(rows: &Map<String, Value>, run: &Run) -> Result<()> {
         ensure!(user(row).starts_with("runs as user id 1"), "{row}: {}", rows[row]);
     }
     let loops = rows["loop"]["results"].as_array().map_or(0, Vec::len);
-    same("results of the loop", &2, &loops)?;
-    says(&rows["unknown"], &["Unsupported parameters", "tiemout", "timeout"])?;
-    says(&rows["secret"], &["nodeid", "unable to convert to int"])?;
+    same("number of loop results", &2, &loops)?;
+    assert_fails_with(&rows["unknown"], &["Unsupported parameters", "tiemout", "timeout"])?;
+    assert_fails_with(&rows["secret"], &["nodeid", "unable to convert to int"])?;
     for secret in [SECRET, SUDO_PASSWORD] {
-        ensure!(!run.output.contains(secret), "the output shows a secret");
-        ensure!(!rows["secret"].to_string().contains(secret), "the result shows a secret");
+        ensure!(!run.output.contains(secret), "the output contains a secret");
+        ensure!(!rows["secret"].to_string().contains(secret), "the result contains a secret");
     }
-    ensure!(run.output.contains("no_log: true"), "the output does not say that no_log hides a result");
+    ensure!(run.output.contains("no_log: true"), "the output does not mention that no_log hides a result");
     Ok(())
 }
 
-/// Runs the rows on both nodes at -vv; returns what they registered on the first.
+/// Runs the tasks at -vv, on both nodes unless there is only one task. Returns the results that were registered on the
+/// first node.
 fn play(
     scene: &Scene<'_>,
     label: &str,
@@ -267,7 +269,7 @@ fn play(
     let mut tasks: Vec<Value> = rows
         .iter()
         .map(|(row, task)| {
-            with(task.clone(), json!({ "name": row, "register": name(row), "ignore_errors": true }))
+            merged(task.clone(), json!({ "name": row, "register": name(row), "ignore_errors": true }))
         })
         .collect();
     let mut results: Vec<String> = rows.iter().map(|(row, _)| format!("'{row}': {}", name(row))).collect();
@@ -275,7 +277,7 @@ fn play(
         results.push("'once_elsewhere': hostvars.pve2.row_once".to_owned());
     }
     tasks.push(json!({
-        "name": "Write down",
+        "name": "Save the results",
         "ansible.builtin.copy": {
             "content": format!("{{{{ {{{}}} | to_json }}}}", results.join(", ")),
             "dest": file.display().to_string(),
@@ -287,34 +289,35 @@ fn play(
     let hosts = if rows.len() > 1 { "pve1,pve2" } else { "pve1" };
     let plays = json!([{ "hosts": hosts, "gather_facts": false, "tasks": tasks }]);
     let run = scene.tasks_with(label, plays, &["-vv"], environment)?;
-    ensure!(run.is_success, "the play {label} did not end: {}", run.messages());
-    let text = std::fs::read_to_string(&file).with_context(|| format!("no {}", file.display()))?;
+    ensure!(run.is_success, "the playbook {label} failed: {}", run.messages());
+    let text = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     match serde_json::from_str(&text)? {
         Value::Object(rows) => Ok((run, rows)),
         other => bail!("{}: {other}", file.display()),
     }
 }
 
-/// One task on the first node.
-fn one(scene: &Scene<'_>, label: &str, task: &Value) -> Result<Value> {
+/// Runs a single task on the first node and returns its result.
+fn run_one(scene: &Scene<'_>, label: &str, task: &Value) -> Result<Value> {
     let (_, mut rows) = play(scene, label, &[("only", task.clone())], &[])?;
-    rows.remove("only").context("the row is not there")
+    rows.remove("only").context("the result of the task is missing")
 }
 
-/// Every row is the same, but for what cannot be: durations, and where an asynchronous job kept its result.
-pub fn equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<()> {
+/// Verifies that two sets of results are equal, apart from volatile fields such as durations and the result file of an
+/// asynchronous job.
+pub fn assert_equal(first: &Map<String, Value>, second: &Map<String, Value>) -> Result<()> {
     for (row, value) in first {
-        let (one, two) = (settled(value), settled(&second[row]));
+        let (one, two) = (normalise(value), normalise(&second[row]));
         ensure!(one == two, "{row}:\n{one}\n{two}");
     }
     Ok(())
 }
 
-/// A result without what no two runs have in common.
-pub fn settled(value: &Value) -> Value {
-    // A key for a join or for a probe is recreated for each; what a link took is of that moment.
-    const PASSING: [&str; 13] = [
-        // The action plugin prints this one and takes it out; without the plugin, Ansible adds the other to a failure.
+/// Removes the fields that differ between any two runs from a result.
+pub fn normalise(value: &Value) -> Value {
+    // Join keys and probe keys are generated for each run, and link latencies vary.
+    const VOLATILE_FIELDS: [&str; 13] = [
+        // The action plugin prints `shown` and removes it. Without the plugin, Ansible adds `exception` to a failure.
         "shown",
         "exception",
         "elapsed",
@@ -332,45 +335,45 @@ pub fn settled(value: &Value) -> Value {
     match value {
         Value::Object(map) => Value::Object(
             map.iter()
-                .filter(|(key, value)| !PASSING.contains(&key.as_str()) && !is_ansibles_own(key, value))
-                .map(|(key, value)| (key.clone(), settled(value)))
+                .filter(|(key, value)| !VOLATILE_FIELDS.contains(&key.as_str()) && !is_become_warning(key, value))
+                .map(|(key, value)| (key.clone(), normalise(value)))
                 .collect(),
         ),
-        Value::Array(items) => items.iter().map(settled).collect(),
+        Value::Array(items) => items.iter().map(normalise).collect(),
         Value::String(text) => match serde_json::from_str(text) {
-            Ok(inner @ Value::Object(_)) => settled(&inner),
-            _ => settled_text(text).map_or_else(|| value.clone(), Value::from),
+            Ok(inner @ Value::Object(_)) => normalise(&inner),
+            _ => normalise_text(text).map_or_else(|| value.clone(), Value::from),
         },
         other => other.clone(),
     }
 }
 
-/// What is left on a disk differs from one look to the next, and so does how often was looked in which time.
-fn settled_text(text: &str) -> Option<String> {
+/// Removes the figures that vary between runs from a message: free disk space, and the number and duration of attempts.
+fn normalise_text(text: &str) -> Option<String> {
     if let Some((_, place)) = text.split_once(" MiB left on ") {
-        return Some(format!("room left on {place}"));
+        return Some(format!("free space on {place}"));
     }
     let (before, rest) = text.split_once(" after ")?;
     let (_, limit) = rest.split_once(" attempts in ")?.1.split_once(" of ")?;
     Some(format!("{before} after attempts in {limit}"))
 }
 
-/// Ansible warns of what only its own way of becoming another user does.
-fn is_ansibles_own(key: &str, value: &Value) -> bool {
-    let is_it = |warning: &Value| warning.as_str().is_some_and(|text| text.contains("world-readable"));
-    key == "warnings" && value.as_array().is_some_and(|all| all.iter().all(is_it))
+/// Returns whether a field holds only the warning that Ansible emits when its own mechanism becomes another user.
+fn is_become_warning(key: &str, value: &Value) -> bool {
+    let is_world_readable = |warning: &Value| warning.as_str().is_some_and(|text| text.contains("world-readable"));
+    key == "warnings" && value.as_array().is_some_and(|all| all.iter().all(is_world_readable))
 }
 
-fn says(result: &Value, words: &[&str]) -> Result<()> {
+fn assert_fails_with(result: &Value, words: &[&str]) -> Result<()> {
     let output = result["msg"].as_str().unwrap_or_default();
-    ensure!(result["failed"] == true, "it did not fail: {result}");
+    ensure!(result["failed"] == true, "the task did not fail: {result}");
     for word in words {
-        ensure!(output.contains(word), "the failure does not say {word:?}: {output}");
+        ensure!(output.contains(word), "the error does not contain {word:?}: {output}");
     }
     Ok(())
 }
 
-fn with(mut task: Value, more: Value) -> Value {
+fn merged(mut task: Value, more: Value) -> Value {
     if let (Value::Object(task), Value::Object(more)) = (&mut task, more) {
         task.extend(more);
     }
@@ -382,22 +385,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_are_the_same_but_for_durations() {
+    fn results_are_compared_without_durations() {
         let rows = |seconds: f64, node: &str| {
             let row =
                 json!({ "elapsed": seconds, "steps": [{ "elapsed": seconds, "name": "a" }], "node": node });
             Map::from_iter([("row".to_owned(), row)])
         };
-        assert!(equal(&rows(0.1, "pve1"), &rows(0.2, "pve1")).is_ok());
-        let error = equal(&rows(0.1, "pve1"), &rows(0.1, "pve2")).unwrap_err().to_string();
+        assert!(assert_equal(&rows(0.1, "pve1"), &rows(0.2, "pve1")).is_ok());
+        let error = assert_equal(&rows(0.1, "pve1"), &rows(0.1, "pve2")).unwrap_err().to_string();
         assert!(error.starts_with("row:"), "{error}");
     }
 
     #[test]
-    fn what_was_looked_for_is_the_same_in_whatever_time() {
-        let text = |looks: u8, failed: u8| {
-            settled_text(&format!(
-                "seen after {looks} attempts in {looks} of 60 s: {failed} of 16 checks failed"
+    fn number_and_duration_of_attempts_are_ignored() {
+        let text = |attempts: u8, failed: u8| {
+            normalise_text(&format!(
+                "seen after {attempts} attempts in {attempts} of 60 s: {failed} of 16 checks failed"
             ))
         };
         assert_eq!(text(1, 1), text(2, 1));

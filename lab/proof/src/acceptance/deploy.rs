@@ -1,17 +1,18 @@
-//! deploy.yml: nodes that were just installed become a cluster with Ceph and high availability, which somebody watches, in one run.
+//! Scenario for deploy.yml: a single run turns freshly installed nodes into a cluster with Ceph, HA and monitoring.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::ceph::{is_healthy, wanted};
+use super::ceph::{assert_ceph_healthy, osd_variables};
 use super::qdevice::inventory;
 use super::scene::{Scene, same};
 use super::{ha, monitoring};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "deploy",
-    what: "one run makes three fresh nodes a cluster with Ceph, high availability and monitoring, the next changes nothing",
+    what: "one run turns three fresh nodes into a cluster with Ceph, HA and monitoring, and the next run changes \
+         nothing",
     run: whole_site,
 }];
 
@@ -29,7 +30,7 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
 
     let site = inventory(&scene, "site", "monitoring", nodes, host)?;
-    let mut variables: Value = serde_json::from_str(&wanted(nodes))?;
+    let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ha_resources"] = json!(["ct:101"]);
     variables["pve_monitoring_mail"] = json!("admin@example.org");
     variables["pve_monitoring_interval"] = json!(20);
@@ -38,16 +39,16 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
         let play = scene.play("deploy.yml", label).inventory(site.clone()).args(["-e", &variables]);
         play.args(more.iter().copied()).succeed()
     };
-    let predicted = play("check", &["--check"])?;
-    ensure!(predicted.output.contains("cluster: none yet"), "the check run sums up nothing");
+    let preview = play("check", &["--check"])?;
+    ensure!(preview.output.contains("cluster: none yet"), "the run in check mode does not print a summary");
     let run = play("deploy", &[])?;
-    println!("  the whole site in {:.0} s", run.elapsed.as_secs_f64());
+    println!("  deployed the whole site in {:.0} s", run.elapsed.as_secs_f64());
     scene.healthy(nodes)?;
-    is_healthy(&scene, nodes[1])?;
+    assert_ceph_healthy(&scene, nodes[1])?;
     scene.until(nodes[1], "ha-manager status | grep 'ct:101 (pve1, started)'")?;
-    let asked = "curl --silent http://127.0.0.1:9090/api/v1/query?query=ceph_osd_up";
-    let count = format!("{asked} | grep -o '\"ceph_daemon\":\"osd' | wc -l");
-    scene.until(host, &format!("[ $({count}) = 3 ] || {{ {asked}; false; }}"))?;
-    same("changes of the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
+    let query = "curl --silent http://127.0.0.1:9090/api/v1/query?query=ceph_osd_up";
+    let count = format!("{query} | grep -o '\"ceph_daemon\":\"osd' | wc -l");
+    scene.until(host, &format!("[ $({count}) = 3 ] || {{ {query}; false; }}"))?;
+    same("changes in the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
     scene.lab.down(false)
 }

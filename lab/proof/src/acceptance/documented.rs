@@ -1,6 +1,6 @@
-//! The documentation as its readers type it: every inventory and every `ansible-playbook` line of the README, `docs/` and the roles' pages,
-//! from an installed package, in a directory of its own, with no variable beside those that the page gives. A line that no scenario plays
-//! fails a unit test.
+//! Runs the documentation as a reader would: every inventory and every `ansible-playbook` command in the README,
+//! `docs/` and the role pages. The commands use an installed package, a separate directory, and only the variables that
+//! the page specifies. A unit test fails if a documented command is not run by any scenario.
 
 use std::fs;
 use std::path::Path;
@@ -23,40 +23,40 @@ pub(super) const TUTORIAL: &str = "docs/tutorial.md";
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "docs",
-        what: "each documented inventory serves, and forms a cluster by the README's lines, with nothing added",
-        run: begins,
+        what: "every documented inventory works, and the README's commands form a cluster without any additions",
+        run: first_steps,
     },
     Scenario {
         name: "docs-daily",
-        what: "the documented commands for a running cluster, for high availability and for leaving work as they stand",
-        run: daily,
+        what: "the documented commands for a running cluster, for HA and for removing nodes work as written",
+        run: daily_operations,
     },
 ];
 
-/// A line as the pages have it, and what its page takes for granted.
+/// A command as the documentation shows it, and a function that sets up the preconditions that its page assumes.
 struct Line {
-    typed: &'static str,
-    given: fn(&Reader<'_, '_>) -> Result<()>,
+    command: &'static str,
+    prepare: fn(&Reader<'_, '_>) -> Result<()>,
 }
 
-const fn line(typed: &'static str) -> Line {
-    Line { typed, given: |_| Ok(()) }
+const fn line(command: &'static str) -> Line {
+    Line { command, prepare: |_| Ok(()) }
 }
 
-/// On fresh nodes, with the inventory of `docs/provisioning.md`.
-const BARE: &[Line] = &[
+/// Commands for fresh nodes, with the inventory from `docs/provisioning.md`.
+const PROVISIONING: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1 --check"),
     line("ansible-playbook -i hosts.ini sddc.pve.provision"),
 ];
 
-/// With the inventory that `sddc.pve.inventory` writes.
+/// Commands that form a cluster, with the inventory that `sddc.pve.inventory` writes.
 const FORMING: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.site --check --diff"),
     line("ansible-playbook -i hosts.ini sddc.pve.site"),
     line("ansible-playbook -i hosts.ini sddc.pve.check"),
 ];
 
-/// On that cluster, in an order in which each finds what it needs.
+/// Commands for the running cluster, ordered so that the preconditions of each are met.
 const DAILY: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.check -e pve_check_stable_for=30"),
     line(
@@ -86,28 +86,28 @@ const DAILY: &[Line] = &[
         "ansible-playbook -i hosts.ini sddc.pve.maintenance -e pve_maintenance=node3 -e pve_maintenance_state=absent",
     ),
     Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.update --check",
-        // Package sources that the nodes reach.
-        given: |reader| reader.scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES),
+        command: "ansible-playbook -i hosts.ini sddc.pve.update --check",
+        // Provide package sources that the nodes can reach.
+        prepare: |reader| reader.scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES),
     },
     line("ansible-playbook -i hosts.ini sddc.pve.update"),
     line("ansible-playbook -i hosts.ini sddc.pve.upgrade --check"),
     line("ansible-playbook -i hosts.ini sddc.pve.upgrade"),
     Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_mail=admin@example.org \
+        command: "ansible-playbook -i hosts.ini sddc.pve.monitoring -e pve_monitoring_mail=admin@example.org \
                 -e pve_monitoring_smarthost=mail.example.org:25",
-        given: |reader| reader.has_mail_server(),
+        prepare: |reader| reader.provide_mail_server(),
     },
 ];
 
-/// The same until the cluster is taken apart.
+/// Commands that change the running cluster and finally reset it.
 const CHANGES: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.rejoin -e pve_rejoin=node4"),
     line("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4"),
     Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.ha --check --diff",
-        given: |reader| {
-            // The page on leaving says so.
+        command: "ansible-playbook -i hosts.ini sddc.pve.ha --check --diff",
+        prepare: |reader| {
+            // The page on removing nodes instructs the reader to do this.
             reader.user.run(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
             reader.scene.sh(reader.nodes[0], STORAGE)?;
             reader.scene.sh(reader.nodes[0], CT)?;
@@ -119,15 +119,15 @@ const CHANGES: &[Line] = &[
     line("ansible-playbook -i hosts.ini sddc.pve.ha"),
     line(r#"ansible-playbook -i hosts.ini sddc.pve.ha -e '{"pve_ha_resources": ["vm:100", "ct:101"]}'"#),
     Line {
-        typed: "ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=sddc-cluster",
-        given: |reader| {
+        command: "ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=sddc-cluster",
+        prepare: |reader| {
             reader
-                .writes("group_vars/proxmox_nodes.yml", "pve_ha_disarm: true\npve_reset_guests: [100, 101]\n")
+                .write_file("group_vars/proxmox_nodes.yml", "pve_ha_disarm: true\npve_reset_guests: [100, 101]\n")
         },
     },
 ];
 
-/// Lines that another scenario plays, and which: it has more to them than a command.
+/// Commands that need more preparation, each with the scenario that runs it.
 #[cfg(test)]
 const ELSEWHERE: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.ceph --check", "ceph"),
@@ -187,7 +187,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1,node2,node3", "provision"),
 ];
 
-/// What a person sees and runs by the first table of `docs/trouble.md`, and the scenarios in which exactly that is wrong and is run.
+/// The first table of `docs/trouble.md`: each symptom, its command, and the scenarios that cause exactly this problem
+/// and run the command.
 #[cfg(test)]
 const TROUBLE: &[(&str, &str, &[&str])] = &[
     ("a node is missing", "ansible-playbook -i hosts.ini sddc.pve.check", &["health"]),
@@ -281,34 +282,34 @@ const TROUBLE: &[(&str, &str, &[&str])] = &[
     ("the quorum device does not vote", "ansible-playbook -i hosts.ini sddc.pve.qdevice", &["qdevice"]),
 ];
 
-/// Somebody who follows the pages.
+/// A simulated user who follows the documentation.
 pub(super) struct Reader<'s, 'a> {
     scene: &'s Scene<'a>,
     pub user: Newcomer,
     pub nodes: Vec<Node>,
-    /// Beside the cluster.
+    /// An additional host outside the cluster.
     pub host: Node,
 }
 
 impl<'s, 'a> Reader<'s, 'a> {
-    /// Over so many fresh nodes, and one that is the host beside them.
+    /// Sets up a reader with `count` fresh nodes and one additional host.
     pub fn new(scene: &'s Scene<'a>, count: u8) -> Result<Reader<'s, 'a>> {
         let mut nodes = scene.fresh(count + 1)?;
         let packages = package::package(scene.project, &scene.dir().join("packages"))?;
         let mut user = Newcomer::new("reader", false)?;
-        let wheel = packages.wheel.file_name().context("a wheel without a name")?;
+        let wheel = packages.wheel.file_name().context("the path of the wheel has no file name")?;
         fs::copy(&packages.wheel, user.home().join(wheel))?;
         for line in readme_commands(scene.project, "pip install ./")? {
             user.run(&line)?;
         }
         let config = scene.ssh_config(user.home())?;
         user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", config.display()));
-        let host = nodes.pop().context("no node")?;
+        let host = nodes.pop().context("the lab has no nodes")?;
         Ok(Reader { scene, user, nodes, host })
     }
 
-    /// What a person writes in place of the names and addresses of a page.
-    fn own(&self, text: &str) -> Result<String> {
+    /// Replaces the example names and addresses of a page with those of the lab, as a reader would.
+    fn adapt(&self, text: &str) -> Result<String> {
         let mut text = text.to_owned();
         for (number, node) in self.nodes.iter().enumerate().map(|(index, node)| (index + 1, node)) {
             text = text.replace(&format!("node{number}"), &node.name());
@@ -328,21 +329,21 @@ impl<'s, 'a> Reader<'s, 'a> {
             .replace("/srv/reports", &self.user.home().display().to_string()))
     }
 
-    pub fn writes(&self, name: &str, text: &str) -> Result<()> {
+    pub fn write_file(&self, name: &str, text: &str) -> Result<()> {
         let path = self.user.home().join(name);
         fs::create_dir_all(path.parent().unwrap_or(&path))?;
-        fs::write(&path, text).with_context(|| format!("can't write {}", path.display()))
+        fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// The host beside the cluster reaches a mail server, a chat and Prometheus' packages.
-    pub fn has_mail_server(&self) -> Result<()> {
+    /// Provides the additional host with a mail server, a chat receiver and the Prometheus packages.
+    pub fn provide_mail_server(&self) -> Result<()> {
         self.scene.lab.provide_packages(&[self.host], &HOST_PACKAGES)?;
         self.scene.lab.write(self.host, "/root/receiver.py", RECEIVER)?;
         self.scene.sh(self.host, "systemd-run --quiet --unit receiver python3 /root/receiver.py").map(drop)
     }
 
-    /// The inventory that the collection writes, with the groups beside the nodes, which stand there as comments.
-    fn has_inventory(&self) -> Result<()> {
+    /// Generates the inventory with the collection, and uncomments the groups for hosts outside the cluster.
+    fn generate_inventory(&self) -> Result<()> {
         for line in readme_commands(self.scene.project, "ansible-playbook sddc.pve.inventory")? {
             self.user.run(&line)?;
         }
@@ -357,70 +358,70 @@ impl<'s, 'a> Reader<'s, 'a> {
                 text.extend(further.map(|number| format!("node{number}\n")));
             }
         }
-        self.writes("hosts.ini", &self.own(&text)?)
+        self.write_file("hosts.ini", &self.adapt(&text)?)
     }
 
-    /// Types them; what stands for an id is replaced by the one that the page says how to find.
-    fn types(&self, lines: &[Line]) -> Result<()> {
+    /// Runs the commands. The example token ID is replaced with the real one, which is looked up as the page describes.
+    fn run_lines(&self, lines: &[Line]) -> Result<()> {
         for line in lines {
-            (line.given)(self).with_context(|| format!("before {}", line.typed))?;
-            let mut typed = self.own(line.typed)?;
-            if typed.contains("k3x9mqp2ab") {
+            (line.prepare)(self).with_context(|| format!("cannot prepare for {}", line.command))?;
+            let mut command = self.adapt(line.command)?;
+            if command.contains("k3x9mqp2ab") {
                 let ids = "sed -n 's/.* sddc-pve-token-//p' /etc/pve/priv/authorized_keys";
-                typed = typed.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], ids)?.trim());
+                command = command.replace("k3x9mqp2ab", self.scene.sh(self.nodes[0], ids)?.trim());
             }
             let start = std::time::Instant::now();
-            let output = self.user.run(&typed)?;
+            let output = self.user.run(&command)?;
             fs::write(self.scene.dir().join("last.log"), output)?;
-            println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), line.typed);
+            println!("  {:5.1} s  {}", start.elapsed().as_secs_f64(), line.command);
         }
         Ok(())
     }
 }
 
-/// What a reader does first.
-fn begins(scene: &Scene<'_>) -> Result<()> {
+/// Follows a reader's first steps.
+fn first_steps(scene: &Scene<'_>) -> Result<()> {
     let reader = Reader::new(scene, 3)?;
     let page = fs::read_to_string(scene.project.path("docs/provisioning.md"))?;
-    let documented = inventories(&page).pop().context("docs/provisioning.md has no inventory")?;
-    reader.writes("hosts.ini", &reader.own(&documented)?)?;
-    reader.writes("group_vars/all.yml", "vault_root_password: From the vault\n")?;
-    reader.types(BARE)?;
+    let documented = inventories(&page).pop().context("docs/provisioning.md does not contain an inventory")?;
+    reader.write_file("hosts.ini", &reader.adapt(&documented)?)?;
+    reader.write_file("group_vars/all.yml", "vault_root_password: From the vault\n")?;
+    reader.run_lines(PROVISIONING)?;
     fs::remove_file(reader.user.home().join("hosts.ini"))?;
     fs::remove_dir_all(reader.user.home().join("group_vars"))?;
-    reader.has_inventory()?;
-    reader.types(FORMING)?;
+    reader.generate_inventory()?;
+    reader.run_lines(FORMING)?;
     second_opinion::await_healthy(&scene.lab, &reader.nodes, 1)?;
-    // All others that there are describe the same cluster.
+    // All other documented inventories must describe the same cluster.
     for page in pages(scene.project.root())? {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {
-            reader.writes("hosts.ini", &reader.own(documented)?)?;
+            reader.write_file("hosts.ini", &reader.adapt(documented)?)?;
             let output = reader.user.run("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
-            ensure!(output.contains("changed=0"), "{documented} is another cluster: {output}");
+            ensure!(output.contains("changed=0"), "{documented} describes a different cluster: {output}");
         }
     }
     Ok(())
 }
 
-/// A reader forms a cluster of four, works with it, and takes it apart.
-fn daily(scene: &Scene<'_>) -> Result<()> {
+/// A reader forms a four-node cluster, operates it, and resets it.
+fn daily_operations(scene: &Scene<'_>) -> Result<()> {
     let reader = Reader::new(scene, 4)?;
-    reader.has_inventory()?;
-    reader.types(&FORMING[1..])?;
-    reader.types(DAILY)?;
-    reader.types(CHANGES)?;
+    reader.generate_inventory()?;
+    reader.run_lines(&FORMING[1..])?;
+    reader.run_lines(DAILY)?;
+    reader.run_lines(CHANGES)?;
     let left = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
-    same("corosync.conf after the cluster was taken apart", &String::new(), &left)
+    same("corosync.conf after the reset", &String::new(), &left)
 }
 
-/// The pages that a user reads, but for the tutorial, which has a scenario of its own.
+/// Returns the text of the user documentation, except for the tutorial, which has its own scenario.
 fn pages(root: &Path) -> Result<Vec<String>> {
     let mut paths = vec![root.join("README.md")];
     for dir in ["docs", "collection/roles"] {
         paths.extend(
             tree::list(&root.join(dir))?
                 .into_iter()
-                .filter(|path| path.extension().is_some_and(|end| end == "md")),
+                .filter(|path| path.extension().is_some_and(|extension| extension == "md")),
         );
     }
     paths.retain(|path| !path.ends_with(TUTORIAL));
@@ -441,38 +442,38 @@ mod tests {
     }
 
     #[test]
-    fn every_documented_command_is_played() {
+    fn every_documented_command_is_run_by_a_scenario() {
         let pages = pages(&root()).unwrap();
         let in_blocks = pages.iter().flat_map(|page| commands(page, "ansible-playbook "));
-        let in_trouble = TROUBLE.iter().map(|(_, typed, _)| (*typed).to_owned());
-        let in_trouble = in_trouble.filter(|typed| typed.starts_with("ansible-playbook "));
+        let in_trouble = TROUBLE.iter().map(|(_, command, _)| (*command).to_owned());
+        let in_trouble = in_trouble.filter(|command| command.starts_with("ansible-playbook "));
         let documented: BTreeSet<String> = in_blocks.chain(in_trouble).collect();
-        let played = [BARE, FORMING, DAILY, CHANGES].into_iter().flatten().map(|line| line.typed.to_owned());
-        let played = played.chain(ELSEWHERE.iter().map(|(line, _)| (*line).to_owned()));
-        let played: BTreeSet<String> = played.collect();
-        let missing: Vec<_> = documented.difference(&played).collect();
-        assert!(missing.is_empty(), "no scenario plays {missing:#?}");
-        let gone: Vec<_> = played.difference(&documented).collect();
-        assert!(gone.is_empty(), "no page has {gone:#?}");
+        let covered = [PROVISIONING, FORMING, DAILY, CHANGES].into_iter().flatten().map(|line| line.command.to_owned());
+        let covered = covered.chain(ELSEWHERE.iter().map(|(line, _)| (*line).to_owned()));
+        let covered: BTreeSet<String> = covered.collect();
+        let missing: Vec<_> = documented.difference(&covered).collect();
+        assert!(missing.is_empty(), "no scenario runs these documented commands: {missing:#?}");
+        let undocumented: Vec<_> = covered.difference(&documented).collect();
+        assert!(undocumented.is_empty(), "these commands are not in the documentation: {undocumented:#?}");
     }
 
     #[test]
-    fn every_row_for_trouble_is_played() {
+    fn every_troubleshooting_row_is_covered_by_a_scenario() {
         let page = fs::read_to_string(root().join("docs/trouble.md")).unwrap();
         let table = page.split("\n\n").find(|part| part.starts_with("| you see |")).unwrap();
         let rows = table.lines().skip(2).map(|row| {
             let mut cells = row.trim_start_matches("| ").split(" | ");
             (cells.next().unwrap(), cells.next().unwrap().trim_matches('`'))
         });
-        let played: Vec<_> = TROUBLE.iter().map(|(seen, typed, _)| (*seen, *typed)).collect();
-        assert_eq!(rows.collect::<Vec<_>>(), played);
+        let covered: Vec<_> = TROUBLE.iter().map(|(symptom, command, _)| (*symptom, *command)).collect();
+        assert_eq!(rows.collect::<Vec<_>>(), covered);
         for name in TROUBLE.iter().flat_map(|(.., names)| *names) {
-            assert!(crate::acceptance::scenarios().any(|known| known.name == *name), "no scenario {name:?}");
+            assert!(crate::acceptance::scenarios().any(|known| known.name == *name), "there is no scenario {name:?}");
         }
     }
 
     #[test]
-    fn the_readme_leads_to_the_page_for_trouble_at_once() {
+    fn second_link_in_the_readme_is_the_troubleshooting_page() {
         let readme = fs::read_to_string(root().join("README.md")).unwrap();
         assert!(readme.split("](").nth(2).unwrap().starts_with("docs/trouble.md)"));
     }

@@ -1,5 +1,5 @@
-//! ha.yml: what would not work is refused before anything changes, what is wanted is set up once, and the guests of a node that loses its
-//! power are started elsewhere.
+//! Scenario for ha.yml: a configuration that would not work is refused before anything changes, the requested
+//! configuration is applied idempotently, and the guests of a node that loses power are restarted on another node.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -9,66 +9,67 @@ use super::commands::typed;
 use super::scene::{AT_ONCE, Scene, refused, same};
 use crate::lab::Node;
 
-/// A storage of each node's own, and one that all of them have.
+/// Shell command that defines a local and a shared storage.
 pub(super) const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
 const VM: &str = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf";
 pub(super) const CT: &str =
     "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve1/lxc/101.conf";
-const LOCAL: &str =
+const LOCAL_VM: &str =
     "printf 'memory: 64\\nscsi0: local:102/a.qcow2\\n' >/etc/pve/nodes/pve1/qemu-server/102.conf";
-/// A mail program that answers: the lab's Debian has none.
+/// Shell command that installs a stub sendmail, because the lab's Debian has no mail program.
 pub(super) const MAIL: &str = "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 755 /usr/sbin/sendmail";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ha",
-    what: "ha.yml refuses all that would not work, sets up the rest once, and a node that is killed has its guests started elsewhere",
+    what: "ha.yml refuses every setup that would not work and is idempotent, and the guests of a killed node restart \
+         on another node",
     run: set_up,
 }];
 
-/// A way in which high availability would not work.
+/// A problem that would prevent HA from working.
 struct Fault {
     id: &'static str,
-    word: &'static str,
-    /// What is wanted, where that is the fault.
+    expected_text: &'static str,
+    /// An additional resource to request, if the request itself is the problem.
     resource: Option<&'static str>,
     args: &'static [&'static str],
-    make: fn(&Scene<'_>, Node) -> Result<()>,
+    inject: fn(&Scene<'_>, Node) -> Result<()>,
     repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
-const PLAIN: Fault =
-    Fault { id: "", word: "", resource: None, args: &[], make: |_, _| Ok(()), repair: |_, _| Ok(()) };
+const NO_FAULT: Fault =
+    Fault { id: "", expected_text: "", resource: None, args: &[], inject: |_, _| Ok(()), repair: |_, _| Ok(()) };
 const FAULTS: [Fault; 6] = [
-    Fault { id: "ha-guests", word: "scsi0 on local", resource: Some("vm:102"), ..PLAIN },
-    Fault { id: "ha-rules", word: "no guest vm:777", resource: Some("vm:777"), ..PLAIN },
-    Fault { id: "ha-nodes", word: "pve3 could not be checked", args: &["--limit", "pve1,pve2"], ..PLAIN },
+    Fault { id: "ha-guests", expected_text: "scsi0 on local", resource: Some("vm:102"), ..NO_FAULT },
+    Fault { id: "ha-rules", expected_text: "no guest vm:777", resource: Some("vm:777"), ..NO_FAULT },
+    Fault { id: "ha-nodes", expected_text: "pve3 could not be checked", args: &["--limit", "pve1,pve2"], ..NO_FAULT },
     Fault {
         id: "ha-services",
-        word: "pve-ha-crm is inactive",
-        make: |scene, node| scene.sh(node, "systemctl stop pve-ha-crm").map(drop),
+        expected_text: "pve-ha-crm is inactive",
+        inject: |scene, node| scene.sh(node, "systemctl stop pve-ha-crm").map(drop),
         repair: |scene, node| scene.sh(node, "systemctl start pve-ha-crm").map(drop),
-        ..PLAIN
+        ..NO_FAULT
     },
     Fault {
         id: "ha-mail",
-        word: "does not answer",
-        make: |scene, node| scene.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
+        expected_text: "does not answer",
+        inject: |scene, node| scene.sh(node, "echo 'exec sleep 600' >>/usr/sbin/sendmail").map(drop),
         repair: |scene, node| scene.sh(node, MAIL).map(drop),
-        ..PLAIN
+        ..NO_FAULT
     },
     Fault {
         id: "ha-links",
-        word: "link 1",
-        make: |scene, node| {
+        expected_text: "link 1",
+        inject: |scene, node| {
             scene.lab.unplug(node, Some("1".parse()?))?;
             scene.until(node, "corosync-cfgtool -s | grep -q disconnected")
         },
         repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
-        ..PLAIN
+        ..NO_FAULT
     },
 ];
 
-fn wanted(more: Option<&str>) -> String {
+fn ha_variables(more: Option<&str>) -> String {
     let mut resources = vec![json!("vm:100"), json!({"name": "ct:101", "comment": "Müllers – DNS: 100 %"})];
     resources.extend(more.map(Value::from));
     let apart = json!({"name": "apart", "resources": ["vm:100", "ct:101"], "affinity": "negative"});
@@ -76,22 +77,22 @@ fn wanted(more: Option<&str>) -> String {
         .to_string()
 }
 
-fn awaited(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
+fn await_ha(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
     scene.until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
 }
 
 fn set_up(scene: &Scene<'_>) -> Result<()> {
     let two = scene.formed(2)?;
-    for line in [STORAGE, VM, CT, LOCAL] {
+    for line in [STORAGE, VM, CT, LOCAL_VM] {
         scene.sh(two[0], line)?;
     }
     two.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
     let play = |label: &str, more: Option<&str>, args: &[&str]| {
-        scene.play("ha.yml", label).args(["-e", &wanted(more)]).args(args.iter().copied())
+        scene.play("ha.yml", label).args(["-e", &ha_variables(more)]).args(args.iter().copied())
     };
     let before = scene.untouched(&two)?;
     refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"])?;
-    // Which every look at a cluster's health writes.
+    // Every health check of a cluster writes to this path.
     scene.still_but(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
 
     let nodes = Node::first(3);
@@ -102,10 +103,10 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     for fault in &FAULTS {
         let before =
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
-        (fault.make)(scene, nodes[2])?;
+        (fault.inject)(scene, nodes[2])?;
         let run = play(fault.id, fault.resource, fault.args).run();
         (fault.repair)(scene, nodes[2])?;
-        refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.word])?;
+        refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.expected_text])?;
         let after =
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
         same(&format!("configuration after {}", fault.id), &before, &after)?;
@@ -113,36 +114,37 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     }
     scene.healthy(&nodes)?;
 
-    let predicted = play("check", None, &["--check", "--diff"]).succeed()?;
-    ensure!(predicted.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", predicted.output);
+    let preview = play("check", None, &["--check", "--diff"]).succeed()?;
+    ensure!(preview.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", preview.output);
     let done = play("set-up", None, &[]).succeed()?;
     println!("  set up in {:.1} s", done.elapsed.as_secs_f64());
     scene.sh(nodes[1], "grep -q 'affinity negative' /etc/pve/ha/rules.cfg && grep -q shutdown_policy=migrate /etc/pve/datacenter.cfg")?;
-    awaited(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
+    await_ha(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
     let again = play("again", None, &[]).succeed()?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     scene.play("check.yml", "healthy").succeed()?;
     node_lost(scene, &nodes)?;
 
     scene.sh(nodes[0], "ha-manager crm-command disarm-ha freeze")?;
-    awaited(scene, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
+    await_ha(scene, nodes[0], "ha-manager status | grep -q 'fencing disarmed'")?;
     let run = scene.play("check.yml", "disarmed").run()?;
-    ensure!(!run.is_success && run.output.contains("[ha-manager"), "check.yml says nothing:\n{}", run.output);
+    ensure!(!run.is_success && run.output.contains("[ha-manager"), "check.yml does not report that HA is disarmed:\n{}", run.output);
     scene.sh(nodes[0], "ha-manager crm-command arm-ha")?;
-    awaited(scene, nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
+    await_ha(scene, nodes[0], "ha-manager status | grep -q 'fencing armed'")?;
     typed(scene, nodes[0], &["ha", "node", "cluster"])?;
     scene.lab.down(false)
 }
 
-/// The one with the virtual machine loses its power: the other guest is on pve1, and must be alone there.
+/// The node with the virtual machine loses power. The VM must restart on pve3, because the negative affinity rule keeps
+/// it away from the container on pve1.
 fn node_lost(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.kill(nodes[1])?;
-    awaited(scene, nodes[0], "ha-manager status | grep -q 'vm:100 (pve3, started)'")?;
+    await_ha(scene, nodes[0], "ha-manager status | grep -q 'vm:100 (pve3, started)'")?;
     scene.sh(nodes[2], "qm list | grep -q 'web.*running'")?;
     let run = scene.play("check.yml", "node-off").run()?;
     ensure!(
         !run.is_success && run.output.contains("[node-off") && run.output.contains("ha-links"),
-        "check.yml says nothing:\n{}",
+        "check.yml does not report the offline node and its links:\n{}",
         run.output
     );
     scene.lab.start(nodes[1])?;

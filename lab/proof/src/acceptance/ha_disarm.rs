@@ -1,5 +1,6 @@
-//! Operations that take quorum away from a node whose high availability is active: refused, or done while it is disarmed. It is armed again
-//! whoever was killed meanwhile: the operation, the controller or the node that has to arm it.
+//! Scenarios for operations that cost a node its quorum while HA is active on it. They are either refused or run with
+//! HA disarmed. HA must be armed again even if the operation, the controller or the node responsible for arming it is
+//! killed.
 
 use std::thread;
 use std::time::Instant;
@@ -8,36 +9,38 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
 use super::Scenario;
-use super::killed::{Victim, cut_off};
+use super::killed::{Victim, kill_victim};
 use super::play::{Play, Run};
 use super::scene::{AT_ONCE, Scene, same};
 use crate::lab::Node;
 use crate::stop_at_step;
 
-const ALLOWED: [&str; 4] = ["-e", "pve_ha_disarm=true", AT_ONCE[0], AT_ONCE[1]];
+const ALLOW_DISARM: [&str; 4] = ["-e", "pve_ha_disarm=true", AT_ONCE[0], AT_ONCE[1]];
 const CONFIRM: [&str; 2] = ["-e", r#"{"pve_reset_confirm":"sddc-cluster","pve_reset_guests":[101]}"#];
 const REJOIN: [&str; 2] = ["-e", "pve_rejoin=pve3"];
 const GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg; \
     printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/local/lxc/101.conf; ha-manager add ct:101";
-/// What a node keeps of high availability that it has to arm again.
-const LEFT: &str =
+/// Shell command that lists the files that a node keeps while it is responsible for arming HA again.
+const LIST_LEFTOVERS: &str =
     "ls /etc/pve/priv/sddc-pve/ha-disarmed /etc/systemd/system/sddc-pve-arm-ha.* 2>/dev/null; true";
-/// Seconds within which a timer is one that is meant to arm: that of a play has six minutes and more.
+/// The longest timer, in seconds, that is expected to arm HA by expiring. The timer that a playbook sets runs for at
+/// least six minutes.
 const SHORT_TIMER: i64 = 90;
-/// The step of a join that starts corosync, when the node's own database is gone.
-const IN_JOIN: usize = 6;
-/// The step of a reset that separates the node.
-const IN_RESET: usize = 3;
+/// The step of a join that starts corosync, after the node's own database has been removed.
+const JOIN_STEP: usize = 6;
+/// The step of a reset that separates the node from the cluster.
+const RESET_STEP: usize = 3;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ha-disarm",
-        what: "a join, a reset and a rejoin disarm high availability when they may, and it is armed again after a kill",
+        what: "a join, a reset and a rejoin disarm HA if allowed to, and HA is armed again after a kill",
         run: all,
     },
     Scenario {
         name: "ha-frozen",
-        what: "a member dies while high availability is disarmed; check lists its frozen guest, and the documented steps recover it",
+        what: "a member dies while HA is disarmed; check.yml lists its frozen guest, and the documented steps recover \
+             it",
         run: frozen,
     },
 ];
@@ -68,36 +71,36 @@ fn frozen(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)
 }
 
-/// One cluster grows from one node to three.
+/// Runs all cases on one cluster, which grows from one node to three.
 fn all(scene: &Scene<'_>) -> Result<()> {
     let nodes = Node::first(3);
-    by_itself(scene, single(scene)?)?;
+    arms_automatically(scene, form_single_node(scene)?)?;
     join(scene, &nodes[..2]).context("join")?;
     reset(scene, &nodes[..2]).context("reset")?;
     rejoin(scene, &nodes).context("rejoin")?;
-    end(scene, &nodes)
+    assert_no_watchdog_resets(scene, &nodes)
 }
 
-/// A cluster of one node, whose guest is under high availability.
-fn single(scene: &Scene<'_>) -> Result<Node> {
+/// Forms a single-node cluster with a guest that HA manages.
+fn form_single_node(scene: &Scene<'_>) -> Result<Node> {
     let node = scene.fresh(1)?[0];
     scene.site("form", &AT_ONCE)?;
     scene.sh(node, GUEST)?;
-    armed(scene, node)?;
+    await_armed(scene, node)?;
     Ok(node)
 }
 
-/// No node was reset by its watchdog.
-fn end(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Verifies that no node was reset by its watchdog, and shuts the lab down.
+fn assert_no_watchdog_resets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let resets = scene.sh(*node, "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
-        same(&format!("resets of {node} by its watchdog"), &String::new(), &resets)?;
+        same(&format!("watchdog resets of {node}"), &String::new(), &resets)?;
     }
     scene.lab.down(false)
 }
 
-/// Nobody asks for it any more: the node arms it when the time is up, and after a loss of power.
-fn by_itself(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Without any request, the node arms HA again when the lifetime expires, and after a power loss.
+fn arms_automatically(scene: &Scene<'_>, node: Node) -> Result<()> {
     for (label, lifetime) in [("time-is-up", 10), ("power-lost", 3600)] {
         let args = json!({ "cluster_name": "sddc-cluster", "lifetime": lifetime });
         let run = scene.task(label, node, "pve_ha_disarm", &args, &[])?;
@@ -107,8 +110,8 @@ fn by_itself(scene: &Scene<'_>, node: Node) -> Result<()> {
             scene.lab.kill(node)?;
             scene.lab.start(node)?;
         }
-        armed(scene, node).context(label)?;
-        println!("  armed by the node itself: {label}");
+        await_armed(scene, node).context(label)?;
+        println!("  the node armed HA automatically: {label}");
     }
     Ok(())
 }
@@ -116,44 +119,45 @@ fn by_itself(scene: &Scene<'_>, node: Node) -> Result<()> {
 /// A second node joins.
 fn join(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.add(&nodes[1..])?;
-    refused(&scene.play("site.yml", "join-refused").run()?)?;
-    scene.play("site.yml", "join-check").args(["--check"]).args(ALLOWED).succeed()?;
-    armed(scene, nodes[0])?;
-    // The same run finishes the join, or undoes it.
-    killed(scene, scene.play("site.yml", "join-killed").args(ALLOWED), nodes[1], "join", IN_JOIN)?;
-    armed(scene, nodes[0])?;
-    scene.site("join-again", &ALLOWED)?;
+    assert_refused_for_ha(&scene.play("site.yml", "join-refused").run()?)?;
+    scene.play("site.yml", "join-check").args(["--check"]).args(ALLOW_DISARM).succeed()?;
+    await_armed(scene, nodes[0])?;
+    // The same run completes the join or rolls it back.
+    run_and_kill(scene, scene.play("site.yml", "join-killed").args(ALLOW_DISARM), nodes[1], "join", JOIN_STEP)?;
+    await_armed(scene, nodes[0])?;
+    scene.site("join-again", &ALLOW_DISARM)?;
     scene.healthy(nodes)?;
-    armed(scene, nodes[0])
+    await_armed(scene, nodes[0])
 }
 
-/// The cluster is taken apart, and formed again.
+/// The cluster is reset and formed again.
 fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let play = |label: &str| scene.play("reset.yml", label).args(CONFIRM);
-    refused(&play("reset-refused").run()?)?;
-    play("reset-check").args(ALLOWED).args(["--check"]).succeed()?;
-    armed(scene, nodes[0])?;
-    let run = killed(scene, play("reset-killed").args(ALLOWED), nodes[0], "reset", IN_RESET)?;
-    ensure!(!run.is_success, "the reset succeeded though it was killed");
-    // The other node has left, so there is no quorum to arm it with until the reset is finished.
-    play("reset-again").args(ALLOWED).succeed()?;
-    nodes.iter().try_for_each(|node| same("what is left", &String::new(), &scene.sh(*node, LEFT)?))?;
+    assert_refused_for_ha(&play("reset-refused").run()?)?;
+    play("reset-check").args(ALLOW_DISARM).args(["--check"]).succeed()?;
+    await_armed(scene, nodes[0])?;
+    let run = run_and_kill(scene, play("reset-killed").args(ALLOW_DISARM), nodes[0], "reset", RESET_STEP)?;
+    ensure!(!run.is_success, "the reset succeeded although it was killed");
+    // The other node has left, so HA cannot be armed for lack of quorum until the reset is complete.
+    play("reset-again").args(ALLOW_DISARM).succeed()?;
+    nodes.iter().try_for_each(|node| same("leftover files for arming HA", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?))?;
     without_controller(scene, nodes)?;
-    scene.site("formed", &ALLOWED)?;
+    scene.site("formed", &ALLOW_DISARM)?;
     scene.healthy(nodes)?;
-    armed(scene, nodes[0])
+    await_armed(scene, nodes[0])
 }
 
-/// The controller dies while the second node joins, which goes on. The first one has a timer for the rest.
+/// The controller dies while the second node is joining. The join continues, and a timer on the first node arms HA
+/// again.
 fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let ahead = stop_at_step::ahead(nodes[1], "join", 3)?;
     let mark = format!("controller={}", scene.dir().display());
     thread::scope(|threads| {
         let play = threads
-            .spawn(|| scene.play("site.yml", "controller-killed").args(["-e", &mark]).args(ALLOWED).run());
-        ahead.struck()?.context("the join was over too soon")?;
-        cut_off(scene, nodes, Victim::Controller, &mark)?;
-        play.join().map_err(|_| anyhow!("the play's thread panicked"))?.map(drop)
+            .spawn(|| scene.play("site.yml", "controller-killed").args(["-e", &mark]).args(ALLOW_DISARM).run());
+        ahead.struck()?.context("the join finished before the controller could be killed")?;
+        kill_victim(scene, nodes, Victim::Controller, &mark)?;
+        play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)
     })?;
     stop_at_step::await_ended(&scene.lab, nodes[1])?;
     scene.healthy(nodes)?;
@@ -161,76 +165,76 @@ fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         nodes[0],
         "ha-manager status | grep 'fencing disarmed' && systemctl is-active sddc-pve-arm-ha.timer",
     )?;
-    // What the timer does when the time is up.
+    // Start the service as the timer would when it expires.
     scene.sh(nodes[0], "systemctl start sddc-pve-arm-ha.service")?;
-    armed(scene, nodes[0])?;
-    println!("  armed after the controller was killed");
+    await_armed(scene, nodes[0])?;
+    println!("  HA was armed after the controller was killed");
     Ok(())
 }
 
-/// A node leaves that had a guest a moment ago, and joins again.
+/// A node that ran an HA guest a moment ago leaves the cluster and joins again.
 fn rejoin(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.add(&nodes[2..])?;
-    scene.site("three", &ALLOWED)?;
-    let (first, leaver) = (nodes[0], nodes[2]);
+    scene.site("three", &ALLOW_DISARM)?;
+    let (first, leaving) = (nodes[0], nodes[2]);
     let play = |label: &str| scene.play("rejoin.yml", label).args(REJOIN);
-    let busy = || {
-        // It keeps its watchdog for ten more looks, which take their time there.
-        scene.lab.set_delay_factor(leaver, None)?;
-        for (from, to) in [(first, leaver), (leaver, first)] {
+    let activate_watchdog = || {
+        // The node keeps its watchdog active for ten more polling rounds, so let those take their normal time.
+        scene.lab.set_delay_factor(leaving, None)?;
+        for (from, to) in [(first, leaving), (leaving, first)] {
             scene.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
             scene.until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
         }
-        scene.sh(first, &format!("ha-manager status | grep 'lrm {leaver} (active, watchdog active'"))
+        scene.sh(first, &format!("ha-manager status | grep 'lrm {leaving} (active, watchdog active'"))
     };
-    busy()?;
-    refused(&play("rejoin-refused").run()?)?;
-    busy()?;
-    let run = killed(scene, play("rejoin-killed").args(ALLOWED), leaver, "reset", IN_RESET)?;
-    ensure!(!run.is_success, "the rejoin succeeded though it was killed");
-    armed(scene, first)?;
-    play("rejoin-again").args(ALLOWED).succeed()?;
+    activate_watchdog()?;
+    assert_refused_for_ha(&play("rejoin-refused").run()?)?;
+    activate_watchdog()?;
+    let run = run_and_kill(scene, play("rejoin-killed").args(ALLOW_DISARM), leaving, "reset", RESET_STEP)?;
+    ensure!(!run.is_success, "the rejoin succeeded although it was killed");
+    await_armed(scene, first)?;
+    play("rejoin-again").args(ALLOW_DISARM).succeed()?;
     scene.healthy(nodes)?;
-    armed(scene, first)?;
-    busy()?;
-    play("rejoin").args(ALLOWED).succeed()?;
+    await_armed(scene, first)?;
+    activate_watchdog()?;
+    play("rejoin").args(ALLOW_DISARM).succeed()?;
     scene.healthy(nodes)?;
-    armed(scene, first)
+    await_armed(scene, first)
 }
 
-/// It names cause and remedy, site.yml in the lines before the failure.
-fn refused(run: &Run) -> Result<()> {
+/// Verifies that a run was refused with the cause and the remedy. site.yml prints them in the lines above the failure.
+fn assert_refused_for_ha(run: &Run) -> Result<()> {
     super::scene::refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }
 
-/// Runs a play, and kills its operation on a node at a step. One step is enough, since the play arms high availability after
-/// any failure; the unit tests of each operation kill it at every program.
-fn killed(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: usize) -> Result<Run> {
+/// Runs a playbook and kills its operation on the node at the given step. One step is enough, because the playbook arms
+/// HA after any failure, and the unit tests of each operation kill it at every program call.
+fn run_and_kill(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: usize) -> Result<Run> {
     let ahead = stop_at_step::ahead(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let struck = ahead.struck();
-        if let Ok(Some(_)) = &struck {
+        let reached = ahead.struck();
+        if let Ok(Some(_)) = &reached {
             stop_at_step::kill(&scene.lab, node)?;
         }
-        let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-        let struck =
-            struck?.with_context(|| format!("the {kind} ended before step {step}: {}", run.messages()))?;
-        println!("  killed the {kind} at {:?}", struck.name);
+        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        let reached =
+            reached?.with_context(|| format!("the {kind} finished before step {step}: {}", run.messages()))?;
+        println!("  killed the {kind} at {:?}", reached.name);
         Ok(run)
     })
 }
 
-/// High availability is armed, keeps the guest running, and nothing is left that would arm it.
-fn armed(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Waits until HA is armed, the guest is running, and no files for arming HA remain.
+fn await_armed(scene: &Scene<'_>, node: Node) -> Result<()> {
     let line = format!(
-        "ha-manager status >/tmp/status; cat /tmp/status; {LEFT}; grep -q 'fencing armed' /tmp/status && \
-         grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LEFT})\""
+        "ha-manager status >/tmp/status; cat /tmp/status; {LIST_LEFTOVERS}; grep -q 'fencing armed' /tmp/status && \
+         grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LIST_LEFTOVERS})\""
     );
-    let (left, start) = (scene.due_in(node, "sddc-pve-arm-ha")?, Instant::now());
+    let (due_in, start) = (scene.due_in(node, "sddc-pve-arm-ha")?, Instant::now());
     scene.until(node, &line)?;
-    // The timer of a play is the last resort, and would hide that the play itself did not arm.
-    let is_by_timer = left > SHORT_TIMER && start.elapsed().as_secs() >= left.unsigned_abs();
-    ensure!(!is_by_timer, "high availability was armed only by the timer of {node}");
+    // The playbook's timer is only a last resort, and would hide that the playbook itself failed to arm HA.
+    let is_by_timer = due_in > SHORT_TIMER && start.elapsed().as_secs() >= due_in.unsigned_abs();
+    ensure!(!is_by_timer, "HA was only armed by the timer on {node}");
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Validation: a cluster that is broken in one way is found broken in that way, and found whole once it is repaired.
+//! Scenario for validation: when a cluster is broken in one way, check.yml reports exactly that problem, and it reports
+//! a healthy cluster after the repair.
 
 use anyhow::{Context, Result, ensure};
 
@@ -8,65 +9,66 @@ use super::scene::Scene;
 use crate::lab::Node;
 use crate::wait;
 
-/// A way to break a cluster.
+/// A way to break a cluster, and its repair.
 struct Fault {
     what: &'static str,
-    /// The one finding that must name it.
+    /// The ID of the only finding that must report the fault.
     id: &'static str,
-    /// Whether the node itself says so and no other one; else all nodes that answer say it.
-    is_own: bool,
-    break_it: fn(&Scene<'_>, Node) -> Result<()>,
-    repair_it: fn(&Scene<'_>, Node) -> Result<()>,
+    /// Whether only the affected node reports the fault, rather than every reachable node.
+    is_local: bool,
+    inject: fn(&Scene<'_>, Node) -> Result<()>,
+    repair: fn(&Scene<'_>, Node) -> Result<()>,
 }
 
-const CERTIFICATE: &str = "cd /etc/pve/nodes/$(hostname) && cp pve-ssl.pem /root/kept.pem && openssl req -x509 -newkey \
+const REPLACE_CERTIFICATE: &str = "cd /etc/pve/nodes/$(hostname) && cp pve-ssl.pem /root/kept.pem && openssl req -x509 -newkey \
                            rsa:2048 -nodes -keyout /dev/null -subj /CN=$(hostname) -days 7 -out /root/other.pem 2>/dev/null \
                            && cp /root/other.pem pve-ssl.pem";
 
 const FAULTS: &[Fault] = &[
     Fault {
-        what: "a node is switched off",
+        what: "a node is powered off",
         id: "node-off",
-        is_own: false,
-        break_it: |scene, node| scene.lab.kill(node),
-        repair_it: |scene, node| scene.lab.start(node),
+        is_local: false,
+        inject: |scene, node| scene.lab.kill(node),
+        repair: |scene, node| scene.lab.start(node),
     },
     Fault {
         what: "one link is cut",
         id: "links-connected",
-        is_own: false,
-        break_it: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
-        repair_it: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
+        is_local: false,
+        inject: |scene, node| scene.lab.unplug(node, Some("1".parse()?)),
+        repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
     },
     Fault {
         what: "chrony is frozen",
         id: "time-synchronised",
-        is_own: true,
-        break_it: |scene, node| scene.sh(node, "systemctl kill --signal=STOP chrony").map(drop),
-        repair_it: |scene, node| scene.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
+        is_local: true,
+        inject: |scene, node| scene.sh(node, "systemctl kill --signal=STOP chrony").map(drop),
+        repair: |scene, node| scene.sh(node, "systemctl kill --signal=CONT chrony").map(drop),
     },
     Fault {
         what: "a certificate is replaced",
         id: "certificates",
-        is_own: true,
-        break_it: |scene, node| scene.sh(node, CERTIFICATE).map(drop),
-        repair_it: |scene, node| {
+        is_local: true,
+        inject: |scene, node| scene.sh(node, REPLACE_CERTIFICATE).map(drop),
+        repair: |scene, node| {
             scene.sh(node, "cp /root/kept.pem /etc/pve/nodes/$(hostname)/pve-ssl.pem").map(drop)
         },
     },
     Fault {
-        what: "corosync.conf of one node is another",
+        what: "one node has a different corosync.conf",
         id: "config-current",
-        is_own: true,
-        break_it: |scene, node| {
+        is_local: true,
+        inject: |scene, node| {
             let line = "cp /etc/corosync/corosync.conf /root/kept.conf && sed -i s/token/tokem/ /etc/corosync/corosync.conf";
             scene.sh(node, line).map(drop)
         },
-        repair_it: |scene, node| scene.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
+        repair: |scene, node| scene.sh(node, "cp /root/kept.conf /etc/corosync/corosync.conf").map(drop),
     },
 ];
 
-/// Shell lines that break the last node and repair it, the one finding, and words of it.
+/// Faults that make the last node unusable: the shell commands that break and repair it, the ID of the only expected
+/// finding, and a fragment of its message.
 const UNUSABLE: [(&str, &str, &str, &str); 10] = [
     (
         "echo \"migration: secure,network=$(ip route show dev nic1 | cut -d' ' -f1)\" >>/etc/pve/datacenter.cfg; \
@@ -93,61 +95,61 @@ const UNUSABLE: [(&str, &str, &str, &str); 10] = [
 const HARDEN: &str =
     "harden() { echo \"$1\" >/etc/ssh/sshd_config.d/00-hardened.conf; systemctl reload ssh; }";
 
-/// What check.yml may print on a terminal, all lines of Ansible among them.
-const MOST_LINES: usize = 25;
+/// The maximum number of lines that check.yml may print, including Ansible's own.
+const MAX_LINES: usize = 25;
 
-/// A run of check.yml failed for one cause, reported once and in few lines.
-pub(super) fn one_cause(run: &Run, id: &str, words: &[&str]) -> Result<()> {
-    ensure!(!run.is_success, "check.yml finds nothing wrong: {id} is missing");
+/// Verifies that a run of check.yml failed with a single cause, and reported it once and briefly.
+pub(super) fn assert_single_cause(run: &Run, id: &str, words: &[&str]) -> Result<()> {
+    ensure!(!run.is_success, "check.yml succeeded instead of reporting {id}");
     let causes = run.output.lines().filter(|line| line.starts_with("ERROR ")).count();
     let text = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
-    let is_named =
+    let is_reported =
         causes == 1 && text.contains(&format!("[{id}")) && words.iter().all(|word| text.contains(word));
-    ensure!(is_named, "not {id} alone is reported, with {words:?}:\n{}", run.output);
+    ensure!(is_reported, "expected {id} as the only cause, with {words:?}:\n{}", run.output);
     let count = run.output.lines().count();
-    ensure!(count <= MOST_LINES, "check.yml prints {count} lines:\n{}", run.output);
+    ensure!(count <= MAX_LINES, "check.yml prints too many lines ({count}):\n{}", run.output);
     Ok(())
 }
 
-/// check.yml names each fault once and fails, and says in one line that all is well once it is repaired.
-pub fn faults_are_named(scene: &Scene<'_>) -> Result<()> {
+/// check.yml fails and reports each fault once. After the repair, it reports in one line that the cluster is healthy.
+pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let patient = nodes[2];
-    let whole = |label: &str| -> Result<()> {
-        let output = wait::until(&format!("{label}: the cluster is found healthy"), || {
+    let target = nodes[2];
+    let await_healthy = |label: &str| -> Result<()> {
+        let output = wait::until(&format!("{label}: check.yml reports a healthy cluster"), || {
             let run = scene.play("check.yml", label).run()?;
             Ok(if run.is_success { Ok(run.output) } else { Err(run.output) })
         })?;
         let is_reported = output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
-        ensure!(is_reported, "it is not said that the cluster is healthy:\n{output}");
+        ensure!(is_reported, "the output does not report that the cluster is healthy:\n{output}");
         Ok(())
     };
-    whole("healthy")?;
+    await_healthy("healthy")?;
     for fault in FAULTS {
-        (fault.break_it)(scene, patient)?;
+        (fault.inject)(scene, target)?;
         match fault.id {
             "node-off" => await_members(scene, nodes[0], 2)?,
             "links-connected" => scene.until(nodes[0], "corosync-cfgtool -s | grep -q disconnected")?,
             _ => {}
         }
         let run = scene.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();
-        (fault.repair_it)(scene, patient)?;
+        (fault.repair)(scene, target)?;
         let run = run?;
-        // What all nodes that answer see is shown without their names.
-        let seen_by = if fault.is_own { format!(", seen by {patient}") } else { String::new() };
-        one_cause(&run, fault.id, &[&patient.name(), &format!("[{}{seen_by}]", fault.id)])?;
-        // A chrony that is frozen can't be asked.
+        // A finding that all reachable nodes share is shown without their names.
+        let seen_by = if fault.is_local { format!(", seen by {target}") } else { String::new() };
+        assert_single_cause(&run, fault.id, &[&target.name(), &format!("[{}{seen_by}]", fault.id)])?;
+        // A frozen chrony cannot be queried.
         let is_found = fault.id == "time-synchronised" || !run.output.contains("could not check");
-        ensure!(is_found, "{} has failed without finding the fault:\n{}", fault.id, run.output);
+        ensure!(is_found, "{} could not be evaluated, so it did not detect the fault:\n{}", fault.id, run.output);
         println!("  {}: {}", fault.what, fault.id);
-        whole(&format!("repaired-{}", fault.id))?;
+        await_healthy(&format!("repaired-{}", fault.id))?;
     }
-    for (number, (break_it, repair_it, id, words)) in UNUSABLE.into_iter().enumerate() {
-        scene.sh(patient, &format!("{HARDEN}; {break_it}"))?;
+    for (number, (inject, repair, id, words)) in UNUSABLE.into_iter().enumerate() {
+        scene.sh(target, &format!("{HARDEN}; {inject}"))?;
         let run = scene.play("check.yml", &format!("unusable-{number}")).run();
-        scene.sh(patient, &format!("{HARDEN}; {repair_it}"))?;
-        one_cause(&run?, id, &[&patient.name(), words]).with_context(|| break_it)?;
+        scene.sh(target, &format!("{HARDEN}; {repair}"))?;
+        assert_single_cause(&run?, id, &[&target.name(), words]).with_context(|| inject)?;
         scene.healthy(&nodes)?;
     }
-    whole("usable")
+    await_healthy("usable")
 }

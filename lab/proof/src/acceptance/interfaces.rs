@@ -1,5 +1,5 @@
-//! network.yml on the members of a cluster, with the genuine ifupdown2; `ip` and corosync report. Bonds and VLANs need another kernel than
-//! a container may have: `machines` has them.
+//! Scenario for network.yml on the members of a cluster, with the real ifupdown2. The results are verified with `ip`
+//! and corosync. Bonds and VLANs need kernel support that a container may lack, so `machines` tests them.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -11,28 +11,29 @@ use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "network",
-    what: "bridges, addresses and routes come and go; a change that cuts the way or a link of corosync undoes itself",
+    what: "bridges, addresses and routes are added and removed; a change that breaks the connection or a corosync link \
+         is rolled back",
     run: on_members,
 }];
 
-const FILE: &str = "cat /etc/network/interfaces";
-/// What the kernel has.
-pub(super) const STATE: &str = "ip -brief address show scope global | awk 'NF > 2 { sub(/@.*/, \"\", $1); $2 = \"\"; print }' | sort; ip route | cut -d' ' -f1-5";
+const PRINT_INTERFACES: &str = "cat /etc/network/interfaces";
+/// Shell command that prints the kernel's addresses and routes.
+pub(super) const PRINT_NETWORK: &str = "ip -brief address show scope global | awk 'NF > 2 { sub(/@.*/, \"\", $1); $2 = \"\"; print }' | sort; ip route | cut -d' ' -f1-5";
 
 fn on_members(scene: &Scene<'_>) -> Result<()> {
     scene.lab.down(false)?;
     let nodes = scene.formed(2)?;
-    // As at a boot: ifupdown2 removes only what it has set up.
+    // Bring the interfaces up as a boot would, because ifupdown2 only removes what it has configured itself.
     nodes.iter().try_for_each(|node| {
         scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a").map(drop)
     })?;
-    let one = nodes[0];
+    let member = nodes[0];
     let play = |label: &str, networks: &Value, args: &[&str]| {
         let seconds = if label == "cut-off" { 20 } else { 90 };
         let variables = json!({"pve_networks": networks, "pve_network_undo_after": seconds}).to_string();
         scene.play("network.yml", label).args(["-e", &variables]).args(args.iter().copied()).run()
     };
-    let first = scene.sh(one, STATE)?;
+    let initial = scene.sh(member, PRINT_NETWORK)?;
 
     let hop = LINKS[1].gateway();
     let bridge = json!([{"name": "vmbr1", "ports": ["nic1"], "routes": [{"to": "198.51.100.0/24", "via": hop}]}, {
@@ -40,40 +41,40 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
         "addresses": ["192.0.2.{{ inventory_hostname[3:] }}/25", "192.0.2.13{{ inventory_hostname[3:] }}/25", "fd00:42::{{ inventory_hostname[3:] }}/64"],
     }]);
     let before = scene.untouched(&nodes)?;
-    let predicted = succeeded(play("check", &bridge, &["--check", "--diff"])?)?;
+    let preview = succeeded(play("check", &bridge, &["--check", "--diff"])?)?;
     ensure!(
-        predicted.output.contains("+\tbridge-ports nic1"),
-        "the file is not shown:\n{}",
-        predicted.output
+        preview.output.contains("+\tbridge-ports nic1"),
+        "the preview does not show the changes to the file:\n{}",
+        preview.output
     );
     scene.still(&before)?;
     succeeded(play("add", &bridge, &[])?)?;
-    let state = scene.sh(one, STATE)?;
+    let state = scene.sh(member, PRINT_NETWORK)?;
     for line in [
-        format!("vmbr1  {}/24", one.address(LINKS[1])),
+        format!("vmbr1  {}/24", member.address(LINKS[1])),
         "vmbr2  192.0.2.1/25 192.0.2.131/25 fd00:42::1/64".to_owned(),
         format!("198.51.100.0/24 via {hop} dev vmbr1"),
     ] {
-        ensure!(state.contains(&line), "no {line:?} in:\n{state}");
+        ensure!(state.contains(&line), "{line:?} is missing from the network state:\n{state}");
     }
     scene.healthy(&nodes)?;
     same(
-        "changes of the second run",
+        "changes in the second run",
         &Vec::<String>::new(),
         &succeeded(play("again", &bridge, &[])?)?.changed,
     )?;
 
     let elsewhere = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
     refused(&play("own-address", &elsewhere, &[])?, &["would lose", "this connection uses"])?;
-    let (text, state) = (scene.sh(one, FILE)?, scene.sh(one, STATE)?);
+    let (text, state) = (scene.sh(member, PRINT_INTERFACES)?, scene.sh(member, PRINT_NETWORK)?);
     for (label, bridge, reason) in
         [("cut-off", "vmbr0", "no new connection got in"), ("link-lost", "vmbr1", "link 1 to node 2 is down")]
     {
         let run = play(label, &json!([{"name": bridge, "ports": []}]), &[])?;
         failed(&run, &["previous network configuration was restored", reason])?;
-        same("nodes that were tried", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
-        same("the file", &text, &scene.sh(one, FILE)?)?;
-        same("the network", &state, &scene.sh(one, STATE)?)?;
+        same("nodes on which the change was attempted", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
+        same("content of /etc/network/interfaces", &text, &scene.sh(member, PRINT_INTERFACES)?)?;
+        same("network state", &state, &scene.sh(member, PRINT_NETWORK)?)?;
         scene.healthy(&nodes)?;
     }
 
@@ -81,15 +82,16 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     let plain = json!([{"name": "vmbr1", "state": "absent"}, {"name": "vmbr2", "state": "absent"},
         {"name": "nic1", "address": own, "routes": []}]);
     succeeded(play("remove", &plain, &[])?)?;
-    same("the network", &first, &scene.sh(one, STATE)?)?;
-    nothing_on_trial(scene, &nodes)?;
+    same("network state", &initial, &scene.sh(member, PRINT_NETWORK)?)?;
+    assert_no_trial(scene, &nodes)?;
     scene.healthy(&nodes)?;
-    by_hand(scene, one, &|label, networks| succeeded(play(label, networks, &["--limit", &one.name()])?))?;
+    hand_written_file(scene, member, &|label, networks| succeeded(play(label, networks, &["--limit", &member.name()])?))?;
     scene.lab.down(false)
 }
 
-/// Two uplinks, a routed bridge that repeats a card's address, and lines of one's own.
-fn by_hand(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) -> Result<Run>) -> Result<()> {
+/// Verifies that a hand-written configuration is preserved. It has two uplinks, a routed bridge that repeats the
+/// address of a NIC, and custom lines.
+fn hand_written_file(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) -> Result<Run>) -> Result<()> {
     let ([first, second], [gateway, hop]) =
         ([0, 1].map(|link| node.address(LINKS[link])), [0, 1].map(|link| LINKS[link].gateway()));
     let text = format!(
@@ -101,29 +103,29 @@ fn by_hand(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) -> Result<
     );
     scene.lab.write(node, "/etc/network/interfaces", &text)?;
     scene.sh(node, "ifreload -a")?;
-    let (text, state) = (scene.sh(node, FILE)?, scene.sh(node, STATE)?);
+    let (text, state) = (scene.sh(node, PRINT_INTERFACES)?, scene.sh(node, PRINT_NETWORK)?);
     let networks = json!([
         {"name": "vmbr0", "ports": ["nic0"], "address": format!("{first}/24"), "gateway": gateway},
         {"name": "vmbr1", "ports": [], "address": format!("{second}/32")},
         {"name": "nic1", "routes": [{"to": "203.0.113.0/24", "via": hop}]},
     ]);
     play("by-hand", &networks)?;
-    for (what, before, now) in [("the file", &text, FILE), ("the network", &state, STATE)] {
+    for (what, before, now) in [("content of /etc/network/interfaces", &text, PRINT_INTERFACES), ("network state", &state, PRINT_NETWORK)] {
         let now = scene.sh(node, now)?;
         let (added, rest): (Vec<&str>, Vec<&str>) =
             now.lines().partition(|line| line.contains("203.0.113.0/24"));
         same(what, &(1, before.lines().collect()), &(added.len(), rest))?;
     }
-    same("the former file", &text, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
+    same("backup of the previous file", &text, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
 }
 
 fn succeeded(run: Run) -> Result<Run> {
-    ensure!(run.is_success, "the play failed: {}", run.messages());
+    ensure!(run.is_success, "the playbook failed: {}", run.messages());
     Ok(run)
 }
 
-pub(super) fn nothing_on_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+pub(super) fn assert_no_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let left = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
                 -o -name 'zz-sddc*' -o -name '*-trial.json'";
-    nodes.iter().try_for_each(|node| same("what is left of trials", &String::new(), &scene.sh(*node, left)?))
+    nodes.iter().try_for_each(|node| same("leftovers of trials", &String::new(), &scene.sh(*node, left)?))
 }

@@ -1,32 +1,33 @@
-//! Inventories as people write them: every ordinary one forms the cluster, a wrong one is refused with nothing changed,
-//! and names in arguments may be the inventory's or the cluster's. This file owns the list of these scenarios.
+//! Lists the scenarios for realistic inventories: every common form of inventory forms the cluster, an invalid
+//! inventory is refused without any change, and arguments accept both inventory host names and cluster node names.
 
 mod arguments;
-mod book;
+mod builder;
 mod controller;
 mod faults;
 mod forms;
 mod members;
 mod on_node;
-mod wrong;
+mod invalid;
 
 use super::Scenario;
 
-/// What is proven of inventories.
+/// The inventory scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "inventories",
-        what: "every ordinary form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a jump host, sudo, a vault",
+        what: "every common form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a \
+             jump host, sudo, a vault",
         run: forms::all,
     },
     Scenario {
         name: "wrong-inventories",
-        what: "inventories with a fault in one host are refused on one screen, with nothing changed on any node",
-        run: wrong::all,
+        what: "an inventory with a mistake in one host is refused on a single screen of output, and no node is changed",
+        run: invalid::all,
     },
     Scenario {
         name: "inventory-names",
-        what: "playbooks take a node's name as the inventory or the cluster has it, and name the group that is empty",
+        what: "playbooks accept a node's inventory name or its cluster name, and report an empty group",
         run: arguments::all,
     },
 ];

@@ -1,4 +1,4 @@
-//! Links over IPv6: the probe measures them and names what is wrong, and a cluster forms and grows over them.
+//! Scenario for IPv6 links: the link probe measures them and reports problems, and a cluster forms and grows over them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,40 +9,41 @@ use super::link_probe::{named, plays};
 use super::scene::{PASSWORD, Scene, same};
 use crate::lab::{BadNetworks, LINKS, Node};
 
-/// Fresh nodes are probed, with faults and without, and become a cluster; the last one joins over the API's IPv6 address.
+/// Probes fresh nodes with and without injected faults, and forms a cluster. The last node then joins again through the
+/// API's IPv6 address.
 pub fn cluster(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     for node in &nodes {
         scene.lab.add_ipv6(*node)?;
     }
     let inventory = inventory(scene, &nodes)?;
-    probed(scene, &nodes, &inventory)?;
+    probe_links(scene, &nodes, &inventory)?;
 
     let play = |playbook: &str, label: &str| scene.play(playbook, label).inventory(inventory.clone());
-    let two = play("site.yml", "check").args(["--check", "--diff"]).succeed()?;
-    ensure!(two.output.contains(&nodes[2].address_v6(LINKS[1])), "the plan shows no IPv6 address");
+    let preview = play("site.yml", "check").args(["--check", "--diff"]).succeed()?;
+    ensure!(preview.output.contains(&nodes[2].address_v6(LINKS[1])), "the plan does not show the IPv6 address");
     play("site.yml", "form").succeed()?;
-    over_ipv6(scene, &nodes)?;
+    assert_uses_ipv6(scene, &nodes)?;
     let again = play("site.yml", "again").succeed()?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     play("check.yml", "check-yml").succeed()?;
     let reported = play("recover.yml", "recover").succeed()?;
-    ensure!(!reported.output.contains("by hand"), "a healthy cluster is ill: {}", reported.output);
+    ensure!(!reported.output.contains("by hand"), "recover.yml reports a problem on a healthy cluster: {}", reported.output);
 
-    // It leaves and joins again by a method that speaks to the member's API at its IPv6 address.
+    // Remove the last node, and join it again with a method that connects to the member's API over IPv6.
     let secrets = scene.dir().join("secrets.yml");
     fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     play("remove.yml", "remove").args(["-e", "pve_remove=pve3"]).succeed()?;
     scene.healthy(&nodes[..2])?;
-    let with = format!("@{}", secrets.display());
-    play("site.yml", "join-api").args(["-e", "pve_join_method=api", "-e", &with]).succeed()?;
-    over_ipv6(scene, &nodes)
+    let secrets_arg = format!("@{}", secrets.display());
+    play("site.yml", "join-api").args(["-e", "pve_join_method=api", "-e", &secrets_arg]).succeed()?;
+    assert_uses_ipv6(scene, &nodes)
 }
 
-/// The lab's inventory with IPv6 addresses as links and as the API's.
+/// Writes a copy of the lab's inventory that uses IPv6 addresses for the links and the API.
 fn inventory(scene: &Scene<'_>, nodes: &[Node]) -> Result<PathBuf> {
-    let own = scene.project.lab_inventory();
-    let mut text = fs::read_to_string(&own).with_context(|| format!("can't read {}", own.display()))?;
+    let source = scene.project.lab_inventory();
+    let mut text = fs::read_to_string(&source).with_context(|| format!("cannot read {}", source.display()))?;
     for node in nodes {
         for link in LINKS {
             let at = |address: String| format!(" pve_link{}={address}", link.0);
@@ -58,10 +59,10 @@ fn inventory(scene: &Scene<'_>, nodes: &[Node]) -> Result<PathBuf> {
     Ok(path)
 }
 
-fn probed(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -> Result<()> {
-    let with = ["-i".to_owned(), inventory.display().to_string()];
-    let with: Vec<&str> = with.iter().map(String::as_str).collect();
-    let probe = |label: &str| scene.tasks(label, plays(nodes, 60), &with);
+fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -> Result<()> {
+    let args = ["-i".to_owned(), inventory.display().to_string()];
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let probe = |label: &str| scene.tasks(label, plays(nodes, 60), &args);
     let good = probe("good")?;
     named(&good, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
     let bad = BadNetworks::new(&scene.lab)?;
@@ -78,17 +79,17 @@ fn probed(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -> Res
     let run = probe("mtu")?;
     drop(bad);
     named(&run, true, &["[ERROR path-mtu] link 1: ", "on the way to pve3", "interface sends 1500"])?;
-    println!("  MTU 1400: named");
+    println!("  MTU 1400: reported");
     Ok(())
 }
 
-/// A healthy cluster, of which corosync has no other addresses.
-fn over_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Verifies that the cluster is healthy and that corosync uses only IPv6 addresses.
+fn assert_uses_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.healthy(nodes)?;
     for node in nodes {
         let output = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
         let (own, all) = (node.address_v6(LINKS[0]), output.lines().count());
-        ensure!(output.contains(&format!("({own}%")), "{node} is not at {own}: {output}");
+        ensure!(output.contains(&format!("({own}%")), "{node} does not use the address {own}: {output}");
         same(
             "links over IPv6",
             &(2 * (nodes.len() - 1)),

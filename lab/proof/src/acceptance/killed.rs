@@ -1,6 +1,9 @@
-//! Joins by a credential that are cut off: the join's own process is killed, or its controller, or the member that it joins.
-//! One more run makes the node a full member (or names what a person must do where the member is alone without quorum), and
-//! nothing of the credential is left. The join's unit tests kill it at every program; here real signals hit selected steps.
+//! Scenario for interrupted joins that use a credential: the join process, its controller or the member being joined is
+//! killed.
+//!
+//! One more run must make the node a full member and leave nothing of the credential behind. If the member is left
+//! alone without quorum, the run must report what the administrator has to do instead. The unit tests kill the join at
+//! every program call, whereas this scenario sends real signals at selected steps.
 
 use std::fs;
 use std::thread;
@@ -12,7 +15,7 @@ use nix::unistd::Pid;
 use serde_json::json;
 
 use super::Scenario;
-use super::credentials::{issue, join, links, must, nothing_left};
+use super::credentials::{issue, join_args, links, run_task, assert_no_credentials};
 use super::passwords::{LEFT, shadow};
 use super::play::Run;
 use super::scene::{Scene, same};
@@ -22,13 +25,15 @@ use crate::wait;
 
 pub const SCENARIOS: &[Scenario] = &[Scenario {
     name: "credential-killed",
-    what: "a join by token or temporary password whose process, controller or member is killed ends well, or says what helps",
+    what: "a join by token or temporary password completes, or reports the remedy, after its process, controller or \
+         member is killed",
     run: all,
 }];
 
-/// The credential, who is killed, and how the name of the step begins. The joiner only notices a dead member when it next needs
-/// it, so the member dies once before it lists the joiner, once before they have quorum, and once afterwards.
-const STRIKES: [(Way, Victim, &str); 8] = [
+/// The test cases: the credential, what is killed, and the prefix of the step name. The joining node only notices a
+/// dead member when it next needs it. The member is therefore killed once before it adds the node to the node list,
+/// once before the two have quorum, and once afterwards.
+const CASES: [(PrepareJoin, Victim, &str); 8] = [
     (with_token, Victim::Operation, "start corosync"),
     (with_token, Victim::Member, "ask a member with the token"),
     (with_token, Victim::Member, "start corosync"),
@@ -40,67 +45,69 @@ const STRIKES: [(Way, Victim, &str); 8] = [
 ];
 
 const CLUSTER: &str = "sddc-cluster";
-/// Seconds that a join may take.
-const SHORT: u64 = 60;
-const LONG: u64 = 240;
-/// Of ssh on a busy machine: a node without power is known to be gone all the same.
-const PATIENT: [&str; 2] = ["-e", "ansible_ssh_timeout=30"];
-/// The joiner as it was before it ever joined, beside itself: what a join can leave is below these, and /etc/pve is
-/// another file system. It is kept as an archive, since the check against docs/security.md would report loose copies.
-const KEEP: &str = "systemctl stop pvedaemon pveproxy pve-cluster; mkdir -p /var/tmp/before/var/lib; \
+/// Timeouts for a join, in seconds.
+const SHORT_TIMEOUT: u64 = 60;
+const LONG_TIMEOUT: u64 = 240;
+/// A longer SSH timeout for a busy host. A node without power is still detected as unreachable.
+const SSH_TIMEOUT_ARGS: [&str; 2] = ["-e", "ansible_ssh_timeout=30"];
+/// Shell script that saves the state of the joining node before its first join, on the node itself. Everything that a
+/// join can leave behind is below these directories, and /etc/pve is a separate file system. The state is kept as an
+/// archive, because the check against docs/security.md would report loose copies.
+const SAVE_STATE: &str = "systemctl stop pvedaemon pveproxy pve-cluster; mkdir -p /var/tmp/before/var/lib; \
     cp -ax /etc /root /var/tmp/before; rm -rf /var/tmp/before/root/.ansible; \
     cp -ax /var/lib/pve-cluster /var/lib/corosync /var/tmp/before/var/lib; \
     tar -C /var/tmp -cf /var/tmp/before.tar before; rm -rf /var/tmp/before; systemctl start pve-cluster pvedaemon pveproxy";
-/// Brings it back. What is no state of the node stays: the tools that the controller left, and logs.
-const BRING_BACK: &str = "set -e; systemctl stop pvedaemon pveproxy corosync pve-cluster; \
+/// Shell script that restores the saved state. Logs and the tools that the controller left are kept, because they are
+/// not part of the node's state.
+const RESTORE_STATE: &str = "set -e; systemctl stop pvedaemon pveproxy corosync pve-cluster; \
     tar -C /var/tmp -xpf /var/tmp/before.tar; cd /var/tmp/before; \
     rm -rf /var/lib/sddc-pve /run/sddc-pve; rsync -ax --delete --exclude=/pve etc/ /etc; \
     rsync -ax --delete --exclude=/.ansible root/ /root; \
     for of in pve-cluster corosync; do rsync -ax --delete var/lib/$of/ /var/lib/$of; done; cd /; rm -rf /var/tmp/before; \
     systemctl daemon-reload; systemctl reset-failed; systemctl start pve-cluster pvedaemon pveproxy; systemctl reload ssh; \
     ls /etc/pve/local/pve-ssl.key >/dev/null; test ! -e /etc/pve/corosync.conf";
-/// Who is cut off.
+/// What is killed during a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Victim {
-    /// The process of the join.
+    /// The join process.
     Operation,
-    /// The play and its connections.
+    /// The playbook run and its connections.
     Controller,
-    /// The member that is joined, by its power.
+    /// The member being joined, which loses power.
     Member,
 }
 
-/// A join with more arguments for its play.
+/// Runs a join, given a label and additional playbook arguments.
 type Join<'s> = Box<dyn Fn(&str, &[&str]) -> Result<Run> + Sync + 's>;
-/// Makes the credential where the join itself does not, and the join that uses it.
-type Way = for<'s> fn(&'s Scene<'_>, &[Node], u64) -> Result<Join<'s>>;
+/// Creates the credential, unless the join does so itself, and returns the join that uses it.
+type PrepareJoin = for<'s> fn(&'s Scene<'_>, &[Node], u64) -> Result<Join<'s>>;
 
-/// One member, and a node that never was one.
+/// Sets up a single-node cluster and a second node that has never been a member.
 fn create(scene: &Scene<'_>) -> Result<Vec<Node>> {
     let nodes = scene.fresh(2)?;
-    // Once, rather than at each step.
+    // Prepare the nodes once here rather than in every case.
     let prepare =
         json!([{ "hosts": "proxmox_nodes", "gather_facts": false, "roles": ["sddc.pve.node_prepare"] }]);
     let prepared = scene.tasks("prepare", prepare, &[])?;
-    ensure!(prepared.is_success, "prepare failed: {}", prepared.messages());
+    ensure!(prepared.is_success, "node_prepare failed: {}", prepared.messages());
     let create = json!({ "cluster_name": CLUSTER, "links": links(nodes[0]) });
-    must(scene, "create", nodes[0], "pve_cluster_create", &create)?;
-    scene.sh(nodes[1], KEEP)?;
+    run_task(scene, "create", nodes[0], "pve_cluster_create", &create)?;
+    scene.sh(nodes[1], SAVE_STATE)?;
     Ok(nodes)
 }
 
-/// The same again: the joiner is what it was, and the member forgets it.
-fn renew(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Returns to the initial state: the joining node is restored and removed from the cluster.
+fn restore_nodes(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (member, joiner) = (nodes[0], nodes[1]);
-    scene.sh(joiner, BRING_BACK)?;
-    delist(scene, member, joiner)?;
+    scene.sh(joiner, RESTORE_STATE)?;
+    remove_from_node_list(scene, member, joiner)?;
     scene.sh(member, &format!("rm -rf /etc/pve/nodes/{joiner}"))?;
     scene.until(member, "corosync-quorumtool -s | grep 'Expected votes: *1$' && corosync-quorumtool -s | grep 'Quorate: *Yes'")
 }
 
-/// What a person does where one member is left without quorum: again until corosync has noticed that the other one is
-/// gone, and pmxcfs the new votes.
-fn delist(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
+/// Removes the joining node as an administrator would when one member is left without quorum. This is retried until
+/// corosync has noticed that the node is gone and pmxcfs has noticed the new vote count.
+fn remove_from_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
     let is_listed = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
     scene.until(member, &format!("! {is_listed} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
 }
@@ -108,44 +115,45 @@ fn delist(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
 fn with_token<'s>(scene: &'s Scene<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
     let (member, joiner) = (nodes[0], nodes[1]);
     let text = issue(scene, member, "token", json!({ "node": joiner.name(), "ttl": 900 }))?;
-    let mut args = join(&text, joiner);
+    let mut args = join_args(&text, joiner);
     args["timeout"] = json!(timeout);
     Ok(Box::new(move |label, more| {
-        scene.task(label, joiner, "pve_cluster_join", &args, &[&PATIENT[..], more].concat())
+        scene.task(label, joiner, "pve_cluster_join", &args, &[&SSH_TIMEOUT_ARGS[..], more].concat())
     }))
 }
 
 fn with_auto<'s>(scene: &'s Scene<'_>, _: &[Node], timeout: u64) -> Result<Join<'s>> {
     Ok(Box::new(move |label, more| {
-        // Where nothing was cut off the links are as they were at the step before.
+        // The probe is skipped, because the links have not changed since the previous case.
         let timeout = format!("pve_join_timeout={timeout}");
         let args = ["-e", "pve_join_method=auto", "-e", &timeout, "-e", "pve_probe=false"];
-        scene.play("site.yml", label).args(args.iter().chain(&PATIENT).chain(more).copied()).run()
+        scene.play("site.yml", label).args(args.iter().chain(&SSH_TIMEOUT_ARGS).chain(more).copied()).run()
     }))
 }
 
 fn all(scene: &Scene<'_>) -> Result<()> {
     let nodes = create(scene)?;
-    for (number, (way, victim, step)) in STRIKES.into_iter().enumerate() {
+    for (number, (prepare_join, victim, step)) in CASES.into_iter().enumerate() {
         if number > 0 {
-            renew(scene, &nodes)?;
+            restore_nodes(scene, &nodes)?;
         }
         let before = shadow(scene, nodes[0])?;
-        // The join waits this long for a member without power; otherwise a busy machine has its time.
-        let timeout = if victim == Victim::Member { SHORT } else { LONG };
-        let join = way(scene, &nodes, timeout)?;
-        let what = format!("strike {number}: {victim:?} killed at {step:?}");
-        strike(scene, number, step, &nodes, &*join, victim)
-            .and_then(|()| whole_again(scene, &nodes, number, &*join, victim))
-            .and_then(|()| no_password(scene, nodes[0], &before))
+        // The join waits out its timeout if the member has lost power, so keep it short then. Otherwise, allow enough
+        // time for a busy host.
+        let timeout = if victim == Victim::Member { SHORT_TIMEOUT } else { LONG_TIMEOUT };
+        let join = prepare_join(scene, &nodes, timeout)?;
+        let what = format!("case {number}: {victim:?} killed at {step:?}");
+        interrupt_join(scene, number, step, &nodes, &*join, victim)
+            .and_then(|()| assert_join_completes(scene, &nodes, number, &*join, victim))
+            .and_then(|()| assert_password_restored(scene, nodes[0], &before))
             .with_context(|| what.clone())?;
         println!("  {what}");
     }
     Ok(())
 }
 
-/// Begins the join and strikes at a step.
-fn strike(
+/// Starts the join and kills the victim at the given step.
+fn interrupt_join(
     scene: &Scene<'_>,
     number: usize,
     step: &str,
@@ -155,28 +163,28 @@ fn strike(
 ) -> Result<()> {
     let joiner = nodes[1];
     let ahead = stop_at_step::ahead(joiner, "join", step)?;
-    // Distinguished from what else runs on this machine.
+    // This marker distinguishes the controller's processes from everything else that runs on this host.
     let mark = format!("controller={}", scene.dir().display());
-    // A cluster that lists a node which did not join is not waited for: it does not become well by itself.
+    // Keep the validation short, because a cluster that lists a node that never joined does not recover on its own.
     let more = ["-e", &mark, "-e", "pve_validate_timeout=20"];
     thread::scope(|threads| {
         let first = threads.spawn(|| join(&format!("{number}-first"), &more));
-        let struck = ahead.struck();
-        if let Ok(Some(_)) = &struck {
-            cut_off(scene, nodes, victim, &mark)?;
+        let reached = ahead.struck();
+        if let Ok(Some(_)) = &reached {
+            kill_victim(scene, nodes, victim, &mark)?;
         }
-        let run = first.join().map_err(|_| anyhow!("the join's thread panicked"))??;
-        struck?.with_context(|| format!("the join ended before that step: {}", run.messages()))?;
+        let run = first.join().map_err(|_| anyhow!("the join thread panicked"))??;
+        reached?.with_context(|| format!("the join finished before that step: {}", run.messages()))?;
         if victim == Victim::Operation && run.is_success {
-            // site.yml settles the join at once. The module, by itself, leaves that to the next run.
-            scene.healthy(nodes).context("the join succeeded though its process was killed")?;
+            // site.yml recovers the join immediately, whereas the module alone leaves that to the next run.
+            scene.healthy(nodes).context("the join reported success although its process was killed")?;
         }
         stop_at_step::await_ended(&scene.lab, joiner)
     })
 }
 
-/// The operation stands still meanwhile.
-pub(super) fn cut_off(scene: &Scene<'_>, nodes: &[Node], victim: Victim, mark: &str) -> Result<()> {
+/// Kills the victim while the operation is paused. Unless the operation is the victim, it is then resumed.
+pub(super) fn kill_victim(scene: &Scene<'_>, nodes: &[Node], victim: Victim, mark: &str) -> Result<()> {
     let joiner = nodes[1];
     match victim {
         Victim::Operation => {
@@ -188,33 +196,33 @@ pub(super) fn cut_off(scene: &Scene<'_>, nodes: &[Node], victim: Victim, mark: &
     scene.sh(joiner, &format!("systemctl kill --signal=CONT {UNIT}")).map(drop)
 }
 
-/// The play whose arguments have the mark, and its connections.
+/// Kills the playbook run whose arguments contain the marker, and its SSH connections.
 pub(super) fn kill_controller(nodes: &[Node], mark: &str) -> Result<()> {
     let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
-    kill_those(|words| {
+    kill_matching(|words| {
         words.contains(&mark)
             || (words[0].starts_with("ssh")
                 && words.iter().any(|word| addresses.iter().any(|one| one == word)))
     })
 }
 
-/// Kills every process of this machine whose command line is of those.
-fn kill_those(is_one: impl Fn(&[&str]) -> bool) -> Result<()> {
+/// Kills every process on this host whose command line matches the predicate.
+fn kill_matching(is_match: impl Fn(&[&str]) -> bool) -> Result<()> {
     for entry in fs::read_dir("/proc")? {
         let entry = entry?;
         let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
-        // One that has ended meanwhile has no command line any more.
+        // A process that has exited in the meantime has no command line.
         let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
         let line = String::from_utf8_lossy(&line);
-        if is_one(&line.split(['\0', ' ', '@']).collect::<Vec<_>>()) {
+        if is_match(&line.split(['\0', ' ', '@']).collect::<Vec<_>>()) {
             let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
         }
     }
     Ok(())
 }
 
-/// One run more joins, and nothing of a token is left.
-fn whole_again(
+/// Verifies that one more run completes the join and leaves nothing of the token behind.
+fn assert_join_completes(
     scene: &Scene<'_>,
     nodes: &[Node],
     number: usize,
@@ -223,26 +231,28 @@ fn whole_again(
 ) -> Result<()> {
     if victim == Victim::Member {
         scene.lab.start(nodes[0])?;
-        // Members find each other within seconds; one that lists a node which is no member yet stays without quorum.
+        // Members reconnect within seconds, but a member that lists a node that has not joined yet remains without
+        // quorum.
         let is_quorate = "corosync-quorumtool -s | grep -q 'Quorate: *Yes'";
         wait::at_most(&scene.lab, nodes[0], is_quorate, Duration::from_secs(20))?;
     }
     let again = join(&format!("{number}-again"), &[])?;
     if victim == Victim::Member && !again.is_success {
-        remedied(scene, nodes, number, &again, join)?;
+        apply_remedy(scene, nodes, number, &again, join)?;
     } else {
-        ensure!(again.is_success, "one run more does not join: {}", again.messages());
+        ensure!(again.is_success, "the next run did not complete the join: {}", again.messages());
     }
     scene.healthy(nodes)?;
-    nothing_left(scene, nodes)?;
+    assert_no_credentials(scene, nodes)?;
     let running = "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true";
     let output = scene.sh(nodes[1], running)?;
-    ensure!(output.trim() == "0", "an operation is left unended: {output}");
+    ensure!(output.trim() == "0", "operations left unfinished: {output}");
     Ok(())
 }
 
-/// A member that lost its power after it had listed the joiner is alone without quorum: what is said then is what helps.
-fn remedied(
+/// A member that lost power after it added the joining node to the node list is alone without quorum. Verifies that the
+/// error reports the remedy and that the remedy works.
+fn apply_remedy(
     scene: &Scene<'_>,
     nodes: &[Node],
     number: usize,
@@ -252,17 +262,17 @@ fn remedied(
     let output = refused.messages();
     let expected = "pvecm expected 1";
     let delnode = format!("pvecm delnode {}", nodes[1]);
-    ensure!(output.contains(expected) && output.contains(&delnode), "the remedy is not named: {output}");
-    delist(scene, nodes[0], nodes[1])?;
-    println!("    a person had to say {expected:?} and {delnode:?}");
+    ensure!(output.contains(expected) && output.contains(&delnode), "the error does not contain the remedy: {output}");
+    remove_from_node_list(scene, nodes[0], nodes[1])?;
+    println!("    the administrator had to run {expected:?} and {delnode:?}");
     let again = join(&format!("{number}-remedied"), &[])?;
-    ensure!(again.is_success, "the remedy does not help: {}", again.messages());
+    ensure!(again.is_success, "the join still fails after the remedy: {}", again.messages());
     Ok(())
 }
 
-/// Root's password on the member is the one of before, at once or when its time is up. Its timer must be set, and is not
-/// waited for: `auto` does that.
-fn no_password(scene: &Scene<'_>, member: Node, before: &str) -> Result<()> {
+/// Verifies that root's password on the member is restored, either immediately or by its timer. The timer must be set,
+/// but is not waited for, because the scenario `auto` covers that.
+fn assert_password_restored(scene: &Scene<'_>, member: Node, before: &str) -> Result<()> {
     let restore = "sddc-pve-restore-password";
     let timer = scene.sh(member, &format!("systemctl is-active {restore}.timer || true"))?;
     if timer.trim() == "active" {
@@ -271,11 +281,11 @@ fn no_password(scene: &Scene<'_>, member: Node, before: &str) -> Result<()> {
             &format!("date +%s; date +%s -d \"$(systemctl show -P NextElapseUSecRealtime {restore}.timer)\""),
         )?;
         let times: Vec<i64> = left.lines().map(str::parse).collect::<Result<_, _>>()?;
-        ensure!(times[1] - times[0] <= LONG as i64 + 60, "the timer comes too late: {left}");
+        ensure!(times[1] - times[0] <= LONG_TIMEOUT as i64 + 60, "the timer is due too late: {left}");
         scene.sh(member, &format!("systemctl start {restore}.service"))?;
     }
-    wait::until_ok("the end of the join or its timer restores the password", || {
+    wait::until_ok("the password is restored by the join or by its timer", || {
         same("root's entry in /etc/shadow", &before.to_owned(), &shadow(scene, member)?)?;
-        same("what is left of a temporary password", &String::new(), &scene.sh(member, LEFT)?)
+        same("leftovers of the temporary password", &String::new(), &scene.sh(member, LEFT)?)
     })
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::interfaces::STATE;
+use super::interfaces::PRINT_NETWORK;
 use super::scene::{Scene, failed, same};
 use crate::lab::{LINKS, Node, Rack};
 
@@ -45,11 +45,11 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
     start_corosync(&rack)?;
     cables_fail_in_turn(&rack)?;
 
-    let state = rack.sh(one, STATE)?;
+    let state = rack.sh(one, PRINT_NETWORK)?;
     let wrong = json!({"pve_network_undo_after": 60, "pve_networks": [{"name": "vmbr0.20", "address": "{{ ansible_host }}/24"}]});
     let run = play("network.yml", "wrong-vlan", &wrong).run()?;
     failed(&run, &["previous network configuration was restored", "no new connection got in"])?;
-    same("the network", &state, &rack.sh(one, STATE)?)
+    same("the network", &state, &rack.sh(one, PRINT_NETWORK)?)
 }
 
 /// With a link on each bond, and the time-outs that Proxmox VE leaves it.

@@ -6,7 +6,7 @@ use std::thread;
 use anyhow::{Result, anyhow, ensure};
 
 use super::Scenario;
-use super::ceph::{becomes_healthy, begin_with, objects, wanted};
+use super::ceph::{await_ceph_healthy, form_with_disk_count, objects, osd_variables};
 use super::play::Run;
 use super::scene::{Scene, same};
 use super::update::{guests, undisturbed};
@@ -30,11 +30,11 @@ const SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
 
 /// A cluster of 8.4 with guests and objects, and the hash of the objects.
 fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> {
-    let (scene, nodes) = begin_with(scene, 3, 1)?;
+    let (scene, nodes) = form_with_disk_count(scene, 3, 1)?;
     guests(&scene, &nodes)?;
     scene
         .play("ceph.yml", "ceph")
-        .args(["-e", "pve_ceph_filesystem=files", "-e", &wanted(&nodes)])
+        .args(["-e", "pve_ceph_filesystem=files", "-e", &osd_variables(&nodes)])
         .succeed()?;
     scene.sh(nodes[0], "ceph fs set files allow_standby_replay true")?;
     let written = objects(&scene, nodes[0], "write")?;
@@ -159,7 +159,7 @@ fn arrived(scene: &Scene<'_>, nodes: &[Node], written: &str) -> Result<()> {
     scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
     scene.healthy(nodes)?;
     // Also: no noout is left.
-    becomes_healthy(scene, nodes[0])?;
+    await_ceph_healthy(scene, nodes[0])?;
     scene.sh(nodes[0], "ceph fs get files | grep -q allow_standby_replay")?;
     let order =
         "grep -v ' 18' /var/lib/pve-lab/shared/ceph/log | sed '/^required/q' | cut -c1-3 | uniq | xargs";

@@ -5,7 +5,7 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::credentials::{issue, join, links, must};
+use super::credentials::{issue, join_args, links, run_task};
 use super::play::Run;
 use super::scene::{PASSWORD, Scene, refused};
 use crate::lab::{LINKS, Node};
@@ -53,7 +53,7 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let cast = Cast { scene, member: nodes[0], joiner: nodes[1], middle: nodes[2] };
     let (member, joiner, middle) = (cast.member, cast.joiner, cast.middle);
-    must(
+    run_task(
         scene,
         "create",
         member,
@@ -82,7 +82,7 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
         let run = cast.api(&format!("middle-{method}"), method, &right, json!({ "password": PASSWORD }))?;
         refused(&run, &["certificate", &theirs])?;
     }
-    let tried = scene.task("middle-token", joiner, "pve_cluster_join", &join(&token, joiner), &[])?;
+    let tried = scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
     refused(&tried, &["another host key", "nothing was sent"])?;
     scene.still(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
@@ -108,7 +108,7 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
 
     // With nobody in the middle the same token is taken.
     cast.redirect("-D")?;
-    must(scene, "alone", joiner, "pve_cluster_join", &join(&token, joiner))?;
+    run_task(scene, "alone", joiner, "pve_cluster_join", &join_args(&token, joiner))?;
     scene.healthy(&nodes[..2])
 }
 

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use lab_nodes::base;
 
 use super::Scenario;
-use super::day_after::community;
+use super::day_after::community_proxmox_dir;
 use super::scene::{Scene, same};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, commands};
@@ -40,7 +40,7 @@ fn molecule(scene: &Scene<'_>) -> Result<()> {
     // The engine has the base layer from here on, which a user would make from a registry's Debian.
     scene.lab.ensure_base_layer()?;
     let mut user = installed(scene)?;
-    let community = community(scene)?.display().to_string();
+    let community = community_proxmox_dir(scene)?.display().to_string();
     user.run("pip install --quiet --constraint requirements.txt molecule proxmoxer requests")?;
     user.run(&format!(
         "cp -r {community}/ansible_collections/community .ansible/collections/ansible_collections"

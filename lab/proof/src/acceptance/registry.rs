@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::{issue, join, links, must, nothing_left, refuse};
+use super::credentials::{issue, join_args, links, run_task, assert_no_credentials, assert_join_refused};
 use super::scene::{Scene, same};
 use crate::lab::Node;
 
@@ -16,15 +16,15 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let (first, second, joiner) = (nodes[0], nodes[1], nodes[2]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(first) });
-    must(scene, "create", first, "pve_cluster_create", &create)?;
+    run_task(scene, "create", first, "pve_cluster_create", &create)?;
     let text = issue(scene, first, "second", json!({ "node": second.name() }))?;
-    must(scene, "join", second, "pve_cluster_join", &join(&text, second))?;
+    run_task(scene, "join", second, "pve_cluster_join", &join_args(&text, second))?;
     scene.healthy(&nodes[..2])?;
 
     // Killed between the directory that spends a token and the file that says who did: it is nobody's from now on.
     let text = issue(scene, first, "half", json!({}))?;
     scene.sh(second, &format!("mkdir {}/spent", home(&text)))?;
-    refuse(scene, "half-spent", joiner, &text, &["interrupted", "issue another"])?;
+    assert_join_refused(scene, "half-spent", joiner, &text, &["interrupted", "issue another"])?;
     not_listed(scene, first, joiner)?;
     let half = id(&text).to_owned();
     let text = issue(scene, first, "instead", json!({ "replaces": [half] }))?;
@@ -35,7 +35,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
     // The other member has no power: quorum is gone, and the token must not be spent for nothing.
     scene.lab.kill(second)?;
     scene.until(first, "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
-    refuse(scene, "no-quorum", joiner, &text, &["quor"])?;
+    assert_join_refused(scene, "no-quorum", joiner, &text, &["quor"])?;
     same(
         "the token's directory",
         &"token.json\n".to_owned(),
@@ -47,12 +47,12 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
     // The first that the token names does not answer at all: the next one does.
     scene
         .sh(first, "systemctl stop ssh.socket ssh.service 2>/dev/null; ! systemctl is-active --quiet ssh")?;
-    let joined = scene.task("one-answers", joiner, "pve_cluster_join", &join(&text, joiner), &[]);
+    let joined = scene.task("one-answers", joiner, "pve_cluster_join", &join_args(&text, joiner), &[]);
     scene.sh(first, "systemctl start ssh")?;
     let joined = joined?;
     ensure!(joined.is_success, "the other member was not asked: {}", joined.messages());
     scene.healthy(&nodes)?;
-    nothing_left(scene, &nodes)
+    assert_no_credentials(scene, &nodes)
 }
 
 /// A clock can't be put wrong in a container; the expiry that it is compared with can. First only for the forced command,
@@ -62,7 +62,7 @@ fn clocks(scene: &Scene<'_>, member: Node, joiner: Node, text: &str) -> Result<(
     let before = scene.sh(member, &format!("cat {file}"))?;
     scene.sh(member, &format!("cp {file} /root/token.json; sed -i \"s/\\\"expires\\\":[0-9]*/\\\"expires\\\":$(($(date +%s) - 600))/\" {file}"))?;
     ensure!(scene.sh(member, &format!("cat {file}"))? != before, "the register was not changed");
-    refuse(scene, "ahead-command", joiner, text, &["expired", id])?;
+    assert_join_refused(scene, "ahead-command", joiner, text, &["expired", id])?;
     scene.sh(member, &format!("tee {file} </root/token.json"))?;
 
     scene.sh(member, &format!("cp {KEYS} /root/keys; sed -i \"/{id}/s/expiry-time=.[0-9]*Z/expiry-time=\\\"$(date -u -d '-10 min' +%Y%m%d%H%M%SZ)/\" {KEYS}"))?;
@@ -70,7 +70,7 @@ fn clocks(scene: &Scene<'_>, member: Node, joiner: Node, text: &str) -> Result<(
         scene.sh(member, &format!("diff -q {KEYS} /root/keys || echo other"))?.contains("other"),
         "no line was changed"
     );
-    refuse(scene, "ahead-sshd", joiner, text, &["refuses the key"])?;
+    assert_join_refused(scene, "ahead-sshd", joiner, text, &["refuses the key"])?;
     scene.sh(member, &format!("tee {KEYS} </root/keys")).map(drop)
 }
 

@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::credentials::{must, nothing_left};
+use super::credentials::{run_task, assert_no_credentials};
 use super::scene::{Scene, same};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
@@ -41,7 +41,7 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     same("config_version", &1, &scene.config_version(nodes[0])?)?;
     let accepted = logins(scene, nodes[0], nodes[1])?;
     ensure!(accepted.is_empty(), "pve1 let pve2 in all the same: {accepted}");
-    nothing_left(scene, &nodes[..1])?;
+    assert_no_credentials(scene, &nodes[..1])?;
 
     let run = join_and_search(scene, &nodes, "ssh")?;
     ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv has a key");
@@ -56,7 +56,7 @@ pub fn method(scene: &Scene<'_>) -> Result<()> {
     );
     let again = scene.site("again", &METHOD)?;
     same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
-    nothing_left(scene, &nodes)?;
+    assert_no_credentials(scene, &nodes)?;
     same("traces", &traces, &self::traces(scene, &nodes)?)?;
     key_serves_one_join(scene, nodes[0], nodes[2])
 }
@@ -66,7 +66,7 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
     let address = thief.address(LINKS[0]);
     let key = json!({ "cluster_name": CLUSTER, "type": "ssh_key", "node": "pve9", "from": [address],
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
-    must(scene, "issue", member, "pve_join_credential", &key)?;
+    run_task(scene, "issue", member, "pve_join_credential", &key)?;
     // The secret is sealed to nobody: a key of the thief's own takes its place on the line.
     let public = scene
         .sh(thief, "ssh-keygen -q -t ed25519 -N '' -f /root/stolen; cut -d' ' -f1-2 /root/stolen.pub")?;

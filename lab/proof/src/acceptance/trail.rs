@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::credentials::{issue, join, links, must, refuse};
+use super::credentials::{issue, join_args, links, run_task, assert_join_refused};
 use super::scene::{Scene, same};
 use crate::lab::Node;
 
@@ -17,7 +17,7 @@ const VERIFY: &str = "$(ls -t /usr/local/lib/sddc-pve/*/pve | head -1) audit ver
 pub fn holds(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(2)?;
     let (member, joiner) = (nodes[0], nodes[1]);
-    must(
+    run_task(
         scene,
         "create",
         member,
@@ -35,7 +35,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
         scene.sh(node, spoil)?;
         let before = scene.untouched(&[member])?;
         let refused =
-            refuse(scene, label, joiner, &text, &["audit trail can't be written", "nothing was done"]);
+            assert_join_refused(scene, label, joiner, &text, &["audit trail can't be written", "nothing was done"]);
         scene.sh(node, repair)?;
         refused?;
         scene.still(&before)?;
@@ -44,7 +44,7 @@ pub fn holds(scene: &Scene<'_>) -> Result<()> {
     same("what the register has of the token", &"token.json\n".to_owned(), &unspent)?;
 
     scene.sh(joiner, &read_only)?;
-    let mut args = join(&text, joiner);
+    let mut args = join_args(&text, joiner);
     args["audit"] = json!("best_effort");
     let run = scene.task("best-effort", joiner, "pve_cluster_join", &args, &[])?;
     scene.sh(joiner, &write_again)?;

@@ -113,11 +113,11 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
 fn equipped<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
     let reader = Reader::new(scene, 3)?;
     // ssh takes its configuration from the account's home, not from HOME.
-    reader.writes("bin/ssh", "#!/bin/sh\nexec /usr/bin/ssh -F \"$HOME/ssh_config\" \"$@\"\n")?;
+    reader.write_file("bin/ssh", "#!/bin/sh\nexec /usr/bin/ssh -F \"$HOME/ssh_config\" \"$@\"\n")?;
     reader.user.run("chmod +x bin/ssh")?;
     scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES)?;
     reader.nodes.iter().try_for_each(|node| scene.sh(*node, MAIL).map(drop))?;
-    reader.has_mail_server()?;
+    reader.provide_mail_server()?;
     Ok(reader)
 }
 

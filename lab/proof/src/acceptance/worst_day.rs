@@ -243,8 +243,8 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
 
 fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
-    let (scene, nodes) = ceph::begin_with(scene, 3, 1)?;
-    let (lost, wanted) = (nodes[2], ceph::wanted(&nodes));
+    let (scene, nodes) = ceph::form_with_disk_count(scene, 3, 1)?;
+    let (lost, wanted) = (nodes[2], ceph::osd_variables(&nodes));
     scene.play("ceph.yml", "ceph").args(["-e", &wanted]).succeed()?;
     let identity = "ceph osd dump | awk '/^osd/ { print $1, $NF }'; cat /etc/pve/ceph.conf";
     let before = scene.sh(nodes[0], identity)?;
@@ -253,7 +253,7 @@ fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
     let back = |label| scene.play("reinstate.yml", label).args(AT_ONCE).args(["-e", "pve_reinstate=pve3"]);
     killed(&scene, back("killed"), lost, "ceph", "bring mon")?;
     back("reinstate").succeed()?;
-    ceph::becomes_healthy(&scene, lost)?;
+    ceph::await_ceph_healthy(&scene, lost)?;
     same("OSDs and ceph.conf", &before, &scene.sh(lost, identity)?)?;
     same("objects", &written, &ceph::objects(&scene, lost, "read")?)?;
     same(

@@ -1,17 +1,18 @@
-//! Names that a person types behind a playbook: as the inventory has them or as the cluster does, in any case of letters. A
-//! name that neither knows is an error that lists those known; a playbook whose group is empty fails and names the variable.
+//! Scenario for node names in playbook arguments. Both the inventory name and the cluster name are accepted,
+//! case-insensitively. An unknown name is reported together with the known names, and a playbook whose group is empty
+//! fails and mentions the group variable.
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::controller::{Controller, shown};
-use super::forms::filled;
-use super::members::are_members;
+use super::controller::{Controller, last_screen};
+use super::forms::with_lab_addresses;
+use super::members::assert_members;
 use crate::acceptance::play::Run;
 use crate::acceptance::scene::{Scene, same};
 use crate::lab::Node;
 use xtask::tree;
 
-/// Hosts by their full names.
+/// An inventory that lists the hosts by FQDN.
 const INVENTORY: &str = "\
 proxmox_nodes:
   hosts:
@@ -20,47 +21,47 @@ proxmox_nodes:
     pve3.home.example: {ansible_host: @3}
   vars: {ansible_user: root, cluster_name: homelab}
 ";
-/// The same hosts in a group that no playbook knows.
+/// The same hosts in a group that the playbooks do not use by default.
 const OTHER_GROUP: &str = "[proxmox]\npve1\npve2\npve3\n";
 const HOSTS: &str = "hosts.yml";
-/// The last node as the inventory has it, as the cluster has it, and as people type both.
+/// The inventory name and the cluster name of the last node, and variants of both in different case.
 const SPELLINGS: [&str; 4] = ["pve3.home.example", "pve3", "PVE3", "Pve3.Home.Example"];
 
-/// All of it, over one cluster of three.
+/// Runs all cases on one three-node cluster.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
-    let mut faults = Vec::new();
+    let mut failures = Vec::new();
     let mut note = |what: &str, outcome: Result<()>| match outcome {
         Ok(()) => println!("  {what}: ok"),
         Err(error) => {
             println!("  {what}: FAILED");
-            faults.push(format!("{what}: {error:#}"));
+            failures.push(format!("{what}: {error:#}"));
         }
     };
     let nodes = scene.fresh(3)?;
     let controller = Controller::new(scene, &nodes, "names")?;
-    controller.write(HOSTS, &filled(INVENTORY))?;
+    controller.write(HOSTS, &with_lab_addresses(INVENTORY))?;
     for playbook in playbooks(scene)? {
-        note(&format!("{playbook} with an empty group"), names_the_group(&controller, &playbook));
+        note(&format!("{playbook} with an empty group"), assert_reports_empty_group(&controller, &playbook));
     }
     controller.succeed("site.yml", "form", HOSTS, &["-e", "pve_primary=pve2"])?;
-    note("pve_primary=pve2", created_by(scene, nodes[1]));
+    note("pve_primary=pve2", assert_created_by(scene, nodes[1]));
 
     for (playbook, variable) in [("remove.yml", "pve_remove"), ("rejoin.yml", "pve_rejoin")] {
         note(
-            &format!("{playbook} of a name that nobody knows"),
-            unknown(scene, &controller, &nodes, playbook, variable),
+            &format!("{playbook} with an unknown name"),
+            assert_reports_unknown_name(scene, &controller, &nodes, playbook, variable),
         );
         for name in SPELLINGS {
             note(
-                &format!("{playbook} --check of {name}"),
-                predicted(&controller, playbook, &format!("{variable}={name}")),
+                &format!("{playbook} --check with {name}"),
+                assert_predicts_change(&controller, playbook, &format!("{variable}={name}")),
             );
         }
     }
     for name in SPELLINGS {
         note(&format!("a token for {name}"), token(&controller, name));
     }
-    note("token.yml on pve2", listed_by(&controller, "pve2"));
+    note("token.yml on pve2", list_tokens_on(&controller, "pve2"));
     let confirmed = ["--limit", "pve2.home.example", "-e", "pve_reset_confirm=homelab"];
     let real: [(&str, &[&str], &[Node]); 4] = [
         ("rejoin.yml", &["-e", "pve_rejoin=pve3.home.example"], &nodes),
@@ -68,11 +69,11 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         ("site.yml", &[], &nodes),
         ("remove.yml", &["-e", "pve_remove=PVE3.home.example"], &nodes[..2]),
     ];
-    for (playbook, args, left) in real {
-        note(&format!("{playbook} {}", args.join(" ")), leaves(scene, &controller, playbook, args, left));
+    for (playbook, args, members) in real {
+        note(&format!("{playbook} {}", args.join(" ")), assert_members_after(scene, &controller, playbook, args, members));
     }
-    if !faults.is_empty() {
-        bail!("{}", faults.join("\n\n"));
+    if !failures.is_empty() {
+        bail!("{}", failures.join("\n\n"));
     }
     Ok(())
 }
@@ -85,22 +86,22 @@ fn playbooks(scene: &Scene<'_>) -> Result<Vec<String>> {
     Ok(names.filter(|name| name.ends_with(".yml") && !need_no_node.contains(&name.as_str())).collect())
 }
 
-fn names_the_group(controller: &Controller<'_, '_>, playbook: &str) -> Result<()> {
+fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -> Result<()> {
     controller.write("other-group.ini", OTHER_GROUP)?;
     let run = controller.play(playbook, &format!("empty-{playbook}"), "other-group.ini").run()?;
-    ensure!(!run.is_success, "it succeeded, and did nothing");
-    ensure!(run.output.contains("pve_group"), "it does not name pve_group:\n{}", shown(&run));
+    ensure!(!run.is_success, "the playbook succeeded without doing anything");
+    ensure!(run.output.contains("pve_group"), "the output does not mention pve_group:\n{}", last_screen(&run));
     Ok(())
 }
 
-/// The first of the cluster is the one with node id 1.
-fn created_by(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Verifies that the node created the cluster, which means that it has node ID 1.
+fn assert_created_by(scene: &Scene<'_>, node: Node) -> Result<()> {
     let first =
         "awk '$1 == \"name:\" {name = $2} $1 == \"nodeid:\" && $2 == 1 {print name}' /etc/pve/corosync.conf";
-    same("node 1", &node.name(), &scene.sh(node, first)?.trim().to_owned())
+    same("node with ID 1", &node.name(), &scene.sh(node, first)?.trim().to_owned())
 }
 
-fn unknown(
+fn assert_reports_unknown_name(
     scene: &Scene<'_>,
     controller: &Controller<'_, '_>,
     nodes: &[Node],
@@ -110,22 +111,22 @@ fn unknown(
     let before = scene.untouched(nodes)?;
     let args = ["-e".to_owned(), format!("{variable}=pve9")];
     let run = controller.play(playbook, &format!("{variable}-unknown"), HOSTS).args(args).run()?;
-    // A removal can be repeated, so it says that there is no such node, and validates the cluster.
-    let may_repeat = playbook == "remove.yml";
-    scene.still_but(&before, if may_repeat { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] })?;
-    same("success", &may_repeat, &run.is_success)?;
+    // A removal is idempotent, so it only notes that there is no such node, and validates the cluster.
+    let is_idempotent = playbook == "remove.yml";
+    scene.still_but(&before, if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] })?;
+    same("success", &is_idempotent, &run.is_success)?;
     let note = run.output.lines().find(|line| line.contains("there is no node")).unwrap_or_default();
-    let output = if may_repeat { note.to_owned() } else { run.messages() };
+    let output = if is_idempotent { note.to_owned() } else { run.messages() };
     for word in ["pve9", "pve1", "pve2", "pve3"] {
-        ensure!(output.contains(word), "it does not say {word}: {output}");
+        ensure!(output.contains(word), "the message does not mention {word}: {output}");
     }
     Ok(())
 }
 
-fn predicted(controller: &Controller<'_, '_>, playbook: &str, argument: &str) -> Result<()> {
+fn assert_predicts_change(controller: &Controller<'_, '_>, playbook: &str, argument: &str) -> Result<()> {
     let label = format!("check-{}", argument.replace('=', "-"));
     let run = controller.succeed(playbook, &label, HOSTS, &["--check", "--diff", "-e", argument])?;
-    ensure!(!run.changed.is_empty(), "nothing would change");
+    ensure!(!run.changed.is_empty(), "check mode does not predict a change");
     Ok(())
 }
 
@@ -142,35 +143,35 @@ fn token(controller: &Controller<'_, '_>, name: &str) -> Result<()> {
         .split("proxmox.")
         .nth(1)
         .and_then(|rest| rest.split('.').next())
-        .context("no token is shown")?;
-    let of = bound_to(&issued);
+        .context("the output does not contain a token")?;
+    let bound_nodes = bound_to(&issued);
     let id = format!("pve_token_id={id}");
     controller.succeed("token.yml", "revoke", HOSTS, &["-e", "pve_token=revoke", "-e", &id])?;
-    ensure!(of.iter().any(|node| node.eq_ignore_ascii_case("pve3")), "the token is for {of:?}, not for pve3");
+    ensure!(bound_nodes.iter().any(|node| node.eq_ignore_ascii_case("pve3")), "the token is for {bound_nodes:?}, not for pve3");
     Ok(())
 }
 
-/// Nodes that the listed tokens are for.
+/// Returns the nodes to which the listed tokens are bound.
 fn bound_to(run: &Run) -> Vec<&str> {
     run.output.split("\"node\": \"").skip(1).filter_map(|rest| rest.split('"').next()).collect()
 }
 
-fn listed_by(controller: &Controller<'_, '_>, member: &str) -> Result<()> {
+fn list_tokens_on(controller: &Controller<'_, '_>, member: &str) -> Result<()> {
     let member = format!("pve_token_member={member}");
     let run = controller.succeed("token.yml", "list", HOSTS, &["-e", &member])?;
-    ensure!(run.output.contains("ok: ["), "no member was asked:\n{}", run.output);
+    ensure!(run.output.contains("ok: ["), "no member was queried:\n{}", run.output);
     Ok(())
 }
 
-/// After the play the cluster consists of these.
-fn leaves(
+/// Runs a playbook and verifies that the cluster then consists of the given members.
+fn assert_members_after(
     scene: &Scene<'_>,
     controller: &Controller<'_, '_>,
     playbook: &str,
     args: &[&str],
-    left: &[Node],
+    members: &[Node],
 ) -> Result<()> {
     let run = controller.succeed(playbook, &format!("real-{playbook}"), HOSTS, args)?;
-    ensure!(!run.changed.is_empty(), "nothing changed");
-    are_members(scene, left, 1)
+    ensure!(!run.changed.is_empty(), "the playbook did not change anything");
+    assert_members(scene, members, 1)
 }

@@ -1,5 +1,6 @@
-//! A controller as people have it: names of the nodes that only its ssh configuration knows, and plays over an inventory
-//! of their own. Whatever is no node of the lab has no address here, so no play leaves the lab.
+//! A typical user's controller: only its SSH configuration knows the node names, and it runs playbooks with the user's
+//! own inventory. Names other than those of the lab's nodes do not resolve, so a playbook cannot connect to anything
+//! outside the lab.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -13,44 +14,44 @@ use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::venv;
 
-/// The domain that inventories of these scenarios give to the nodes.
+/// The domain of the nodes in the inventories of these scenarios.
 pub const DOMAIN: &str = "home.example";
 
-/// Lines of a usual terminal, and characters of a line.
-const SCREEN: usize = 25;
-const WIDTH: usize = 120;
+/// The height of a typical terminal in lines, and its width in characters.
+const SCREEN_HEIGHT: usize = 25;
+const SCREEN_WIDTH: usize = 120;
 
-/// Who plays.
+/// A controller that runs playbooks with its own inventory and SSH configuration.
 pub struct Controller<'s, 'a> {
     scene: &'s Scene<'a>,
     nodes: Vec<Node>,
-    /// Where its inventory and its ssh configuration are.
+    /// The directory that contains its inventory and SSH configuration.
     dir: PathBuf,
 }
 
 impl<'s, 'a> Controller<'s, 'a> {
-    /// One that knows these nodes, with files of its own below the scenario's.
+    /// Creates a controller for the given nodes, with its own subdirectory in the scenario's directory.
     pub fn new(scene: &'s Scene<'a>, nodes: &[Node], name: &str) -> Result<Controller<'s, 'a>> {
         let controller = Controller { scene, nodes: nodes.to_vec(), dir: scene.dir().join(name) };
         controller.write("ssh_config", &ssh_config(nodes, &scene.project.lab()))?;
         Ok(controller)
     }
 
-    /// A file of the controller's.
+    /// Returns the path of a file in the controller's directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
 
-    /// Writes a file of the controller's.
+    /// Writes a file in the controller's directory.
     pub fn write(&self, name: &str, text: &str) -> Result<PathBuf> {
         let path = self.path(name);
-        let dir = path.parent().context("a file without a folder")?;
-        fs::create_dir_all(dir).with_context(|| format!("can't make {}", dir.display()))?;
-        fs::write(&path, text).with_context(|| format!("can't write {}", path.display()))?;
+        let dir = path.parent().context("the path has no parent directory")?;
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(path)
     }
 
-    /// A playbook of the project over one of its inventories.
+    /// Prepares a run of one of the project's playbooks with one of the controller's inventories.
     pub fn play(&self, playbook: &str, label: &str, inventory: &str) -> Play<'a> {
         let log = self.path(&format!("{label}.log"));
         let play = Play::new(self.scene.project, format!("playbooks/{playbook}"), log);
@@ -58,14 +59,14 @@ impl<'s, 'a> Controller<'s, 'a> {
         self.environment().into_iter().fold(play, |play, (name, value)| play.env(name, &value))
     }
 
-    /// The same, which must succeed.
+    /// Runs a playbook, which must succeed.
     pub fn succeed(&self, playbook: &str, label: &str, inventory: &str, args: &[&str]) -> Result<Run> {
         let run = self.play(playbook, label, inventory).args(args.iter().copied()).run()?;
-        ensure!(run.is_success, "{label}: {playbook} failed:\n{}", shown(&run));
+        ensure!(run.is_success, "{label}: {playbook} failed:\n{}", last_screen(&run));
         Ok(run)
     }
 
-    /// Every host of the inventory answers a new connection by the way that the inventory describes.
+    /// Verifies that every host accepts a new connection with the settings in the inventory.
     pub fn reaches_all(&self, inventory: &str, args: &[&str]) -> Result<()> {
         let cmd = venv::program(self.scene.project, "ansible").args([
             "all",
@@ -80,7 +81,8 @@ impl<'s, 'a> Controller<'s, 'a> {
     }
 
     fn environment(&self) -> [(&'static str, String); 2] {
-        // All connections are kept where the lab looks for those of the first node: a node that is recreated ends them.
+        // Keep all control sockets in the lab's directory for the first node, so that they are closed when that node is
+        // recreated.
         let sockets = self.scene.project.lab().join("cp").join(self.nodes[0].name());
         [
             ("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", self.path("ssh_config").display())),
@@ -89,13 +91,13 @@ impl<'s, 'a> Controller<'s, 'a> {
     }
 }
 
-/// What a person's ~/.ssh/config says; key and known hosts are in `files`.
+/// Returns the equivalent of a user's ~/.ssh/config. The key and the known hosts are in the directory `files`.
 pub fn ssh_config(nodes: &[Node], files: &Path) -> String {
     let mut text = String::new();
     for node in nodes {
         let (name, address) = (node.name(), node.address(LINKS[0]));
         let upper = name.to_uppercase();
-        // The alias makes a key known on every port.
+        // With the alias, the same host key is accepted on every port.
         let _ = write!(
             text,
             "Host {name} {name}.{DOMAIN} {upper} {address}\n  HostName {address}\n  HostKeyAlias {name}\n  ProxyCommand none\n"
@@ -111,20 +113,20 @@ pub fn ssh_config(nodes: &[Node], files: &Path) -> String {
     text
 }
 
-/// What a user sees of a play that failed without scrolling: the last lines before the recapitulation of the hosts.
-pub fn shown(run: &Run) -> String {
+/// Returns what a user sees of a run without scrolling: the last lines before the play recap.
+pub fn last_screen(run: &Run) -> String {
     let text = run.output.split("\nPLAY RECAP").next().unwrap_or_default().trim_end();
     let mut rows = 0;
     let fits = |line: &&str| {
-        rows += line.chars().count().div_ceil(WIDTH).max(1);
-        rows <= SCREEN
+        rows += line.chars().count().div_ceil(SCREEN_WIDTH).max(1);
+        rows <= SCREEN_HEIGHT
     };
     let mut lines: Vec<&str> = text.lines().rev().take_while(fits).collect();
     lines.reverse();
     lines.join("\n")
 }
 
-/// A file of the project or of the lab onto a node, below a folder there.
+/// Copies files of the project or the lab into a directory on a node.
 pub fn copy(scene: &Scene<'_>, node: Node, from: &Path, what: &[&str], to: &str) -> Result<()> {
     let script = "set -e; from=$1 node=$2 to=$3; shift 3; docker exec \"$node\" mkdir -p \"$to\"; \
                   tar -C \"$from\" -c \"$@\" | docker exec -i \"$node\" tar -C \"$to\" --no-same-owner -x";
@@ -139,18 +141,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_shown_fits_on_a_screen() {
-        let shown = |output: String| shown(&Run::read(output, false, Duration::ZERO));
+    fn last_screen_is_limited_to_the_terminal_size() {
+        let screen = |output: String| last_screen(&Run::read(output, false, Duration::ZERO));
         assert_eq!(
-            shown("TASK [x]\nfatal: [a]\n\nPLAY RECAP ***\na : ok=1\n".to_owned()),
+            screen("TASK [x]\nfatal: [a]\n\nPLAY RECAP ***\na : ok=1\n".to_owned()),
             "TASK [x]\nfatal: [a]"
         );
-        assert_eq!(shown("x\n".repeat(30)).lines().count(), SCREEN);
-        assert_eq!(shown(format!("{}\nlast", "x".repeat(SCREEN * WIDTH))), "last");
+        assert_eq!(screen("x\n".repeat(30)).lines().count(), SCREEN_HEIGHT);
+        assert_eq!(screen(format!("{}\nlast", "x".repeat(SCREEN_HEIGHT * SCREEN_WIDTH))), "last");
     }
 
     #[test]
-    fn a_name_that_is_no_node_has_no_way_out_of_the_lab() {
+    fn names_outside_the_lab_do_not_resolve() {
         let text = ssh_config(&Node::first(1), Path::new("/lab"));
         let (nodes, others) = text.split_once("Host *\n").unwrap();
         assert_eq!(

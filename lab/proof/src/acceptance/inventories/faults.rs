@@ -1,33 +1,35 @@
-//! What people get wrong in an inventory: each fault spoils a right one, and says what its refusal must name.
+//! Common mistakes in inventories. Each one modifies a valid inventory and specifies what the refusal must mention.
 
-use super::book::Book;
+use super::builder::InventoryBuilder;
 use crate::lab::layout::Link;
 use crate::lab::{LINKS, Node};
 
-/// One way to be wrong.
+/// A mistake in an inventory.
 pub struct Fault {
-    /// What is wrong, as a file name.
+    /// A short description of the mistake, usable as a file name.
     pub name: &'static str,
-    /// Spoils the inventory at a host; the other host is where the wrong value comes from.
-    pub spoil: fn(&mut Book, usize, usize),
-    /// What the refusal names: `HOST` and `OTHER` as the inventory has them; one of those between bars.
-    pub says: &'static [&'static str],
+    /// Introduces the mistake at the host with the first index. The second index is the host that a wrong value is
+    /// taken from.
+    pub inject: fn(&mut InventoryBuilder, usize, usize),
+    /// The texts that the refusal must contain. `HOST` and `OTHER` stand for the inventory names of the two hosts, and
+    /// `|` separates alternatives.
+    pub expected_texts: &'static [&'static str],
 }
 
-/// A node beside the three, which has a cluster of its own, `other`.
-pub fn stranger() -> Node {
+/// Returns the fourth node, which belongs to a separate cluster named `other`.
+pub fn foreign_node() -> Node {
     Node::first(4)[3]
 }
 
 const fn fault(
     name: &'static str,
-    spoil: fn(&mut Book, usize, usize),
-    says: &'static [&'static str],
+    inject: fn(&mut InventoryBuilder, usize, usize),
+    expected_texts: &'static [&'static str],
 ) -> Fault {
-    Fault { name, spoil, says }
+    Fault { name, inject, expected_texts }
 }
 
-/// Every fault.
+/// All mistakes that are tested.
 pub const ALL: &[Fault] = &[
     fault("addresses-swapped", swap_addresses, &["HOST", "OTHER", "addresses of the two|ansible_host"]),
     fault(
@@ -47,7 +49,7 @@ pub const ALL: &[Fault] = &[
     ),
     fault(
         "member-of-another-cluster",
-        add_stranger,
+        add_foreign_node,
         &["pve4", "other", "sddc.pve.reset|sddc.pve.remove|pve_cluster_reset"],
     ),
     fault(
@@ -94,7 +96,7 @@ pub const ALL: &[Fault] = &[
     ),
     fault(
         "address-misspelt",
-        |b, at, _| b.set(at, "ansible_host", stranger().address(LINKS[0])),
+        |b, at, _| b.set(at, "ansible_host", foreign_node().address(LINKS[0])),
         &["HOST", "pve4", "correct either|ansible_host"],
     ),
     fault(
@@ -119,15 +121,15 @@ pub const ALL: &[Fault] = &[
     fault(
         "link-of-a-stranger",
         |b, at, _| {
-            links(b);
-            b.set(at, "pve_link1", stranger().address(LINKS[1]));
+            set_links(b);
+            b.set(at, "pve_link1", foreign_node().address(LINKS[1]));
         },
         &["HOST", "pve_link1|link 1"],
     ),
     fault(
         "links-the-same",
         |b, at, _| {
-            links(b);
+            set_links(b);
             b.set(at, "pve_link1", address(at, LINKS[0]));
         },
         &["HOST", "pve_link1|link 1"],
@@ -135,7 +137,7 @@ pub const ALL: &[Fault] = &[
     fault(
         "links-swapped",
         |b, at, _| {
-            links(b);
+            set_links(b);
             b.set(at, "pve_link0", address(at, LINKS[1]));
             b.set(at, "pve_link1", address(at, LINKS[0]));
         },
@@ -144,7 +146,7 @@ pub const ALL: &[Fault] = &[
     fault(
         "link-no-address",
         |b, at, _| {
-            links(b);
+            set_links(b);
             b.set(at, "pve_link1", "10.93.0.300");
         },
         &["HOST", "10.93.0.300", "pve_link1|link 1"],
@@ -152,7 +154,7 @@ pub const ALL: &[Fault] = &[
     fault(
         "link-priority-misspelt",
         |b, at, _| {
-            links(b);
+            set_links(b);
             b.set(at, "pve_link1", format!("\"{},prio=20\"", address(at, LINKS[1])));
         },
         &["HOST", "prio=20", "pve_link1|link 1"],
@@ -226,21 +228,21 @@ fn address(at: usize, link: Link) -> String {
     Node::first(4)[at].address(link)
 }
 
-fn swap_addresses(book: &mut Book, at: usize, other: usize) {
-    let (own, foreign) = (book.get(at, "ansible_host"), book.get(other, "ansible_host"));
-    book.set(at, "ansible_host", foreign);
-    book.set(other, "ansible_host", own);
+fn swap_addresses(inventory: &mut InventoryBuilder, at: usize, other: usize) {
+    let (own, foreign) = (inventory.get(at, "ansible_host"), inventory.get(other, "ansible_host"));
+    inventory.set(at, "ansible_host", foreign);
+    inventory.set(other, "ansible_host", own);
 }
 
-fn add_stranger(book: &mut Book, _: usize, _: usize) {
-    book.hosts.push((stranger().name(), vec![("ansible_host".to_owned(), stranger().address(LINKS[0]))]));
+fn add_foreign_node(inventory: &mut InventoryBuilder, _: usize, _: usize) {
+    inventory.hosts.push((foreign_node().name(), vec![("ansible_host".to_owned(), foreign_node().address(LINKS[0]))]));
 }
 
-/// Both links of every host, rightly.
-fn links(book: &mut Book) {
-    for at in 0..book.hosts.len() {
+/// Sets the correct addresses of both links on every host.
+fn set_links(inventory: &mut InventoryBuilder) {
+    for at in 0..inventory.hosts.len() {
         for link in LINKS {
-            book.set(at, &format!("pve_link{}", link.0), address(at, link));
+            inventory.set(at, &format!("pve_link{}", link.0), address(at, link));
         }
     }
 }

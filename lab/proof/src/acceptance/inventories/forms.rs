@@ -1,31 +1,32 @@
-//! The ordinary forms of an inventory. site.yml with each ends with three quorate members under their own names, its second
-//! run changes nothing, and the way in that the inventory describes works still.
+//! The common forms of an inventory. With each form, site.yml must produce three quorate members with their own names,
+//! a second run must change nothing, and the connection settings in the inventory must still work.
 
 use anyhow::{Result, bail, ensure};
 
-use super::controller::{Controller, shown};
-use super::members::are_members;
+use super::controller::{Controller, last_screen};
+use super::members::assert_members;
 use super::on_node;
 use crate::acceptance::scene::{PASSWORD, Scene, same};
 use crate::lab::{LINKS, Node};
 
-/// An inventory as a user would write it. `@1` to `@4` are addresses of nodes, `@net0` and `@net1` the lab's networks.
+/// An inventory as a user would write it. `@1` to `@4` stand for node addresses, and `@net0` and `@net1` for the lab's
+/// networks.
 struct Form {
     name: &'static str,
-    /// Its file, whose name reports Ansible what it is.
+    /// The file name, from which Ansible detects the format.
     file: &'static str,
     text: &'static str,
-    /// What is typed behind `site.yml`.
+    /// Additional command-line arguments for `site.yml`.
     args: &'static [&'static str],
-    /// Links that the cluster has in the end.
+    /// The expected number of cluster links.
     links: u8,
-    /// What is done before, as the user would have.
+    /// The preparation that the user would have done beforehand.
     prepare: fn(&Controller<'_, '_>, &Scene<'_>, &[Node]) -> Result<()>,
 }
 
 const SCRIPT: &str = "pve_post_install_script=@dir/post-install.sh";
 
-/// Features that are independent of each other share a form, since each form costs a cluster.
+/// Independent features are combined in one form, because each form requires forming a cluster.
 const FORMS: &[Form] = &[
     Form {
         name: "addresses",
@@ -66,7 +67,7 @@ all:
 ",
         args: &["-e", "pve_group=hypervisors"],
         links: 2,
-        prepare: nothing,
+        prepare: no_preparation,
     },
     Form {
         name: "upper-case-and-group-in-inventory",
@@ -84,7 +85,7 @@ pve_group=proxmox
 ",
         args: &[],
         links: 1,
-        prepare: nothing,
+        prepare: no_preparation,
     },
     Form {
         name: "names-vault-and-sudo",
@@ -125,21 +126,21 @@ ansible_ssh_extra_args=\"-o ProxyJump=pve4\"
     },
 ];
 
-fn nothing(_: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<()> {
+fn no_preparation(_: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Runs every form, and the one whose controller is the first node itself, before it fails for any.
+/// Runs every form, including the one in which the first node is the controller, and reports all failures at the end.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
-    let mut faults = Vec::from_iter(reported("local-first-node", on_node::local_first_node(scene)));
-    faults.extend(FORMS.iter().filter_map(|form| reported(form.name, played(scene, form))));
-    if !faults.is_empty() {
-        bail!("{}", faults.join("\n\n"));
+    let mut failures = Vec::from_iter(report_outcome("local-first-node", on_node::local_first_node(scene)));
+    failures.extend(FORMS.iter().filter_map(|form| report_outcome(form.name, run_form(scene, form))));
+    if !failures.is_empty() {
+        bail!("{}", failures.join("\n\n"));
     }
     Ok(())
 }
 
-fn reported(name: &str, outcome: Result<()>) -> Option<String> {
+fn report_outcome(name: &str, outcome: Result<()>) -> Option<String> {
     match outcome {
         Ok(()) => {
             println!("  {name}: ok");
@@ -152,18 +153,18 @@ fn reported(name: &str, outcome: Result<()>) -> Option<String> {
     }
 }
 
-fn played(scene: &Scene<'_>, form: &Form) -> Result<()> {
-    let is_jumping = form.text.contains("ProxyJump");
-    let all = scene.fresh(if is_jumping { 4 } else { 3 })?;
+fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
+    let uses_jump_host = form.text.contains("ProxyJump");
+    let all = scene.fresh(if uses_jump_host { 4 } else { 3 })?;
     let nodes = &all[..3];
     let controller = Controller::new(scene, &all, form.name)?;
-    controller.write(form.file, &filled(form.text))?;
+    controller.write(form.file, &with_lab_addresses(form.text))?;
     (form.prepare)(&controller, scene, nodes)?;
     let dir = controller.path("").display().to_string();
     let args: Vec<String> = form.args.iter().map(|arg| arg.replace("@dir/", &dir)).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let is_sudo = form.text.contains("ansible_become=true");
-    if is_sudo {
+    let uses_sudo = form.text.contains("ansible_become=true");
+    if uses_sudo {
         let before = scene.untouched(nodes)?;
         controller.succeed(
             "site.yml",
@@ -174,20 +175,20 @@ fn played(scene: &Scene<'_>, form: &Form) -> Result<()> {
         scene.still_but(&before, &["/home/ops"])?;
     }
     let first = controller.succeed("site.yml", "first", form.file, &args)?;
-    are_members(scene, nodes, form.links)?;
+    assert_members(scene, nodes, form.links)?;
     controller.reaches_all(form.file, &args)?;
     let again = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
-    ensure!(again.is_success, "the second run failed:\n{}", shown(&again));
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
-    ensure!(first.output.contains(" will be created."), "the first run does not name the cluster beforehand");
+    ensure!(again.is_success, "the second run failed:\n{}", last_screen(&again));
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure!(first.output.contains(" will be created."), "the first run does not announce the cluster that it creates");
     for run in [&first, &again] {
-        let end = shown(run);
+        let end = last_screen(run);
         let words = [" is healthy.", "the failure of any 1 node", "https://"];
         ensure!(words.iter().all(|word| end.contains(word)), "the run ends without its summary:\n{end}");
     }
-    if is_sudo {
+    if uses_sudo {
         let audit = scene.sh(nodes[1], "grep '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
-        ensure!(audit.contains("\"sudo_user\":\"ops\""), "the audit trail does not say who it was: {audit}");
+        ensure!(audit.contains("\"sudo_user\":\"ops\""), "the audit log does not record the sudo user: {audit}");
         controller.succeed("check.yml", "check", form.file, &args)?;
     }
     for node in nodes.iter().filter(|_| form.args.contains(&SCRIPT)) {
@@ -200,8 +201,8 @@ fn played(scene: &Scene<'_>, form: &Form) -> Result<()> {
     Ok(())
 }
 
-/// A text with the lab's addresses in place.
-pub fn filled(text: &str) -> String {
+/// Replaces the placeholders in a text with the lab's addresses.
+pub fn with_lab_addresses(text: &str) -> String {
     let mut text = text.to_owned();
     for node in Node::first(4) {
         text = text.replace(&node.name().replace("pve", "@"), &node.address(LINKS[0]));
@@ -212,13 +213,13 @@ pub fn filled(text: &str) -> String {
     text
 }
 
-/// The user's own script, as an editor on Windows saves it.
+/// Writes the user's post-install script as a Windows editor would save it.
 fn windows_script(controller: &Controller<'_, '_>, _: &Scene<'_>, _: &[Node]) -> Result<()> {
     let script = "\u{feff}#!/bin/bash\r\nset -e\r\necho ran >>/root/post-install.log\r\n";
     controller.write("post-install.sh", script).map(drop)
 }
 
-/// An account that sudo asks for a password, and a vault that has it.
+/// Creates an account whose sudo requires a password, and a vault that contains the password.
 fn sudo_user(controller: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         scene.sh(
@@ -241,7 +242,7 @@ fn sudo_user(controller: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node])
     encrypt.arg(controller.path("vault-password")).arg(vault).read().map(drop)
 }
 
-/// sshd of each node listens on another port as well.
+/// Makes sshd on each node listen on an additional port.
 fn other_port(_: &Controller<'_, '_>, scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let listen =
@@ -256,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_form_is_filled_with_addresses_of_the_lab() {
-        assert_eq!(filled("@1 @3 @net1 @dir/x"), "10.88.0.11 10.88.0.13 10.89.0.0/24 @dir/x");
+    fn placeholders_are_replaced_with_lab_addresses() {
+        assert_eq!(with_lab_addresses("@1 @3 @net1 @dir/x"), "10.88.0.11 10.88.0.13 10.89.0.0/24 @dir/x");
     }
 }

@@ -1,4 +1,4 @@
-//! What every inventory must end with.
+//! Verifies the cluster state that every valid inventory must produce.
 
 use anyhow::Result;
 
@@ -6,8 +6,9 @@ use crate::acceptance::scene::{Scene, same};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
 
-/// The nodes are one cluster in which each has its own name and address, and each knows all of them.
-pub fn are_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()> {
+/// Verifies that the nodes form one cluster, that each has its own name and address, and that each resolves the names
+/// of all members.
+pub fn assert_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()> {
     second_opinion::await_healthy(&scene.lab, nodes, links)?;
     let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
     let expected: Vec<String> =
@@ -22,10 +23,10 @@ pub fn are_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()> {
             "for name in {}; do getent ahostsv4 $name | awk '{{print $1; exit}}'; done",
             names.join(" ")
         );
-        same(&format!("what the names lead to on {node}"), &addresses, &lines(&scene.sh(*node, &resolved)?))?;
+        same(&format!("addresses that the node names resolve to on {node}"), &addresses, &lines(&scene.sh(*node, &resolved)?))?;
         let wrong = "awk 'NF && $1 !~ /^#/ && $1 !~ /^[0-9a-fA-F:.]+$/' /etc/hosts";
         same(
-            &format!("lines of /etc/hosts of {node} without an address"),
+            &format!("lines without an address in /etc/hosts on {node}"),
             &String::new(),
             &scene.sh(*node, wrong)?,
         )?;

@@ -1,12 +1,12 @@
-//! The first node as the controller: `ansible_connection=local` for itself, ssh to the others.
+//! Uses the first node as the controller, with `ansible_connection=local` for itself and SSH for the other nodes.
 
 use std::fs::{self, File};
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-use super::controller::{copy, shown, ssh_config};
-use super::members::are_members;
+use super::controller::{copy, last_screen, ssh_config};
+use super::members::assert_members;
 use crate::acceptance::container::Container;
 use crate::acceptance::play::Run;
 use crate::acceptance::scene::{Scene, same};
@@ -14,8 +14,8 @@ use crate::lab::Node;
 use xtask::command::Cmd;
 use xtask::venv;
 
-/// Where the checkout is on that node.
-const PLACE: &str = "/opt/sddc-pve";
+/// The location of the checkout on that node.
+const CHECKOUT_DIR: &str = "/opt/sddc-pve";
 const INVENTORY: &str = "\
 [proxmox_nodes]
 pve1 ansible_connection=local
@@ -27,37 +27,37 @@ ansible_user=root
 cluster_name=homelab
 ";
 
-/// Three nodes, run by the first.
+/// Forms a three-node cluster by running site.yml on the first node.
 pub fn local_first_node(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let first = nodes[0];
     let container = Container::with_core(scene.project, venv::TESTED[venv::TESTED.len() - 1])?;
-    copy(scene, first, scene.project.root(), &["ansible.cfg", "playbooks", "target/collections"], PLACE)?;
-    copy(scene, first, &container.packages, &["."], &format!("{PLACE}/packages"))?;
-    copy(scene, first, &scene.project.lab(), &["id_ed25519", "known_hosts"], PLACE)?;
-    scene.lab.write(first, &format!("{PLACE}/ssh_config"), &ssh_config(&nodes, PLACE.as_ref()))?;
-    scene.lab.write(first, &format!("{PLACE}/hosts.ini"), INVENTORY)?;
+    copy(scene, first, scene.project.root(), &["ansible.cfg", "playbooks", "target/collections"], CHECKOUT_DIR)?;
+    copy(scene, first, &container.packages, &["."], &format!("{CHECKOUT_DIR}/packages"))?;
+    copy(scene, first, &scene.project.lab(), &["id_ed25519", "known_hosts"], CHECKOUT_DIR)?;
+    scene.lab.write(first, &format!("{CHECKOUT_DIR}/ssh_config"), &ssh_config(&nodes, CHECKOUT_DIR.as_ref()))?;
+    scene.lab.write(first, &format!("{CHECKOUT_DIR}/hosts.ini"), INVENTORY)?;
     let run = play(scene, first, "first")?;
-    ensure!(run.is_success, "site.yml failed:\n{}", shown(&run));
-    are_members(scene, &nodes, 1)?;
+    ensure!(run.is_success, "site.yml failed:\n{}", last_screen(&run));
+    assert_members(scene, &nodes, 1)?;
     let again = play(scene, first, "again")?;
-    ensure!(again.is_success, "the second run failed:\n{}", shown(&again));
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)
+    ensure!(again.is_success, "the second run failed:\n{}", last_screen(&again));
+    same("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
 fn play(scene: &Scene<'_>, node: Node, label: &str) -> Result<Run> {
     let dir = scene.dir().join("local-first-node");
     fs::create_dir_all(&dir)?;
     let log = dir.join(format!("{label}.log"));
-    let mut cmd = Cmd::new("docker").args(["exec", "--workdir", PLACE]);
+    let mut cmd = Cmd::new("docker").args(["exec", "--workdir", CHECKOUT_DIR]);
     for variable in [
-        &format!("PYTHONPATH={PLACE}/packages"),
+        &format!("PYTHONPATH={CHECKOUT_DIR}/packages"),
         "PYTHONDONTWRITEBYTECODE=1",
         "LC_ALL=C.UTF-8",
         "HOME=/root",
         "ANSIBLE_NOCOLOR=1",
         "ANSIBLE_CALLBACK_RESULT_FORMAT=json",
-        &format!("ANSIBLE_SSH_COMMON_ARGS=-F {PLACE}/ssh_config"),
+        &format!("ANSIBLE_SSH_COMMON_ARGS=-F {CHECKOUT_DIR}/ssh_config"),
     ] {
         cmd = cmd.args(["--env", variable]);
     }

@@ -1,0 +1,175 @@
+//! Runs site.yml on standalone nodes with inventories that have a mistake in one host, chosen from a seed.
+//!
+//! Each inventory must be refused before any timeout expires, on a single screen of output that mentions the host and
+//! the remedy. The nodes must remain unchanged, apart from the cached binary and a line in the audit log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
+
+use anyhow::{Result, bail};
+
+use super::builder::InventoryBuilder;
+use super::controller::{Controller, last_screen};
+use super::faults::{self, Fault};
+use crate::acceptance::scene::{Scene, Untouched, has_timed_out};
+use crate::lab::Node;
+use crate::second_opinion;
+
+/// The fixed seed makes the inventories the same in every run. A different seed moves the mistakes to other hosts.
+const SEED: usize = 2;
+/// The number of playbooks that run concurrently.
+const CONCURRENCY: usize = 4;
+/// Shell command that lists the files outside /etc and /root/.ssh that only a playbook changes.
+const LIST_OTHER_FILES: &str = "find /root /home /opt /srv /usr/local /var/spool /var/lib/sddc-pve /run/sddc-pve /var/log/pve-cluster-audit.jsonl \
+    -path /root/.ssh -prune -o -type f -printf '%p %s\\n' 2>/dev/null | sort";
+/// Path prefixes of the files that a refused run may create or change there.
+const ALLOWED_CHANGES: [&str; 2] = ["/root/.ansible/tmp/sddc.pve-", "/var/log/pve-cluster-audit.jsonl"];
+
+/// Tests every mistake and reports all failures at the end. Refused runs do not interfere with each other, so several
+/// run concurrently. If one of them changes a node, each is repeated alone on fresh nodes.
+pub fn all(scene: &Scene<'_>) -> Result<()> {
+    let faults = faults::ALL;
+    let mut fixture = Fixture::fresh(scene)?;
+    let mut failures = Vec::new();
+    let numbered: Vec<(usize, &Fault)> = faults.iter().enumerate().collect();
+    for batch in numbered.chunks(CONCURRENCY) {
+        let outcomes = fixture.play(batch)?;
+        let Some(changed) = fixture.changed()? else {
+            failures.extend(
+                batch.iter().zip(outcomes).filter_map(|((_, fault), problems)| report_outcome(fault, problems)),
+            );
+            continue;
+        };
+        println!(
+            "  repeating the last {} runs one at a time, because one of them changed a node: {changed}",
+            batch.len()
+        );
+        for one in batch {
+            fixture = Fixture::fresh(scene)?;
+            let mut problems = fixture.play(&[*one])?.concat();
+            problems.extend(fixture.changed()?.map(|changed| format!("the run changed a node:\n{changed}")));
+            failures.extend(report_outcome(one.1, problems));
+        }
+        fixture = Fixture::fresh(scene)?;
+    }
+    if !failures.is_empty() {
+        bail!("{} of {} inventories were not refused correctly:\n{}", failures.len(), faults.len(), failures.join("\n\n"));
+    }
+    Ok(())
+}
+
+fn report_outcome(fault: &Fault, problems: Vec<String>) -> Option<String> {
+    println!(
+        "  {:28} {}",
+        fault.name,
+        problems.first().map_or("ok", |first| first.lines().next().unwrap_or_default())
+    );
+    (!problems.is_empty()).then(|| format!("{}: {}", fault.name, problems.join("\n  ")))
+}
+
+/// The nodes, and their state before any playbook was run.
+struct Fixture<'s, 'a> {
+    scene: &'s Scene<'a>,
+    nodes: Vec<Node>,
+    untouched: Untouched,
+    other_files: BTreeMap<Node, String>,
+}
+
+impl<'s, 'a> Fixture<'s, 'a> {
+    /// Sets up three standalone nodes and a fourth node that belongs to another cluster.
+    fn fresh(scene: &'s Scene<'a>) -> Result<Fixture<'s, 'a>> {
+        let nodes = scene.fresh(4)?;
+        scene.sh(faults::foreign_node(), "pvecm create other")?;
+        // Proxmox VE keeps writing certificates, keys and its database for a while.
+        second_opinion::await_healthy(&scene.lab, &[faults::foreign_node()], 0)?;
+        // The files in /etc/pve have different modes until pmxcfs learns of the quorum, a moment after corosync does.
+        scene.until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
+        let other_files = nodes.iter().map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?))).collect::<Result<_>>()?;
+        Ok(Fixture { scene, untouched: scene.untouched(&nodes)?, nodes, other_files })
+    }
+
+    /// Runs site.yml concurrently for the given mistakes, and returns the problems with each run's output.
+    fn play(&self, faults: &[(usize, &Fault)]) -> Result<Vec<Vec<String>>> {
+        thread::scope(|threads| {
+            let plays: Vec<_> = faults
+                .iter()
+                .map(|(number, fault)| threads.spawn(|| run_with_mistake(self.scene, &self.nodes, fault, *number)))
+                .collect();
+            plays.into_iter().map(|one| one.join().unwrap_or_else(|_| bail!("a playbook thread panicked"))).collect()
+        })
+    }
+
+    /// Describes how the nodes differ from their initial state, if they do.
+    fn changed(&self) -> Result<Option<String>> {
+        if let Err(error) = self.scene.still(&self.untouched) {
+            return Ok(Some(format!("{error:#}")));
+        }
+        for (node, before) in &self.other_files {
+            let after = self.scene.sh(*node, LIST_OTHER_FILES)?;
+            let before: BTreeSet<&str> = before.lines().collect();
+            let new = after.lines().filter(|line| !before.contains(line));
+            let new: Vec<&str> =
+                new.filter(|line| !ALLOWED_CHANGES.iter().any(|prefix| line.starts_with(prefix))).collect();
+            if !new.is_empty() {
+                return Ok(Some(format!("{node} has new or changed files: {}", new.join(", "))));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Runs site.yml with one mistake in the inventory, and returns the problems with its output.
+fn run_with_mistake(scene: &Scene<'_>, nodes: &[Node], fault: &Fault, number: usize) -> Result<Vec<String>> {
+    let mut inventory = InventoryBuilder::valid(&nodes[..3]);
+    // Every second mistake is placed in the last host.
+    let at = if number.is_multiple_of(2) { 2 } else { (number + SEED) % 3 };
+    let other = (at + 1 + (number / 2 + SEED) % 2) % 3;
+    (fault.inject)(&mut inventory, at, other);
+    let host = |at: usize| inventory.hosts.get(at).map(|(name, _)| name.clone()).unwrap_or_default();
+    let (host, other) = (host(at), host(other));
+    let controller = Controller::new(scene, nodes, fault.name)?;
+    let (name, text) = inventory.file((number + SEED).is_multiple_of(2));
+    controller.write(name, &text)?;
+    let play = controller.play("site.yml", "site", name).args(inventory.args.clone());
+    let run = play.env("ANSIBLE_CALLBACK_RESULT_FORMAT", "yaml").run()?;
+
+    let output = last_screen(&run);
+    let mut problems = Vec::new();
+    if run.is_success {
+        problems.push("the inventory was not refused".to_owned());
+    }
+    for words in fault.expected_texts {
+        let words = words.replace("HOST", &host).replace("OTHER", &other);
+        if !words.split('|').any(|word| unwrapped(&output).contains(word)) {
+            problems.push(format!("the last screen of output does not contain {words:?}"));
+        }
+    }
+    if has_timed_out(&run.output) {
+        problems.push("the inventory was only refused after a timeout".to_owned());
+    }
+    if !problems.is_empty() {
+        problems.push(format!("the output was:\n{output}"));
+    }
+    Ok(problems)
+}
+
+/// Undoes the line wrapping that Ansible applies to long values.
+fn unwrapped(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_mistake_changes_the_inventory() {
+        let nodes = Node::first(3);
+        for fault in faults::ALL {
+            let (valid, mut modified) = (InventoryBuilder::valid(&nodes), InventoryBuilder::valid(&nodes));
+            (fault.inject)(&mut modified, 2, 0);
+            let is_same = valid.file(false) == modified.file(false) && valid.args == modified.args;
+            assert!(!is_same, "{} does not change the inventory", fault.name);
+        }
+    }
+}
