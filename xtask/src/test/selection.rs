@@ -151,8 +151,8 @@ impl Job {
     }
 
     fn from_layer(layer: &Layer) -> Job {
-        let &Layer { name, description: what, needs, lane, .. } = layer;
-        Job { description: what, needs, lane, ..Job::on_nodes(name) }
+        let &Layer { name, description, needs, lane, .. } = layer;
+        Job { description, needs, lane, ..Job::on_nodes(name) }
     }
 
     fn from_long_test(test: &LongTest) -> Job {
