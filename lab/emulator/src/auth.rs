@@ -1,4 +1,5 @@
-//! Logins: passwords against the system's own check, tickets and CSRF tokens signed with the cluster's keys.
+//! Authentication: verifies passwords with the system's own check, and signs tickets and CSRF tokens with the cluster's
+//! keys.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -12,9 +13,10 @@ use crate::certificates::{AUTH_KEY, WWW_KEY, pem_bytes};
 use crate::host::Host;
 use crate::tasks::epoch;
 
-/// A ticket is good for two hours, and for a clock that is five minutes behind.
-const LIFETIME: u64 = 7200;
-const GRACE: u64 = 300;
+/// Lifetime of a ticket in seconds. `MAX_CLOCK_SKEW` also accepts a ticket on a node whose clock is up to five minutes
+/// behind.
+const TICKET_LIFETIME: u64 = 7200;
+const MAX_CLOCK_SKEW: u64 = 300;
 
 fn auth_key(host: &Host) -> Result<RsaKeyPair, String> {
     let pem = host.read_text(AUTH_KEY).map_err(|error| format!("{AUTH_KEY}: {error}"))?;
@@ -22,7 +24,7 @@ fn auth_key(host: &Host) -> Result<RsaKeyPair, String> {
     RsaKeyPair::from_pkcs8(&der).or_else(|_| RsaKeyPair::from_der(&der)).map_err(|error| error.to_string())
 }
 
-/// `PVE:<user>:<time>::<signature>`.
+/// Issues a ticket in the format `PVE:<user>:<time>::<signature>`.
 pub fn issue_ticket(host: &Host, user: &str) -> Result<String, String> {
     let plain = format!("PVE:{user}:{:08X}", epoch());
     let key = auth_key(host)?;
@@ -32,11 +34,11 @@ pub fn issue_ticket(host: &Host, user: &str) -> Result<String, String> {
     Ok(format!("{plain}::{}", STANDARD.encode(signed)))
 }
 
-/// The user of a valid ticket.
+/// Returns the ticket's user if the ticket is valid.
 pub fn check_ticket(host: &Host, ticket: &str) -> Option<String> {
     let (plain, signed) = ticket.split_once("::")?;
     let (user, time) = plain.strip_prefix("PVE:")?.rsplit_once(':')?;
-    // A ticket that still waits for the second factor is nobody's.
+    // A ticket that still needs the second factor does not authenticate any user.
     (is_fresh(time) && !user.starts_with("!tfa!")).then_some(())?;
     let key = auth_key(host).ok()?;
     let public = UnparsedPublicKey::new(&signature::RSA_PKCS1_2048_8192_SHA256, key.public().as_ref());
@@ -47,7 +49,7 @@ pub fn check_ticket(host: &Host, ticket: &str) -> Option<String> {
 fn is_fresh(time: &str) -> bool {
     let Ok(issued) = u64::from_str_radix(time, 16) else { return false };
     let now = epoch();
-    issued <= now + GRACE && now <= issued + LIFETIME
+    issued <= now + MAX_CLOCK_SKEW && now <= issued + TICKET_LIFETIME
 }
 
 fn csrf_key(host: &Host) -> Result<hmac::Key, String> {
@@ -68,19 +70,19 @@ pub fn check_csrf(host: &Host, user: &str, token: &str) -> bool {
     is_fresh(time) && hmac::verify(&key, format!("{time}:{user}").as_bytes(), &mac).is_ok()
 }
 
-/// Whether a login with this password must show a second factor: of who has one in priv/tfa.cfg, and does not come
-/// with a ticket in the password's place, which is a whole login already (`PVE::API2::AccessControl`).
+/// Whether this login also needs a second factor. It does if the user has one in priv/tfa.cfg, unless the password is a
+/// ticket, which already counts as a complete login (`PVE::API2::AccessControl`).
 pub fn needs_second_factor(host: &Host, user: &str, password: &str) -> bool {
     let text = host.read_text("/etc/pve/priv/tfa.cfg").unwrap_or_default();
     let config: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     let kinds = config["users"][user].as_object();
-    let has_one =
+    let has_factor =
         kinds.is_some_and(|kinds| kinds.values().any(|list| list.as_array().is_some_and(|l| !l.is_empty())));
-    has_one && check_ticket(host, password).as_deref() != Some(user)
+    has_factor && check_ticket(host, password).as_deref() != Some(user)
 }
 
-/// A password, or a ticket of the same user in its place. Only users that user.cfg lists and enables may log in,
-/// and root@pam unless user.cfg disables it.
+/// Verifies a password, or a ticket of the same user that is passed as the password. A user must be listed and enabled
+/// in user.cfg, except for root@pam, who may log in unless user.cfg disables the account.
 pub fn check_password(host: &Host, user: &str, password: &str) -> bool {
     if user == "root@pam" && UserCfg::load(host).is_blocked(user) {
         return false;
@@ -98,7 +100,7 @@ pub fn check_password(host: &Host, user: &str, password: &str) -> bool {
     if name.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b)) {
         return false;
     }
-    // pam_unix's own helper: reads the password up to a NUL and compares it with /etc/shadow.
+    // This helper of pam_unix reads the password up to a NUL byte and compares it with /etc/shadow.
     let mut input = password.as_bytes().to_vec();
     input.push(0);
     host.system.run(&["unix_chkpwd", name, "nonull"], Some(&input)).succeeded()

@@ -1,4 +1,4 @@
-//! Keys and certificates of a node and its cluster, made with the openssl program as PVE makes them.
+//! Keys and certificates of a node and its cluster. They are generated with the `openssl` program, as on PVE.
 
 use std::io;
 
@@ -16,7 +16,7 @@ pub const AUTH_KEY: &str = "/etc/pve/priv/authkey.key";
 const AUTH_PUBLIC: &str = "/etc/pve/authkey.pub";
 pub const WWW_KEY: &str = "/etc/pve/pve-www.key";
 
-fn checked(output: Output, what: &str) -> io::Result<String> {
+fn stdout_or_error(output: Output, what: &str) -> io::Result<String> {
     if output.succeeded() {
         return Ok(output.stdout);
     }
@@ -24,9 +24,10 @@ fn checked(output: Output, what: &str) -> io::Result<String> {
 }
 
 fn new_key(host: &Host, bits: &str) -> io::Result<String> {
-    // Four short primes are found ten times as fast as two long ones. ring takes no such key, but only openssl uses the authority's.
+    // Four short primes are found ten times as fast as two long ones. The `ring` crate rejects such keys, but the CA
+    // key is only used by openssl.
     let primes = if bits == "4096" { "4" } else { "2" };
-    checked(host.run(&["openssl", "genrsa", "-primes", primes, bits]), "openssl genrsa")
+    stdout_or_error(host.run(&["openssl", "genrsa", "-primes", primes, bits]), "openssl genrsa")
 }
 
 fn ensure_key(host: &Host, path: &str, bits: &str, mode: u32) -> io::Result<()> {
@@ -36,20 +37,20 @@ fn ensure_key(host: &Host, path: &str, bits: &str, mode: u32) -> io::Result<()> 
     host.write(path, new_key(host, bits)?.as_bytes(), mode)
 }
 
-/// Makes what is missing: authentication key, form key, certificate authority, the node's own certificate, and
-/// the latter again when `force` says so. True when the node has a new certificate.
+/// Creates whichever of these are missing: the authentication key, the CSRF key, the CA and the node certificate. With
+/// `force`, the node certificate is always reissued. Returns true if the node has a new certificate.
 pub fn ensure_all(host: &Host, force: bool) -> io::Result<bool> {
     ensure_auth_key(host)?;
     ensure_key(host, WWW_KEY, "2048", 0o640)?;
     let node_key = host.node_file("pve-ssl.key");
     ensure_key(host, &node_key, "2048", 0o640)?;
-    // A new authority makes the node's own certificate again, and no other node's.
-    let force = ensure_authority(host)? || force;
+    // A new CA causes this node's certificate to be reissued, but not those of the other nodes.
+    let force = ensure_ca(host)? || force;
     let certificate = host.node_file("pve-ssl.pem");
-    if host.exists(&certificate) && !force || host.faults.now().no_certificate {
+    if host.exists(&certificate) && !force || host.faults.current().no_certificate {
         return Ok(false);
     }
-    host.delays.take(Step::Certificate);
+    host.delays.sleep(Step::Certificate);
     sign(host, &node_key, &certificate)?;
     Ok(true)
 }
@@ -61,11 +62,11 @@ fn ensure_auth_key(host: &Host) -> io::Result<()> {
     let key = new_key(host, "2048")?;
     let public = host.system.run(&["openssl", "rsa", "-pubout"], Some(key.as_bytes()));
     host.write(AUTH_KEY, key.as_bytes(), 0o600)?;
-    host.write(AUTH_PUBLIC, checked(public, "openssl rsa")?.as_bytes(), 0o640)
+    host.write(AUTH_PUBLIC, stdout_or_error(public, "openssl rsa")?.as_bytes(), 0o640)
 }
 
-/// True when the authority has a new certificate.
-fn ensure_authority(host: &Host) -> io::Result<bool> {
+/// Creates the CA if it is missing. Returns true if a new CA certificate was created.
+fn ensure_ca(host: &Host) -> io::Result<bool> {
     if host.exists(CA_KEY) && host.exists(CA_CERTIFICATE) {
         return Ok(false);
     }
@@ -73,7 +74,7 @@ fn ensure_authority(host: &Host) -> io::Result<bool> {
     let uuid = host.read_text("/proc/sys/kernel/random/uuid").unwrap_or_default();
     let subject = format!("/CN=Proxmox Virtual Environment/OU={}/O=PVE Cluster Manager CA", uuid.trim());
     let key_file = host.path(CA_KEY).to_string_lossy().into_owned();
-    let made = host.run(&[
+    let output = host.run(&[
         "openssl",
         "req",
         "-batch",
@@ -90,22 +91,23 @@ fn ensure_authority(host: &Host) -> io::Result<bool> {
         "-addext",
         "keyUsage=critical,keyCertSign,cRLSign",
     ]);
-    host.write(CA_CERTIFICATE, checked(made, "openssl req")?.as_bytes(), 0o640)?;
+    host.write(CA_CERTIFICATE, stdout_or_error(output, "openssl req")?.as_bytes(), 0o640)?;
     Ok(true)
 }
 
-/// Days that the authority still lasts.
-fn authority_days(host: &Host) -> io::Result<i64> {
+/// Returns the number of days until the CA certificate expires.
+fn ca_days_left(host: &Host) -> io::Result<i64> {
     let file = host.path(CA_CERTIFICATE).to_string_lossy().into_owned();
-    let end = checked(host.run(&["openssl", "x509", "-noout", "-enddate", "-in", &file]), "openssl x509")?;
+    let end = stdout_or_error(host.run(&["openssl", "x509", "-noout", "-enddate", "-in", &file]), "openssl x509")?;
     let end = end.trim().trim_start_matches("notAfter=");
-    let end = checked(host.run(&["date", "-d", end, "+%s"]), "date")?;
+    let end = stdout_or_error(host.run(&["date", "-d", end, "+%s"]), "date")?;
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     Ok((end.trim().parse::<i64>().map_err(io::Error::other)? - now) / 86400)
 }
 
-/// The node's certificate: its names and its address, signed by the cluster's authority for two years at most.
+/// Issues the node certificate for the node's names and address. It is signed by the cluster CA and valid for at most
+/// two years.
 fn sign(host: &Host, key: &str, certificate: &str) -> io::Result<()> {
     let node = host.nodename();
     let fqdn = host.run(&["hostname", "-f"]).stdout.trim().to_owned();
@@ -115,15 +117,15 @@ fn sign(host: &Host, key: &str, certificate: &str) -> io::Result<()> {
     let names = format!("IP:127.0.0.1,IP:::1,DNS:localhost{address},DNS:{node}{fqdn_name}");
     let subject = format!("/OU=PVE Cluster Node/O=Proxmox Virtual Environment/CN={fqdn}");
     let path = |file: &str| host.path(file).to_string_lossy().into_owned();
-    let request = checked(
+    let request = stdout_or_error(
         host.run(&["openssl", "req", "-batch", "-new", "-key", &path(key), "-subj", &subject]),
         "unable to generate pve certificate request:\nopenssl req",
     )?;
-    let left = authority_days(host)?;
-    if left < 14 {
+    let days_left = ca_days_left(host)?;
+    if days_left < 14 {
         return Err(io::Error::other("CA expires in less than 2 weeks, unable to generate certificate."));
     }
-    let days = (left - 2).min(730).to_string();
+    let days = (days_left - 2).min(730).to_string();
     let extensions = format!(
         "basicConstraints=CA:FALSE\nsubjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid,issuer\nextendedKeyUsage=serverAuth,clientAuth\nsubjectAltName={names}\n"
     );
@@ -132,7 +134,7 @@ fn sign(host: &Host, key: &str, certificate: &str) -> io::Result<()> {
     let last = host.read_text(CA_SERIAL).unwrap_or_default();
     let serial = u64::from_str_radix(last.trim(), 16).unwrap_or(0) + 1;
     host.write(CA_SERIAL, format!("{serial:02X}\n").as_bytes(), 0o600)?;
-    let made = host.system.run(
+    let output = host.system.run(
         &[
             "openssl",
             "x509",
@@ -152,10 +154,10 @@ fn sign(host: &Host, key: &str, certificate: &str) -> io::Result<()> {
         Some(request.as_bytes()),
     );
     host.remove(&extension_file)?;
-    host.write(certificate, checked(made, "openssl x509")?.as_bytes(), 0o640)
+    host.write(certificate, stdout_or_error(output, "openssl x509")?.as_bytes(), 0o640)
 }
 
-/// The bytes between the first pair of PEM lines.
+/// Decodes the first PEM block.
 pub fn pem_bytes(pem: &str) -> Option<Vec<u8>> {
     let body: String = pem
         .lines()
@@ -166,13 +168,14 @@ pub fn pem_bytes(pem: &str) -> Option<Vec<u8>> {
     base64::engine::general_purpose::STANDARD.decode(body.trim()).ok().filter(|bytes| !bytes.is_empty())
 }
 
-/// SHA-256 of a certificate as PVE prints it.
+/// Returns the SHA-256 fingerprint of a certificate, formatted as PVE prints it.
 pub fn fingerprint(certificate: &[u8]) -> String {
     let hash = digest::digest(&digest::SHA256, certificate);
     hash.as_ref().iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
 }
 
-/// The certificate that pveproxy of a node is to serve: its own one, else the cluster's.
+/// Returns the paths of the certificate and key that a node's pveproxy serves: the custom pair if there is one,
+/// otherwise the pair issued by the cluster CA.
 pub fn served_files(host: &Host, node: &str) -> (String, String) {
     let file = |name: &str| format!("/etc/pve/nodes/{node}/{name}");
     if host.exists(&file("pveproxy-ssl.pem")) && host.exists(&file("pveproxy-ssl.key")) {
@@ -181,7 +184,7 @@ pub fn served_files(host: &Host, node: &str) -> (String, String) {
     (file("pve-ssl.pem"), file("pve-ssl.key"))
 }
 
-/// Fingerprint that the API names for a node; the error is PVE's sentence.
+/// Returns the fingerprint that the API reports for a node. Errors use PVE's wording.
 pub fn node_fingerprint(host: &Host, node: &str) -> Result<String, String> {
     let (certificate, _) = served_files(host, node);
     let pem = host.read_text(&certificate).map_err(|_| format!("'{certificate}' does not exist!\n"))?;

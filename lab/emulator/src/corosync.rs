@@ -1,4 +1,4 @@
-//! corosync's own programs and the state of the cluster as PVE's tools see it.
+//! Runs the corosync tools, and reads the cluster state as PVE's tools see it.
 
 use crate::corosync_conf::CorosyncConf;
 use crate::host::Host;
@@ -7,7 +7,7 @@ use crate::system::Output;
 pub const CLUSTER_CONF: &str = "/etc/pve/corosync.conf";
 pub const AUTHKEY: &str = "/etc/corosync/authkey";
 
-/// A cluster member as `.members` has it.
+/// A cluster member as listed in `.members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberState {
     pub name: String,
@@ -16,7 +16,7 @@ pub struct MemberState {
     pub address: Option<String>,
 }
 
-/// What `.members` says; None standalone.
+/// The cluster state in `.members`. A standalone node has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterState {
     pub name: String,
@@ -50,11 +50,11 @@ pub fn cluster_state(host: &Host) -> Option<ClusterState> {
     })
 }
 
-/// True standalone and in a quorate cluster: what PVE asks before it writes.
+/// Returns true on a standalone node and in a quorate cluster. PVE checks this before it writes.
 pub fn has_quorum(host: &Host) -> bool {
     match cluster_state(host) {
         Some(state) => state.is_quorate,
-        // A cluster configuration of which pmxcfs knows no state yet: corosync is not there.
+        // If a cluster configuration exists but pmxcfs has no cluster state yet, corosync is not running.
         None => !host.exists(CLUSTER_CONF),
     }
 }
@@ -64,7 +64,7 @@ pub fn config(host: &Host) -> Result<CorosyncConf, String> {
     CorosyncConf::parse(&text)
 }
 
-/// Address of a member: as pmxcfs knows it, else as its name resolves.
+/// Returns a member's address as reported by pmxcfs, or falls back to resolving its name.
 pub fn address_of(host: &Host, node: &str) -> Option<String> {
     let known = cluster_state(host)
         .and_then(|state| state.members.into_iter().find(|member| member.name == node))

@@ -1,18 +1,18 @@
-//! corosync.conf as PVE reads and writes it (corosync.conf(5); layout as in the golden transcripts): sections
-//! and keys sorted, nodes by name, interfaces by link number. Knows nothing of a running corosync.
+//! Reads and writes corosync.conf as PVE does (corosync.conf(5)). The layout follows the golden transcripts: sections
+//! and keys are sorted, nodes by name and interfaces by link number. Nothing here depends on a running corosync.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-/// A key's value, or the subsections of that name.
+/// The value of a key, or all subsections with the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Item {
     Text(String),
     Sections(Vec<Section>),
 }
 
-/// The inside of one pair of braces.
+/// The contents of one pair of braces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Section(BTreeMap<String, Item>);
 
@@ -42,7 +42,7 @@ impl Section {
         }
         match item {
             Item::Sections(sections) => sections,
-            Item::Text(_) => unreachable!("made a section list just above"),
+            Item::Text(_) => unreachable!("the item was just replaced with a section list"),
         }
     }
 
@@ -70,28 +70,28 @@ impl Section {
     }
 }
 
-/// Sections of which PVE takes several of one name.
+/// Sections that PVE allows to occur more than once.
 const REPEATED: [&str; 2] = ["node", "interface"];
-const NOT_OPEN: &str = "parse error - uncexpected '}'";
+const UNMATCHED_BRACE: &str = "parse error - uncexpected '}'";
 
-/// Ends the innermost section.
+/// Closes the innermost open section.
 fn close(open: &mut Vec<(String, Section)>) -> Result<(), String> {
-    let (name, section) = open.pop().ok_or(NOT_OPEN)?;
-    open.last_mut().ok_or(NOT_OPEN)?.1.sections_mut(&name).push(section);
+    let (name, section) = open.pop().ok_or(UNMATCHED_BRACE)?;
+    open.last_mut().ok_or(UNMATCHED_BRACE)?.1.sections_mut(&name).push(section);
     Ok(())
 }
 
-/// By what PVE knows a node: an old file gives no names.
+/// Returns the name by which PVE identifies a node. Old files have no names, so the address is used instead.
 pub fn node_name(node: &Section) -> &str {
     node.get("name").or_else(|| node.get("ring0_addr")).unwrap_or_default()
 }
 
-/// By what PVE knows an interface: files of PVE 4 and 5 call its number so.
+/// Returns the number by which PVE identifies an interface. Files from PVE 4 and 5 call it `ringnumber`.
 fn interface_number(interface: &Section) -> &str {
     interface.get("linknumber").or_else(|| interface.get("ringnumber")).unwrap_or_default()
 }
 
-/// Links for which a node has an address.
+/// Returns the links for which a node has an address.
 fn links_of(node: &Section) -> BTreeSet<u8> {
     let number = |key: &str| {
         let rest = key.strip_prefix("ring").or_else(|| key.strip_prefix("link"))?;
@@ -100,22 +100,22 @@ fn links_of(node: &Section) -> BTreeSet<u8> {
     node.texts().filter_map(|(key, _)| number(key)).collect()
 }
 
-/// A whole corosync.conf.
+/// A complete corosync.conf.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CorosyncConf {
     root: Section,
 }
 
 impl CorosyncConf {
-    /// Reads the text as PVE does, word by word and whatever the lines are (`PVE::Corosync`, `parse_conf`); the error is the
-    /// sentence with which its parser stops. corosync itself reads lines, and takes some texts that this refuses.
+    /// Parses the text as PVE does: token by token, ignoring line breaks (`PVE::Corosync`, `parse_conf`). Errors use
+    /// the wording of PVE's parser. corosync itself parses line by line and accepts some files that are rejected here.
     pub fn parse(text: &str) -> Result<CorosyncConf, String> {
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
         let mut words = lines.flat_map(str::split_whitespace).peekable();
         let mut open = vec![(String::new(), Section::default())];
         while let Some(word) = words.next() {
             if words.next_if_eq(&"{").is_some() {
-                let (_, inside) = open.last().ok_or(NOT_OPEN)?;
+                let (_, inside) = open.last().ok_or(UNMATCHED_BRACE)?;
                 if !REPEATED.contains(&word) && inside.0.contains_key(word) {
                     return Err(format!("section '{word}' already exists and not marked as array!"));
                 }
@@ -125,18 +125,18 @@ impl CorosyncConf {
             } else {
                 let key = word.strip_suffix(':').ok_or_else(|| format!("missing ':' after key '{word}'"))?;
                 let value = words.next().ok_or_else(|| format!("parse error - no value for '{key}'"))?;
-                open.last_mut().ok_or(NOT_OPEN)?.1.set(key, value);
+                open.last_mut().ok_or(UNMATCHED_BRACE)?.1.set(key, value);
             }
         }
-        // Nobody misses a closing brace at the end.
+        // Missing closing braces at the end of the file are tolerated.
         while open.len() > 1 {
             close(&mut open)?;
         }
-        let (_, root) = open.pop().ok_or(NOT_OPEN)?;
+        let (_, root) = open.pop().ok_or(UNMATCHED_BRACE)?;
         Ok(CorosyncConf { root })
     }
 
-    /// A one-node cluster as `pvecm create` makes it.
+    /// Builds the configuration of a single-node cluster, as `pvecm create` does.
     pub fn create(name: &str, node: Section, links: &BTreeMap<u8, Link>, token_coefficient: u64) -> Self {
         let mut conf = CorosyncConf::default();
         let logging = conf.section_mut("logging");
@@ -199,22 +199,23 @@ impl CorosyncConf {
         self.totem()?.get("config_version")?.parse().ok()
     }
 
-    /// The cluster's links: those of any node, since all have the same.
+    /// Returns the cluster's links. They are read from the first node, since all nodes have the same links.
     pub fn links(&self) -> BTreeSet<u8> {
         self.nodes().first().map(links_of).unwrap_or_default()
     }
 
-    /// What PVE finds wrong before it admits a node (`verify_conf`): with interfaces, each link of each node has one.
+    /// Returns the errors that PVE reports before it admits a node (`verify_conf`). If interfaces are declared, every
+    /// link of every node needs one.
     pub fn errors(&self) -> Vec<String> {
         let interfaces = self.totem().map_or(&[][..], |totem| totem.sections("interface"));
         let declared: BTreeSet<u8> =
             interfaces.iter().filter_map(|interface| interface_number(interface).parse().ok()).collect();
-        let of_any: BTreeSet<u8> = self.nodes().iter().flat_map(links_of).collect();
+        let all_links: BTreeSet<u8> = self.nodes().iter().flat_map(links_of).collect();
         let mut errors = Vec::new();
         for node in self.nodes() {
             let (name, own) = (node_name(node), links_of(node));
             if declared.is_empty() {
-                errors.extend(of_any.difference(&own).map(|link| {
+                errors.extend(all_links.difference(&own).map(|link| {
                     format!("node '{name}' is missing link {link}, which is configured on other nodes")
                 }));
                 continue;
@@ -233,13 +234,13 @@ impl CorosyncConf {
         errors
     }
 
-    /// What every change does: version up by one, as text.
-    pub fn next_version(&mut self) {
+    /// Increments `config_version`, as every change must.
+    pub fn increment_version(&mut self) {
         let version = self.version().unwrap_or(0) + 1;
         self.totem_mut().set("config_version", version);
     }
 
-    /// The totem section as the API gives it: interfaces by link number.
+    /// Returns the totem section in the API's format, with interfaces keyed by link number.
     pub fn totem_json(&self) -> Value {
         let Some(totem) = self.totem() else { return Value::Null };
         let mut map = text_map(totem);
@@ -276,7 +277,7 @@ impl std::fmt::Display for CorosyncConf {
     }
 }
 
-/// The keys of a section as a JSON object of strings.
+/// Returns the keys and values of a section as a JSON object of strings.
 pub fn text_map(section: &Section) -> Map<String, Value> {
     section.texts().map(|(key, text)| (key.to_owned(), Value::from(text))).collect()
 }
@@ -288,7 +289,7 @@ pub struct Link {
     pub priority: Option<u8>,
 }
 
-/// `config_version` of a text, 0 when there is none: how pmxcfs looks at the file.
+/// Returns the `config_version` of a file, or 0 if it has none. This is how pmxcfs reads the file.
 pub fn version_of(text: &[u8]) -> u64 {
     let text = String::from_utf8_lossy(text);
     text.lines()
@@ -304,7 +305,7 @@ mod tests {
     const GENUINE: &str = "logging {\n  debug: off\n  to_syslog: yes\n}\n\nnodelist {\n  node {\n    name: pve1\n    nodeid: 1\n    quorum_votes: 1\n    ring0_addr: 10.88.0.11\n  }\n}\n\nquorum {\n  provider: corosync_votequorum\n}\n\ntotem {\n  cluster_name: oracle\n  config_version: 1\n  interface {\n    linknumber: 0\n  }\n  ip_version: ipv4-6\n  link_mode: passive\n  secauth: on\n  token_coefficient: 125\n  version: 2\n}\n\n";
 
     #[test]
-    fn create_writes_what_pve_writes() {
+    fn created_configuration_matches_pve() {
         let mut node = Section::default();
         for (key, value) in
             [("name", "pve1"), ("nodeid", "1"), ("quorum_votes", "1"), ("ring0_addr", "10.88.0.11")]
@@ -316,13 +317,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_written_back_unchanged() {
+    fn parsing_and_writing_round_trips() {
         assert_eq!(CorosyncConf::parse(GENUINE).unwrap().to_string(), GENUINE);
         assert_eq!(version_of(GENUINE.as_bytes()), 1);
     }
 
     #[test]
-    fn garbage_is_refused_in_pve_words() {
+    fn malformed_input_is_rejected_with_pve_wording() {
         let refused = |text: &str| CorosyncConf::parse(text).unwrap_err();
         assert_eq!(refused("garbage\n"), "missing ':' after key 'garbage'");
         assert_eq!(refused("}\n"), "parse error - uncexpected '}'");
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_corosync_takes_and_pve_does_not_is_refused() {
+    fn syntax_that_only_corosync_accepts_is_rejected() {
         let refused = |from: &str, to: &str| CorosyncConf::parse(&GENUINE.replace(from, to)).unwrap_err();
         assert_eq!(
             refused("ring0_addr: 10", "ring0_addr:10"),
@@ -345,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_old_clusters_are_read_as_pve_does() {
+    fn legacy_files_are_parsed_as_on_pve() {
         let old = GENUINE
             .replace("    linknumber: 0\n", "    bindnetaddr: 10.88.0.0 # net\r\n    ringnumber: 0\r\n")
             .replace("    name: pve1\n", "");

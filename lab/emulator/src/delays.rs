@@ -1,60 +1,61 @@
-//! The time that genuine nodes were measured to take, and the one switch over it: `/var/lib/pve-lab/delays`
-//! holds `off` or a factor (`0.2`); without the file every step takes what PVE takes.
+//! Durations measured on real PVE nodes, and the switch that scales them. `/var/lib/pve-lab/delays` contains `off` or a
+//! factor (`0.2`). Without that file, every step takes as long as on PVE.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A step of PVE that takes its time.
+/// A PVE step that takes a noticeable time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Perl start-up of `pvecm`.
+    /// Perl start-up time of `pvecm`.
     PvecmStart,
-    /// Perl start-up of `pvesh`.
+    /// Perl start-up time of `pvesh`.
     PveshStart,
-    /// Perl start-up of `pveceph`.
+    /// Perl start-up time of `pveceph`.
     PvecephStart,
-    /// Perl start-up of the lesser tools (`pveum`, `qm`, `pveversion`).
+    /// Perl start-up time of the smaller tools (`pveum`, `qm`, `pveversion`).
     ToolStart,
-    /// Answer to a failed login, as of the API's brute-force brake.
+    /// Delay before the API responds to a failed login, which slows down brute-force attacks.
     FailedLogin,
-    /// pmxcfs lets a changed corosync.conf spread before it makes corosync read it.
-    ConfigSpread,
-    /// pmxcfs tries again to reach a corosync that was not up.
+    /// How long pmxcfs lets a changed corosync.conf propagate before it makes corosync reload it.
+    ConfigPropagation,
+    /// Interval at which pmxcfs retries connecting to corosync.
     CorosyncRetry,
-    /// Login of a joining node, key generation of a cluster.
+    /// Login of a joining node. The next variant is the key generation for a new cluster.
     JoinLogin,
     CreateCluster,
-    /// pmxcfs between the signal to end and its end.
+    /// Time between the termination signal and the exit of pmxcfs.
     StopCluster,
-    /// Making a certificate.
+    /// Generating a certificate.
     Certificate,
-    /// `pvedaemon restart` and `pveproxy restart`, which systemd runs to reload the two.
+    /// `pvedaemon restart`, and in the next variant `pveproxy restart`. systemd runs these commands to reload the two
+    /// services.
     ReloadDaemon,
     ReloadProxy,
-    /// A reloading API server between the signal and its new workers.
+    /// Time between the reload signal and the start of an API server's new workers.
     ServerRestart,
-    /// Time for which workers of before a reload go on serving.
+    /// How long the old workers keep serving after a reload.
     OldWorkers,
-    /// A lock that no quorum lets anybody take.
+    /// One attempt to take a lock that is unavailable without quorum.
     LockAttempt,
-    /// For how long the kernel keeps the mode of a file of pmxcfs.
+    /// How long the kernel caches the mode of a pmxcfs file.
     CachedMode,
-    /// Between two looks at the membership.
-    MembershipLook,
-    /// Perl start-up of `ha-manager`.
+    /// Interval at which the membership is polled.
+    MembershipPoll,
+    /// Perl start-up time of `ha-manager`.
     HaManagerStart,
-    /// Between two looks of the HA manager.
+    /// Interval between two rounds of the HA manager.
     HaRound,
-    /// For how long a node may be silent until it resets itself, and is to be fenced.
-    HaSilence,
-    /// For how long a lock of high availability is held that nobody renews.
+    /// How long a node can be out of contact before it resets itself and is marked for fencing.
+    HaFenceDelay,
+    /// Time until an HA lock expires if it is not renewed.
     HaLock,
-    /// A guest's way to another node, and its way down.
+    /// Migration of a guest. The next variant is its shutdown.
     Migration,
     GuestShutdown,
-    /// For how long a container that starts does not answer `pct list`.
+    /// How long a starting container does not respond to `pct list`.
     ContainerStart,
-    /// One try of `pvecm updatecerts` to see a quorate file system.
+    /// How long one run of `pvecm updatecerts` waits for a quorate file system.
     UpdatecertsWait,
 }
 
@@ -66,7 +67,7 @@ impl Step {
             Step::PvecephStart => 600,
             Step::ToolStart => 700,
             Step::FailedLogin => 3000,
-            Step::ConfigSpread => 1000,
+            Step::ConfigPropagation => 1000,
             Step::CorosyncRetry => 5000,
             Step::JoinLogin => 300,
             Step::StopCluster => 1200,
@@ -78,10 +79,10 @@ impl Step {
             Step::OldWorkers => 6000,
             Step::LockAttempt => 1000,
             Step::CachedMode => 1000,
-            Step::MembershipLook => 200,
+            Step::MembershipPoll => 200,
             Step::HaManagerStart => 1000,
             Step::HaRound => 10_000,
-            Step::HaSilence => 60_000,
+            Step::HaFenceDelay => 60_000,
             Step::HaLock => 120_000,
             Step::Migration => 8000,
             Step::GuestShutdown => 3000,
@@ -90,17 +91,17 @@ impl Step {
         })
     }
 
-    /// What must stay even with delays off, for the machinery itself needs it.
-    fn least(self) -> Duration {
+    /// The minimum duration, which applies even when delays are off because the emulator itself depends on it.
+    fn minimum(self) -> Duration {
         Duration::from_millis(match self {
-            Step::ConfigSpread => 300,
+            Step::ConfigPropagation => 300,
             Step::CorosyncRetry => 250,
-            Step::LockAttempt | Step::MembershipLook => 20,
-            // Unit tests do not watch a migration from outside.
+            Step::LockAttempt | Step::MembershipPoll => 20,
+            // Unit tests do not observe a migration while it is in progress.
             Step::Migration if cfg!(test) => 0,
-            // Long enough to be seen between two states.
+            // This is long enough for the intermediate state to be observed.
             Step::HaRound | Step::Migration => 1000,
-            Step::HaSilence => 5000,
+            Step::HaFenceDelay => 5000,
             Step::HaLock => 10_000,
             Step::GuestShutdown => 200,
             Step::UpdatecertsWait => 2000,
@@ -109,7 +110,8 @@ impl Step {
     }
 }
 
-/// Where the factor stands; read again at each use, so that a test can change it while the node runs.
+/// The file that holds the delay factor. It is read at every use, so that a test can change it while the node is
+/// running.
 #[derive(Clone, Debug)]
 pub struct Delays {
     file: PathBuf,
@@ -127,15 +129,15 @@ impl Delays {
         }
     }
 
-    pub fn length(&self, step: Step) -> Duration {
-        step.measured().mul_f64(self.factor()).max(step.least())
+    pub fn duration(&self, step: Step) -> Duration {
+        step.measured().mul_f64(self.factor()).max(step.minimum())
     }
 
-    /// Takes the time of `step`.
-    pub fn take(&self, step: Step) {
-        let length = self.length(step);
-        if !length.is_zero() {
-            std::thread::sleep(length);
+    /// Sleeps for the duration of `step`.
+    pub fn sleep(&self, step: Step) {
+        let duration = self.duration(step);
+        if !duration.is_zero() {
+            std::thread::sleep(duration);
         }
     }
 }
@@ -145,15 +147,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_factor_scales_and_off_leaves_only_what_the_machinery_needs() {
+    fn factor_scales_delays_and_off_keeps_only_the_minimum() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("delays");
         let delays = Delays::at(&file);
-        assert_eq!(delays.length(Step::FailedLogin), Duration::from_secs(3));
+        assert_eq!(delays.duration(Step::FailedLogin), Duration::from_secs(3));
         std::fs::write(&file, "0.5\n").unwrap();
-        assert_eq!(delays.length(Step::FailedLogin), Duration::from_millis(1500));
+        assert_eq!(delays.duration(Step::FailedLogin), Duration::from_millis(1500));
         std::fs::write(&file, "off\n").unwrap();
-        assert_eq!(delays.length(Step::FailedLogin), Duration::ZERO);
-        assert_eq!(delays.length(Step::ConfigSpread), Duration::from_millis(300));
+        assert_eq!(delays.duration(Step::FailedLogin), Duration::ZERO);
+        assert_eq!(delays.duration(Step::ConfigPropagation), Duration::from_millis(300));
     }
 }

@@ -1,5 +1,5 @@
-//! Guests: where each is configured, and whether it runs. They have no process; that one runs is a
-//! file of its node in the shared store, which is empty again when the node has booted.
+//! Guests: where each one is configured and whether it is running. Guests have no process. A running guest is
+//! represented by a state file in its node's directory of the shared store, which is emptied when the node boots.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,10 +15,11 @@ use crate::host::Host;
 use crate::tasks::epoch;
 
 const RUNNING: &str = "/var/lib/pve-lab/shared/running";
-/// What that file holds for a virtual machine that is paused. For a guest that shuts down slowly it holds the time at which it is off.
+/// Content of the state file of a paused VM. For a guest that is shutting down slowly, the file contains the time at
+/// which it powers off.
 const PAUSED: &str = "paused";
 
-/// One guest of this node.
+/// A guest and its configuration.
 #[derive(Clone, Debug)]
 pub struct Guest {
     pub id: u32,
@@ -31,7 +32,7 @@ impl Guest {
         if self.is_container { "lxc" } else { "qemu-server" }
     }
 
-    /// Keys and values of the configuration itself, without its snapshots.
+    /// Returns the keys and values of the current configuration, excluding snapshots.
     pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.config.lines().take_while(|line| !line.starts_with('['));
         lines.filter_map(|line| line.split_once(": ")).map(|(key, value)| (key, value.trim()))
@@ -41,12 +42,12 @@ impl Guest {
         self.settings().find(|(own, _)| *own == key).map(|(_, value)| value)
     }
 
-    /// The keys of a kind, such as `net`, each by its number.
+    /// Returns the values of the numbered keys of one kind, such as `net`, with their numbers.
     pub fn numbered(&self, kind: &str) -> impl Iterator<Item = (u32, &str)> {
         self.settings().filter_map(move |(key, value)| Some((key.strip_prefix(kind)?.parse().ok()?, value)))
     }
 
-    /// Bytes of its first disk.
+    /// Returns the size of the first disk in bytes.
     pub fn boot_disk_size(&self) -> u64 {
         let disks = ["ide", "scsi", "virtio", "sata"].into_iter().flat_map(|kind| self.numbered(kind));
         let disk =
@@ -56,39 +57,39 @@ impl Guest {
         size.trim_end_matches(char::is_alphabetic).parse::<u64>().unwrap_or(0) << shift
     }
 
-    /// As messages call it.
+    /// Returns the name used in messages, such as `VM 100`.
     pub fn title(&self) -> String {
         format!("{} {}", if self.is_container { "CT" } else { "VM" }, self.id)
     }
 
-    /// As high availability calls it.
+    /// Returns the HA resource ID, such as `vm:100`.
     pub fn sid(&self) -> String {
         format!("{}:{}", if self.is_container { "ct" } else { "vm" }, self.id)
     }
 }
 
-/// Guests of a kind on this node, by number.
+/// Returns the containers or the VMs of this node, sorted by ID.
 pub fn of_node(host: &Host, is_container: bool) -> Vec<Guest> {
-    of(host, &host.nodename(), is_container)
+    on_node(host, &host.nodename(), is_container)
 }
 
-/// One of them that must be there.
+/// Returns a guest of this node, or PVE's error if it does not exist.
 pub fn find(host: &Host, is_container: bool, id: &str) -> Result<Guest, ApiError> {
     of_node(host, is_container).into_iter().find(|guest| id.parse() == Ok(guest.id)).ok_or_else(|| {
-        let folder = if is_container { "lxc" } else { "qemu-server" };
+        let directory = if is_container { "lxc" } else { "qemu-server" };
         ApiError::errno(
-            format!("Configuration file 'nodes/{}/{folder}/{id}.conf' does not exist\n", host.nodename()),
+            format!("Configuration file 'nodes/{}/{directory}/{id}.conf' does not exist\n", host.nodename()),
             2,
         )
     })
 }
 
-/// The guests of all nodes, each after its node.
+/// Returns the guests of all nodes as pairs of node name and guest.
 pub fn of_cluster(host: &Host) -> Vec<(String, Guest)> {
     let nodes = std::collections::BTreeSet::from_iter(all(host).into_values());
     let on = |node: String| {
         [false, true]
-            .map(|kind| of(host, &node, kind))
+            .map(|kind| on_node(host, &node, kind))
             .concat()
             .into_iter()
             .map(move |guest| (node.clone(), guest))
@@ -96,7 +97,7 @@ pub fn of_cluster(host: &Host) -> Vec<(String, Guest)> {
     nodes.into_iter().flat_map(on).collect()
 }
 
-fn of(host: &Host, node: &str, is_container: bool) -> Vec<Guest> {
+fn on_node(host: &Host, node: &str, is_container: bool) -> Vec<Guest> {
     let directory = format!("/etc/pve/nodes/{node}/{}", if is_container { "lxc" } else { "qemu-server" });
     let mut ids: Vec<u32> = fs::read_dir(host.path(&directory))
         .into_iter()
@@ -109,7 +110,7 @@ fn of(host: &Host, node: &str, is_container: bool) -> Vec<Guest> {
     ids.into_iter().map(|id| Guest { id, is_container, config: read(id) }).collect()
 }
 
-/// All guests of the cluster as high availability calls them, each with its node.
+/// Maps the HA resource ID of every guest in the cluster to its node.
 pub fn all(host: &Host) -> BTreeMap<String, String> {
     let names = |path: &str| -> Vec<String> {
         let files = fs::read_dir(host.path(path)).into_iter().flatten().flatten();
@@ -126,18 +127,18 @@ pub fn all(host: &Host) -> BTreeMap<String, String> {
     found
 }
 
-/// Takes a guest from a node that has been fenced.
+/// Moves a guest's configuration away from a fenced node.
 pub fn steal(host: &Host, sid: &str, from: &str, to: &str) -> std::io::Result<()> {
     let (kind, id) = sid.split_once(':').unwrap_or_default();
     let directory = if kind == "ct" { "lxc" } else { "qemu-server" };
     let file = |node: &str| host.path(&format!("/etc/pve/nodes/{node}/{directory}/{id}.conf"));
     if let Ok(id) = id.parse() {
-        let _ = fs::remove_file(mark(host, from, id));
+        let _ = fs::remove_file(state_file(host, from, id));
     }
     fs::rename(file(from), file(to))
 }
 
-fn mark(host: &Host, node: &str, id: u32) -> PathBuf {
+fn state_file(host: &Host, node: &str, id: u32) -> PathBuf {
     host.path(&format!("{RUNNING}/{node}/{id}"))
 }
 
@@ -146,29 +147,30 @@ pub fn is_running(host: &Host, id: u32) -> bool {
 }
 
 pub fn runs_on(host: &Host, node: &str, id: u32) -> bool {
-    fs::read_to_string(mark(host, node, id))
-        .is_ok_and(|state| !state.parse().is_ok_and(|off: u64| off <= epoch()))
+    fs::read_to_string(state_file(host, node, id))
+        .is_ok_and(|state| !state.parse().is_ok_and(|off_at: u64| off_at <= epoch()))
 }
 
-/// The state as QEMU reports it. Lists call a paused machine running.
+/// Returns the state as QEMU reports it. Guest lists, in contrast, show a paused VM as running.
 pub fn qemu_state(host: &Host, id: u32) -> &'static str {
-    match fs::read_to_string(mark(host, &host.nodename(), id)) {
+    match fs::read_to_string(state_file(host, &host.nodename(), id)) {
         Ok(state) if state == PAUSED => PAUSED,
         _ if is_running(host, id) => "running",
         _ => "stopped",
     }
 }
 
-/// Starts, shuts down, stops, suspends or resumes a guest. What high availability manages is asked of it. Returns what is printed.
-pub fn switch(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result<String, ApiError> {
+/// Starts, shuts down, stops, suspends or resumes a guest, and returns the text to print. Starting and stopping an
+/// HA-managed guest is delegated to HA.
+pub fn change_power_state(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result<String, ApiError> {
     let (title, is_forced) = (guest.title(), is_set(params, "forceStop"));
     if verb == "shutdown" && !is_forced && qemu_state(host, guest.id) == PAUSED {
         return Err(ApiError::errno("VM is paused - cannot shutdown\n", 29));
     }
     if ha::is_managed(host, &guest.sid()) && !["suspend", "resume"].contains(&verb) {
-        let (word, state) = if verb == "start" { ("start", "started") } else { ("stop", "stopped") };
+        let (action, state) = if verb == "start" { ("start", "started") } else { ("stop", "stopped") };
         ha::config::set(host, &guest.sid(), &Params::from([("state".to_owned(), state.to_owned())]))?;
-        return Ok(format!("Requesting HA {word} for {title}\n"));
+        return Ok(format!("Requesting HA {action} for {title}\n"));
     }
     let is_checked = !is_set(params, "skiplock") && (verb == "start" || is_running(host, guest.id));
     let is_tolerated = |lock: &&str| verb != "shutdown" && ["suspended", "mounted"].contains(lock);
@@ -184,7 +186,7 @@ pub fn switch(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result
         ("shutdown" | "suspend" | "resume", false) => {
             return Err(ApiError::die(format!("{title} not running\n")));
         }
-        ("suspend", true) => fs::write(mark(host, &host.nodename(), guest.id), PAUSED)?,
+        ("suspend", true) => fs::write(state_file(host, &host.nodename(), guest.id), PAUSED)?,
         ("resume", true) => mark_running(host, guest.id)?,
         _ => {
             if verb == "shutdown" && !shuts_down_in_time(host, guest, params)? && !is_forced {
@@ -193,47 +195,48 @@ pub fn switch(host: &Host, guest: &Guest, verb: &str, params: &Params) -> Result
                     false => "VM quit/powerdown failed - got timeout\n",
                 }));
             }
-            host.delays.take(Step::GuestShutdown);
+            host.delays.sleep(Step::GuestShutdown);
             stop(host, guest.id);
         }
     }
     Ok(String::new())
 }
 
-/// The time-out ends only the wait: the guest goes on shutting down (PVE/QemuServer.pm, `_do_vm_stop`).
+/// Waits for a slow shutdown. The timeout only ends the wait, and the guest continues to shut down (PVE/QemuServer.pm,
+/// `_do_vm_stop`).
 fn shuts_down_in_time(host: &Host, guest: &Guest, params: &Params) -> std::io::Result<bool> {
-    let Some(needed) = host.faults.now().slow_shutdown.remove(&guest.id) else { return Ok(true) };
-    let mark = mark(host, &host.nodename(), guest.id);
-    let off = fs::read_to_string(&mark)?.parse().unwrap_or(epoch() + needed);
-    fs::write(mark, off.to_string())?;
+    let Some(needed) = host.faults.current().slow_shutdown.remove(&guest.id) else { return Ok(true) };
+    let path = state_file(host, &host.nodename(), guest.id);
+    let off_at = fs::read_to_string(&path)?.parse().unwrap_or(epoch() + needed);
+    fs::write(path, off_at.to_string())?;
     let timeout =
         params.get("timeout").map(String::as_str).or_else(|| option(guest.value("startup")?, "down"));
     let (timeout, left) =
-        (timeout.and_then(|text| text.parse().ok()).unwrap_or(60), off.saturating_sub(epoch()));
+        (timeout.and_then(|text| text.parse().ok()).unwrap_or(60), off_at.saturating_sub(epoch()));
     std::thread::sleep(Duration::from_secs(left.min(timeout)));
     Ok(left <= timeout)
 }
 
-/// Whether a guest was started a moment ago.
+/// Whether a guest has only just been started.
 pub fn is_starting(host: &Host, id: u32) -> bool {
-    let started = fs::metadata(mark(host, &host.nodename(), id)).and_then(|mark| mark.modified());
-    started.is_ok_and(|at| at.elapsed().unwrap_or_default() < host.delays.length(Step::ContainerStart))
+    let started = fs::metadata(state_file(host, &host.nodename(), id)).and_then(|metadata| metadata.modified());
+    started.is_ok_and(|at| at.elapsed().unwrap_or_default() < host.delays.duration(Step::ContainerStart))
 }
 
-/// Starts a guest that has on this node what it needs.
+/// Starts a guest, provided that this node has everything that the guest requires.
 pub fn start(host: &Host, guest: &Guest) -> Result<(), ApiError> {
     if guest.value("template") == Some("1") {
         return Err(ApiError::die("you can't start a vm if it's a template\n"));
     }
-    match needs(host, guest, false).into_iter().find(|(path, _)| !host.exists(path)) {
+    match required_paths(host, guest, false).into_iter().find(|(path, _)| !host.exists(path)) {
         Some((_, error)) => Err(ApiError::die(error + "\n")),
         None => Ok(mark_running(host, guest.id)?),
     }
 }
 
-/// The paths that a node must have to start a guest, each with the error where it has not. A machine that arrives live does not make
-/// its cloud-init drive again (PVE/QemuServer.pm, `vm_start_nolock`).
-pub fn needs(host: &Host, guest: &Guest, is_live: bool) -> Vec<(String, String)> {
+/// Returns the paths that must exist on a node to start a guest, each with the error to report if it is missing. A
+/// live-migrated VM does not regenerate its cloud-init drive (PVE/QemuServer.pm, `vm_start_nolock`).
+pub fn required_paths(host: &Host, guest: &Guest, is_live: bool) -> Vec<(String, String)> {
     let all = storages(host);
     let path_of = |volume: &str| {
         let (id, file) = volume.split_once(':')?;
@@ -250,25 +253,25 @@ pub fn needs(host: &Host, guest: &Guest, is_live: bool) -> Vec<(String, String)>
         let (_, volume) = part.split_once('=')?;
         Some((path_of(volume)?, format!("volume '{volume}' does not exist")))
     });
-    let bridges = guest.numbered("net").filter_map(|(_, card)| option(card, "bridge"));
+    let bridges = guest.numbered("net").filter_map(|(_, nic)| option(nic, "bridge"));
     let bridges =
         bridges.map(|name| (format!("/sys/class/net/{name}"), format!("bridge '{name}' does not exist")));
     script.into_iter().chain(snippets).chain(bridges).collect()
 }
 
-/// An option of a value such as `virtio,bridge=vmbr0`.
+/// Extracts one option from a property string such as `virtio,bridge=vmbr0`.
 pub fn option<'a>(value: &'a str, key: &str) -> Option<&'a str> {
     value.split(',').find_map(|part| part.trim().strip_prefix(key)?.strip_prefix('='))
 }
 
 pub fn mark_running(host: &Host, id: u32) -> std::io::Result<()> {
-    let mark = mark(host, &host.nodename(), id);
-    fs::create_dir_all(mark.parent().unwrap_or(&mark))?;
-    fs::write(mark, "")
+    let path = state_file(host, &host.nodename(), id);
+    fs::create_dir_all(path.parent().unwrap_or(&path))?;
+    fs::write(path, "")
 }
 
 pub fn stop(host: &Host, id: u32) {
-    let _ = fs::remove_file(mark(host, &host.nodename(), id));
+    let _ = fs::remove_file(state_file(host, &host.nodename(), id));
 }
 
 /// Removes a guest's lock.
@@ -282,7 +285,8 @@ pub fn unlock(host: &Host, guest: &mut Guest) -> std::io::Result<()> {
     )
 }
 
-/// After a boot: backup locks are removed, and the guests with `onboot` start, except for those of high availability.
+/// Does what PVE does after a boot: removes backup locks and starts the guests with `onboot`, except for HA-managed
+/// ones.
 pub fn boot(host: &Host) {
     for mut guest in [false, true].into_iter().flat_map(|is_container| of_node(host, is_container)) {
         if guest.value("lock") == Some("backup") {
@@ -294,18 +298,18 @@ pub fn boot(host: &Host) {
     }
 }
 
-/// Gives a guest to another node, where it runs or is off.
+/// Moves a guest to another node, where it is left running or stopped according to `runs_there`.
 pub fn move_to(host: &Host, guest: &Guest, target: &str, runs_there: bool) -> std::io::Result<()> {
     let own = host.nodename();
     let file =
         |node: &str| host.path(&format!("/etc/pve/nodes/{node}/{}/{}.conf", guest.directory(), guest.id));
     fs::rename(file(&own), file(target))?;
-    let state = fs::read(mark(host, &own, guest.id)).unwrap_or_default();
+    let state = fs::read(state_file(host, &own, guest.id)).unwrap_or_default();
     stop(host, guest.id);
     if !runs_there {
         return Ok(());
     }
-    let there = mark(host, target, guest.id);
-    fs::create_dir_all(there.parent().unwrap_or(&there))?;
-    fs::write(there, state)
+    let target_file = state_file(host, target, guest.id);
+    fs::create_dir_all(target_file.parent().unwrap_or(&target_file))?;
+    fs::write(target_file, state)
 }

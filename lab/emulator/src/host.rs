@@ -1,5 +1,5 @@
-//! The node that the emulator plays: a root directory, a way to run programs, delays and faults.
-//! Everything above works on it, so that a test can play any node in a temporary directory.
+//! The emulated node: a root directory, a way to run programs, delays and faults. All higher layers work through it, so
+//! that a test can emulate any node in a temporary directory.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -11,10 +11,10 @@ use crate::delays::Delays;
 use crate::faults::Faults;
 use crate::system::{Output, System};
 
-/// More than a file of pmxcfs usually has, and what one request to it brings.
-const ONE_READ: usize = 128 << 10;
+/// The most that a single read from pmxcfs returns. Its files are usually smaller.
+const READ_SIZE: usize = 128 << 10;
 
-/// One node.
+/// One emulated node.
 #[derive(Clone)]
 pub struct Host {
     root: PathBuf,
@@ -24,7 +24,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// The machine the program runs on.
+    /// Returns the host on which the emulator is running.
     pub fn real() -> Host {
         Host::new(Path::new("/"), Arc::new(crate::system::RealSystem))
     }
@@ -34,7 +34,7 @@ impl Host {
             root: root.to_owned(),
             system,
             delays: Delays::at(&root.join("var/lib/pve-lab/delays")),
-            faults: Faults::below(root),
+            faults: Faults::under(root),
         }
     }
 
@@ -47,12 +47,12 @@ impl Host {
         full.split('.').next().unwrap_or_default().to_owned()
     }
 
-    /// `/etc/pve/nodes/<own name>/<file>`.
+    /// Returns the path `/etc/pve/nodes/<own name>/<file>`.
     pub fn node_file(&self, file: &str) -> String {
         format!("/etc/pve/nodes/{}/{file}", self.nodename())
     }
 
-    /// The address that the node's own name resolves to, as pmxcfs and pvecm take it.
+    /// Returns the address to which the node's name resolves. pmxcfs and pvecm use it as the node's address.
     pub fn own_address(&self) -> Option<String> {
         self.system.resolve(&self.nodename()).ok().map(|address| address.to_string())
     }
@@ -61,16 +61,17 @@ impl Host {
         self.path(path).exists()
     }
 
-    /// Of /etc/pve by one read, as PVE's tools get it over IPC: a second one may bring the tail of a newer content.
+    /// Reads a file. A file in /etc/pve is fetched with a single read, to match PVE's tools, which get it over IPC. A
+    /// second read could return the tail of a newer version.
     pub fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         if !path.starts_with("/etc/pve/") {
             return fs::read(self.path(path));
         }
         let mut file = fs::File::open(self.path(path))?;
-        let mut bytes = vec![0; ONE_READ];
+        let mut bytes = vec![0; READ_SIZE];
         let count = file.read(&mut bytes)?;
         bytes.truncate(count);
-        if count == ONE_READ {
+        if count == READ_SIZE {
             file.read_to_end(&mut bytes)?;
         }
         Ok(bytes)
@@ -80,7 +81,7 @@ impl Host {
         String::from_utf8(self.read(path)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 
-    /// Writes a temporary file beside the target and renames it over: as PVE's file_set_contents does.
+    /// Writes a temporary file next to the target and renames it into place, as PVE's `file_set_contents` does.
     pub fn write(&self, path: &str, content: &[u8], mode: u32) -> io::Result<()> {
         self.faults.check_write(path)?;
         self.check_mounted(path)?;
@@ -90,20 +91,21 @@ impl Host {
             fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
         let written = file.write_all(content).and_then(|()| file.flush());
         drop(file);
-        // pmxcfs refuses modes that are not its own: the mode given at creation is all there is.
+        // pmxcfs rejects any mode other than its own, so there the mode is only passed at creation.
         if !path.starts_with("/etc/pve/") {
             fs::set_permissions(&temporary, fs::Permissions::from_mode(mode))?;
         }
-        let done = written
+        let result = written
             .and_then(|()| self.faults.check_rename(path))
             .and_then(|()| fs::rename(&temporary, &target));
-        if done.is_err() {
+        if result.is_err() {
             let _ = fs::remove_file(&temporary);
         }
-        done
+        result
     }
 
-    /// PVE's tools make nothing where pmxcfs is to be mounted (PVE/Cluster.pm: check_cfs_is_mounted).
+    /// Fails for a path in /etc/pve while pmxcfs is not mounted, because PVE's tools create nothing in the bare mount
+    /// point (PVE/Cluster.pm, `check_cfs_is_mounted`).
     fn check_mounted(&self, path: &str) -> io::Result<()> {
         if path.starts_with("/etc/pve/") && !self.path("/etc/pve/local").is_symlink() {
             return Err(io::Error::other("pve configuration filesystem (pmxcfs) not mounted"));
@@ -141,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_made_where_pmxcfs_is_to_be_mounted() {
+    fn nothing_is_created_in_etc_pve_while_it_is_unmounted() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::new(root.path(), Arc::new(crate::system::RealSystem));
         let mount_point = root.path().join("etc/pve");

@@ -1,4 +1,5 @@
-//! The emulator's one binary: what it is called by decides what it is (`pmxcfs`, `pvecm`, `pvesh`, …).
+//! The emulator's multi-call binary. The name under which it is invoked selects the program (`pmxcfs`, `pvecm`,
+//! `pvesh`, …).
 fn main() -> std::process::ExitCode {
     pve_lab::main()
 }

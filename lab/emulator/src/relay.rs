@@ -1,5 +1,6 @@
-//! `udp-relay LISTEN TARGET DELAY JITTER`: passes datagrams on and their answers back, late by so many milliseconds
-//! and up to so many more. What the lab has in place of a kernel's delays; nothing of PVE.
+//! `udp-relay LISTEN TARGET DELAY JITTER` forwards datagrams and returns the replies after DELAY milliseconds plus a
+//! random time of up to JITTER milliseconds. The lab uses it instead of delays in the kernel. It has no counterpart in
+//! PVE.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -9,71 +10,71 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Longer than any datagram.
-const LONGEST: usize = 65_536;
+/// Size of the receive buffers, which is larger than any datagram.
+const BUFFER_SIZE: usize = 65_536;
 
-/// Runs until it is killed; returns what is wrong with its arguments or its sockets.
+/// Runs until it is killed. Returns an error if the arguments are invalid or a socket fails.
 pub fn run(args: &[String]) -> Result<(), String> {
     let [listen, target, delay, jitter] = args else {
         return Err("usage: udp-relay LISTEN TARGET DELAY JITTER".to_owned());
     };
-    let address = |word: &String| word.parse::<SocketAddr>().map_err(|error| format!("{word}: {error}"));
+    let address = |arg: &String| arg.parse::<SocketAddr>().map_err(|error| format!("{arg}: {error}"));
     let millis =
-        |word: &String| word.parse().map(Duration::from_millis).map_err(|error| format!("{word}: {error}"));
-    let lateness = Lateness { delay: millis(delay)?, jitter: millis(jitter)? };
+        |arg: &String| arg.parse().map(Duration::from_millis).map_err(|error| format!("{arg}: {error}"));
+    let latency = Latency { delay: millis(delay)?, jitter: millis(jitter)? };
     let (listen, target) = (address(listen)?, address(target)?);
-    UdpSocket::bind(listen).and_then(|own| relay(own, target, lateness)).map_err(|error| error.to_string())
+    UdpSocket::bind(listen).and_then(|listener| relay(listener, target, latency)).map_err(|error| error.to_string())
 }
 
 #[derive(Clone, Copy)]
-struct Lateness {
+struct Latency {
     delay: Duration,
     jitter: Duration,
 }
 
-fn relay(own: UdpSocket, target: SocketAddr, lateness: Lateness) -> io::Result<()> {
-    let own = Arc::new(own);
-    let mut ways: BTreeMap<SocketAddr, UdpSocket> = BTreeMap::new();
-    let mut buffer = vec![0; LONGEST];
+fn relay(listener: UdpSocket, target: SocketAddr, latency: Latency) -> io::Result<()> {
+    let listener = Arc::new(listener);
+    let mut upstreams: BTreeMap<SocketAddr, UdpSocket> = BTreeMap::new();
+    let mut buffer = vec![0; BUFFER_SIZE];
     loop {
-        let (length, client) = own.recv_from(&mut buffer)?;
-        let way = match ways.entry(client) {
+        let (length, client) = listener.recv_from(&mut buffer)?;
+        let upstream = match upstreams.entry(client) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => {
+            Entry::Vacant(vacant) => {
                 let any = if target.is_ipv6() { [0; 16].into() } else { [0; 4].into() };
-                let way = UdpSocket::bind(SocketAddr::new(any, 0))?;
-                way.connect(target)?;
-                let (back, to_client) = (way.try_clone()?, own.clone());
-                thread::spawn(move || return_late(&back, &to_client, client, lateness));
-                place.insert(way)
+                let upstream = UdpSocket::bind(SocketAddr::new(any, 0))?;
+                upstream.connect(target)?;
+                let (replies, to_client) = (upstream.try_clone()?, listener.clone());
+                thread::spawn(move || forward_replies(&replies, &to_client, client, latency));
+                vacant.insert(upstream)
             }
         };
-        // A target that refuses is the client's own affair.
-        let _ = way.send(&buffer[..length]);
+        // If the target refuses the datagram, the client has to deal with the missing reply.
+        let _ = upstream.send(&buffer[..length]);
     }
 }
 
-/// Answers in the order in which they came, each at its time.
-fn return_late(back: &UdpSocket, own: &UdpSocket, client: SocketAddr, lateness: Lateness) {
+/// Forwards replies to the client in their order of arrival, each when its delay has elapsed.
+fn forward_replies(replies: &UdpSocket, listener: &UdpSocket, client: SocketAddr, latency: Latency) {
     let (sender, receiver) = std::sync::mpsc::channel::<(Instant, Vec<u8>)>();
-    let sends = own.try_clone().map(|own| {
+    let sender_thread = listener.try_clone().map(|listener| {
         thread::spawn(move || {
             for (due, bytes) in receiver {
                 thread::sleep(due.saturating_duration_since(Instant::now()));
-                let _ = own.send_to(&bytes, client);
+                let _ = listener.send_to(&bytes, client);
             }
         })
     });
-    let (mut buffer, mut random) = (vec![0; LONGEST], 1_u64);
-    while sends.is_ok() {
-        let Ok(length) = back.recv(&mut buffer) else { continue };
-        // Marsaglia's xorshift: any spread will do.
+    let (mut buffer, mut random) = (vec![0; BUFFER_SIZE], 1_u64);
+    while sender_thread.is_ok() {
+        let Ok(length) = replies.recv(&mut buffer) else { continue };
+        // Marsaglia's xorshift is good enough, because the distribution does not matter.
         for shift in [13, -7, 17] {
             random ^= if shift > 0 { random << shift } else { random >> -shift };
         }
-        let more = lateness.jitter.as_micros() as u64;
-        let more = Duration::from_micros(if more == 0 { 0 } else { random % more });
-        let _ = sender.send((Instant::now() + lateness.delay + more, buffer[..length].to_vec()));
+        let extra = latency.jitter.as_micros() as u64;
+        let extra = Duration::from_micros(if extra == 0 { 0 } else { random % extra });
+        let _ = sender.send((Instant::now() + latency.delay + extra, buffer[..length].to_vec()));
     }
 }
 
@@ -82,13 +83,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_come_late_and_from_where_they_were_asked() {
+    fn replies_are_delayed_and_come_from_the_listening_address() {
         let target = UdpSocket::bind("127.0.0.1:0").unwrap();
         let to = target.local_addr().unwrap();
-        let own = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let listen = own.local_addr().unwrap();
-        let lateness = Lateness { delay: Duration::from_millis(30), jitter: Duration::from_millis(5) };
-        thread::spawn(move || relay(own, to, lateness));
+        let listener = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let listen = listener.local_addr().unwrap();
+        let latency = Latency { delay: Duration::from_millis(30), jitter: Duration::from_millis(5) };
+        thread::spawn(move || relay(listener, to, latency));
         thread::spawn(move || {
             let mut buffer = [0; 16];
             while let Ok((length, from)) = target.recv_from(&mut buffer) {
@@ -98,14 +99,14 @@ mod tests {
         let client = UdpSocket::bind("127.0.0.1:0").unwrap();
         client.connect(listen).unwrap();
         client.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         client.send(b"ask").unwrap();
-        let (length, took) = (client.recv(&mut [0; 16]).unwrap(), asked.elapsed());
+        let (length, took) = (client.recv(&mut [0; 16]).unwrap(), sent_at.elapsed());
         assert!(length == 3 && took >= Duration::from_millis(30), "{took:?}");
     }
 
     #[test]
-    fn wrong_arguments_are_reported() {
+    fn invalid_arguments_are_reported() {
         let run = |line: &str| run(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()).unwrap_err();
         assert!(run("127.0.0.1:1").starts_with("usage: "));
         assert!(run("here 127.0.0.1:2 1 0").starts_with("here: "));

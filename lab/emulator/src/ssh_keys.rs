@@ -1,5 +1,5 @@
-//! Root's ssh set-up as PVE makes it: sshd lets root in, keys are made, the authorised keys live in /etc/pve and
-//! root's file is a link to them.
+//! Sets up SSH for root as PVE does: sshd permits root logins, keys are generated, and root's `authorized_keys` is a
+//! symlink to the shared file in /etc/pve.
 
 use std::fs;
 use std::io;
@@ -23,7 +23,7 @@ fn is_link(host: &Host, path: &str) -> bool {
     fs::symlink_metadata(host.path(path)).is_ok_and(|meta| meta.file_type().is_symlink())
 }
 
-/// Lets root log in over ssh, and makes sshd read it.
+/// Permits root logins over SSH and reloads sshd.
 pub fn permit_root_login(host: &Host) -> io::Result<()> {
     let config = host.read_text(SSHD_CONFIG)?;
     let mut found = false;
@@ -47,17 +47,17 @@ pub fn permit_root_login(host: &Host) -> io::Result<()> {
     Ok(())
 }
 
-/// Root's key pair and client configuration.
+/// Creates root's key pair and client configuration if they are missing.
 pub fn ensure_root_key(host: &Host) -> io::Result<()> {
     host.create_dir(SSH_DIR, 0o700)?;
     if !host.exists(ROOT_KEY) {
         let comment = format!("root@{}", host.nodename());
         let path = host.path(ROOT_KEY).to_string_lossy().into_owned();
-        // PVE's has 4096 bits, which take most of a node's first boot.
-        let made =
+        // PVE uses 4096 bits, but generating such a key would take most of a node's first boot.
+        let output =
             host.run(&["ssh-keygen", "-q", "-t", "rsa", "-b", "2048", "-N", "", "-C", &comment, "-f", &path]);
-        if !made.succeeded() {
-            return Err(io::Error::other(format!("ssh-keygen: {}", made.stderr.trim())));
+        if !output.succeeded() {
+            return Err(io::Error::other(format!("ssh-keygen: {}", output.stderr.trim())));
         }
     }
     if !host.exists("/root/.ssh/config") {
@@ -66,21 +66,21 @@ pub fn ensure_root_key(host: &Host) -> io::Result<()> {
     Ok(())
 }
 
-/// Moves root's authorised keys into /etc/pve and links to them. Keys are taken over only when the shared file
-/// does not exist yet; else the old file stays beside as a backup.
+/// Replaces root's `authorized_keys` with a symlink to the shared file in /etc/pve. The existing keys are imported only
+/// if the shared file does not exist yet. Otherwise the old file is kept as a backup.
 pub fn link_authorized_keys(host: &Host) -> io::Result<()> {
-    let mut is_taken_over = false;
+    let mut is_imported = false;
     if !host.exists(CLUSTER_KEYS) {
-        is_taken_over = true;
+        is_imported = true;
         let own =
             if is_link(host, ROOT_KEYS) { Vec::new() } else { host.read(ROOT_KEYS).unwrap_or_default() };
         if host.write(CLUSTER_KEYS, &own, 0o600).is_err() {
-            is_taken_over = false;
+            is_imported = false;
             eprintln!("can't create shared ssh key database '{CLUSTER_KEYS}'");
         }
     }
     if !is_link(host, ROOT_KEYS) {
-        if is_taken_over {
+        if is_imported {
             host.remove(ROOT_KEYS)?;
         } else if host.exists(ROOT_KEYS) {
             fs::rename(host.path(ROOT_KEYS), host.path(ROOT_KEYS_BACKUP))?;
@@ -90,8 +90,8 @@ pub fn link_authorized_keys(host: &Host) -> io::Result<()> {
     Ok(())
 }
 
-/// Adds root's public key to the cluster's authorised keys, and those of root's own file that the link replaced: a key of
-/// one node so becomes one of all.
+/// Adds root's public key to the cluster's authorised keys, together with the keys from the backup of root's own file.
+/// A key that was authorised on one node therefore becomes authorised on all of them.
 pub fn merge_authorized_keys(host: &Host) -> io::Result<()> {
     let public = host.read_text(&format!("{ROOT_KEY}.pub"))?;
     let keys = host.read_text(CLUSTER_KEYS).unwrap_or_default();
@@ -123,9 +123,9 @@ fn own_host_key(host: &Host) -> io::Result<String> {
     Ok(format!("{} {}", words.next().unwrap_or_default(), words.next().unwrap_or_default()))
 }
 
-/// The node's own host key in its directory, where the other members look for it.
+/// Publishes the node's host key in its node directory, where the other members look it up.
 pub fn publish_host_key(host: &Host) -> io::Result<()> {
-    // Without an end of line, as the genuine file is.
+    // The file on a real node has no trailing newline.
     let line = format!("{} {}", host.nodename(), own_host_key(host)?);
     let path = host.node_file("ssh_known_hosts");
     if host.read_text(&path).is_ok_and(|old| old == line) {
@@ -134,7 +134,8 @@ pub fn publish_host_key(host: &Host) -> io::Result<()> {
     host.write(&path, line.as_bytes(), 0o640)
 }
 
-/// `pvecm create` still starts the old merged list of known hosts, under name and address.
+/// Adds this node, by name and by address, to the legacy merged list of known hosts, which `pvecm create` still sets
+/// up.
 pub fn merge_known_hosts(host: &Host, address: &str) -> io::Result<()> {
     let key = own_host_key(host)?;
     let mut hosts = host.read_text(CLUSTER_HOSTS).unwrap_or_default();
@@ -152,7 +153,8 @@ pub fn merge_known_hosts(host: &Host, address: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// The link to the merged list becomes a file with what the list has: the nodes' own host keys are in their directories.
+/// Replaces the symlink to the merged list with a copy of that list. The nodes' own host keys are stored in their node
+/// directories.
 pub fn unmerge_known_hosts(host: &Host) -> io::Result<()> {
     if is_link(host, SYSTEM_HOSTS) {
         let hosts = host.read(CLUSTER_HOSTS).unwrap_or_default();

@@ -1,10 +1,11 @@
-//! The seam to the machine: programs, names, addresses. Real here; tests put a scripted node in its place.
+//! The interface to the operating system: programs, host names and addresses. This file has the real implementation,
+//! which tests replace with a scripted node.
 
 use std::io::{self, Write};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::process::{Command, Stdio};
 
-/// What a program gave.
+/// The exit status and output of a program.
 #[derive(Clone, Debug, Default)]
 pub struct Output {
     pub status: i32,
@@ -18,17 +19,17 @@ impl Output {
     }
 }
 
-/// What the emulator needs of a machine.
+/// The operating system services that the emulator needs.
 pub trait System: Send + Sync {
     fn run(&self, argv: &[&str], stdin: Option<&[u8]>) -> Output;
-    /// Like `run`, with the caller's standard input and terminal: for programs that ask a person.
-    fn run_asking(&self, argv: &[&str]) -> Output;
+    /// Like `run`, but inherits the caller's standard input and terminal, for programs that prompt the user.
+    fn run_interactive(&self, argv: &[&str]) -> Output;
     fn hostname(&self) -> String;
     fn resolve(&self, name: &str) -> io::Result<IpAddr>;
     fn addresses(&self) -> Vec<IpAddr>;
 }
 
-/// The machine itself.
+/// The real operating system.
 pub struct RealSystem;
 
 fn command(argv: &[&str]) -> Command {
@@ -37,8 +38,8 @@ fn command(argv: &[&str]) -> Command {
     command
 }
 
-fn outcome(ended: io::Result<std::process::Output>) -> Output {
-    match ended {
+fn to_output(result: io::Result<std::process::Output>) -> Output {
+    match result {
         Ok(output) => Output {
             status: output.status.code().unwrap_or(255),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -57,17 +58,17 @@ impl System for RealSystem {
             .spawn();
         let mut child = match spawned {
             Ok(child) => child,
-            Err(error) => return outcome(Err(error)),
+            Err(error) => return to_output(Err(error)),
         };
         if let (Some(bytes), Some(mut pipe)) = (stdin, child.stdin.take()) {
-            // A program that does not read its input ends the pipe early; its exit code reports what happened.
+            // A program that does not read its input closes the pipe early. Its exit code reports what happened.
             let _ = pipe.write_all(bytes);
         }
-        outcome(child.wait_with_output())
+        to_output(child.wait_with_output())
     }
 
-    fn run_asking(&self, argv: &[&str]) -> Output {
-        outcome(command(argv).stdin(Stdio::inherit()).output())
+    fn run_interactive(&self, argv: &[&str]) -> Output {
+        to_output(command(argv).stdin(Stdio::inherit()).output())
     }
 
     fn hostname(&self) -> String {

@@ -1,4 +1,4 @@
-//! Tasks as PVE keeps them: UPIDs, the log of each under /var/log/pve/tasks, `active` and `index`.
+//! Tasks as PVE stores them in /var/log/pve/tasks: UPIDs, one log for each task, and the files `active` and `index`.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use crate::host::Host;
 
 const DIRECTORY: &str = "/var/log/pve/tasks";
 
-/// Name of a task: `UPID:node:pid:pstart:starttime:type:id:user:`, numbers in hexadecimal.
+/// A task ID: `UPID:node:pid:pstart:starttime:type:id:user:`, with the numbers in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upid {
     pub node: String,
@@ -49,13 +49,13 @@ impl Upid {
         })
     }
 
-    /// The log lies in a folder named after the last digit of the start time.
+    /// Returns the path of the log. Its directory is named after the last hexadecimal digit of the start time.
     pub fn log_file(&self) -> String {
         format!("{DIRECTORY}/{:X}/{self}", self.starttime & 0xf)
     }
 
     fn is_alive(&self) -> bool {
-        start_of(self.pid) == Some(self.pstart)
+        process_start_time(self.pid) == Some(self.pstart)
     }
 
     fn json(&self) -> Map<String, Value> {
@@ -67,8 +67,8 @@ impl Upid {
     }
 }
 
-/// Start time of a process in clock ticks since boot (proc(5), field 22 of stat).
-fn start_of(pid: u32) -> Option<u64> {
+/// Returns the start time of a process in clock ticks since boot (proc(5), field 22 of stat).
+fn process_start_time(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()
 }
@@ -77,7 +77,7 @@ pub fn epoch() -> u64 {
     u64::from(crate::pmxcfs::now())
 }
 
-/// A running task: what it prints goes to its log and, at a shell, to the terminal.
+/// A running task. Its output goes to its log, and also to the terminal if it was started from a shell.
 pub struct Task {
     pub upid: Upid,
     log: Mutex<fs::File>,
@@ -91,19 +91,19 @@ impl Task {
         let mut upid = Upid {
             node: host.nodename(),
             pid,
-            pstart: start_of(pid).unwrap_or(0),
+            pstart: process_start_time(pid).unwrap_or(0),
             starttime: epoch(),
             kind: kind.to_owned(),
             id: id.to_owned(),
             user: user.to_owned(),
         };
-        // One process may start several tasks within a second: their names still differ.
+        // One process may start several tasks within a second, and their UPIDs must still be unique.
         while host.exists(&upid.log_file()) {
             upid.starttime += 1;
         }
         let path = host.path(&upid.log_file());
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
+        if let Some(directory) = path.parent() {
+            fs::create_dir_all(directory)?;
         }
         let log = OpenOptions::new().create(true).append(true).mode(0o640).open(&path)?;
         let _ = chown(&path, Some(Uid::from_raw(33)), None);
@@ -125,13 +125,13 @@ impl Task {
         self.print(&format!("{text}\n"));
     }
 
-    /// To the log only: what the terminal has seen already.
+    /// Writes to the log only, for text that the terminal has already shown.
     pub fn record(&self, text: &str) {
         let mut log = self.log.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let _ = log.write_all(text.as_bytes());
     }
 
-    /// A warning: standard error at a shell.
+    /// Logs a warning. An interactive task also prints it to standard error.
     pub fn warn(&self, text: &str) {
         if self.is_interactive {
             eprintln!("{text}");
@@ -139,7 +139,8 @@ impl Task {
         self.record(&format!("{text}\n"));
     }
 
-    /// Ends the task. At a shell the error goes to standard error, and nothing else reports it.
+    /// Finishes the task. An interactive task prints its error to standard error and does not report it in any other
+    /// way.
     pub fn finish(self, result: Result<(), String>) {
         let status = match &result {
             Ok(()) => {
@@ -165,15 +166,15 @@ impl Task {
             .filter(|line| !line.starts_with(&self.upid.to_string()))
             .map(|line| format!("{line}\n"))
             .collect();
-        let ended = format!("{} 1 {:08X} {status}\n", self.upid, epoch());
-        let _ = self.host.write(&active, format!("{kept}{ended}").as_bytes(), 0o644);
+        let finished_line = format!("{} 1 {:08X} {status}\n", self.upid, epoch());
+        let _ = self.host.write(&active, format!("{kept}{finished_line}").as_bytes(), 0o644);
         let index =
             OpenOptions::new().create(true).append(true).open(self.host.path(&format!("{DIRECTORY}/index")));
         let _ = index.and_then(|mut file| writeln!(file, "{} {:08X} {status}", self.upid, epoch()));
     }
 }
 
-/// Finished tasks of this node, newest first: start, end, status.
+/// Returns the finished tasks of this node, newest first, with start time, end time and status.
 pub fn finished(host: &Host) -> Vec<Map<String, Value>> {
     let index = host.read_text(&format!("{DIRECTORY}/index")).unwrap_or_default();
     let mut list: Vec<_> = index.lines().filter_map(finished_task).collect();
@@ -190,7 +191,7 @@ fn finished_task(line: &str) -> Option<Map<String, Value>> {
     Some(task)
 }
 
-/// What `/nodes/X/tasks/<upid>/status` says.
+/// Returns the response of `/nodes/X/tasks/<upid>/status`.
 pub fn status(host: &Host, upid: &Upid) -> Map<String, Value> {
     let mut task = upid.json();
     let log = host.read_text(&upid.log_file()).unwrap_or_default();
@@ -214,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_genuine_upid_is_read_and_written_back() {
+    fn real_upid_round_trips() {
         let text = "UPID:pve2:0000025A:0005990D:6B030378:clusterjoin::root@pam:";
         let upid = Upid::parse(text).unwrap();
         assert_eq!((upid.pid, upid.starttime, upid.kind.as_str()), (602, 1_795_359_608, "clusterjoin"));

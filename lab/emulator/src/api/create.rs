@@ -47,7 +47,7 @@ pub fn run(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
     updatecerts::node_files(host, false).map_err(to_message)?;
     ssh_keys::merge_known_hosts(host, &address).map_err(to_message)?;
     task.line("Restart corosync and cluster filesystem");
-    host.delays.take(Step::CreateCluster);
+    host.delays.sleep(Step::CreateCluster);
     let restarted = host.run(&["systemctl", "restart", "corosync", "pve-cluster"]);
     if !restarted.succeeded() {
         // Like PVE, the emulator does not act on a failed restart, so the task still succeeds.

@@ -40,16 +40,16 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let done = |result: Result<(), ApiError>| result.map(|()| Value::Null.into());
     match (request.method, rest) {
         ("GET", ["status", "current"]) => Ok(Value::from(status::rows(host)).into()),
-        ("GET", ["status", "manager_status"]) => Ok(status::whole(host).into()),
+        ("GET", ["status", "manager_status"]) => Ok(status::full_status(host).into()),
         ("POST", ["status", "disarm-ha"]) => {
             schema::verify(&[required("resource-mode", Kind::OneOf(&["freeze", "ignore"]))], params)?;
-            done(ha::command(host, &format!("disarm-ha {}", params["resource-mode"])))
+            done(ha::queue_command(host, &format!("disarm-ha {}", params["resource-mode"])))
         }
-        ("POST", ["status", "arm-ha"]) => done(ha::command(host, "arm-ha")),
+        ("POST", ["status", "arm-ha"]) => done(ha::queue_command(host, "arm-ha")),
         ("GET", ["resources"]) => {
             let all = config::resources(host);
             let matching = all.iter().filter(|resource| params.get("type").is_none_or(|kind| *kind == resource.kind));
-            Ok(matching.map(|section| config::reported(host, section)).collect::<Value>().into())
+            Ok(matching.map(|section| config::to_api_json(host, section)).collect::<Value>().into())
         }
         ("POST", ["resources"]) => {
             schema::verify(&RESOURCE, params)?;
@@ -60,7 +60,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
             let all = config::resources(host);
             let found = all.iter().find(|section| section.sid() == sid);
             let section = found.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
-            Ok(config::reported(host, section).into())
+            Ok(config::to_api_json(host, section).into())
         }
         ("PUT", ["resources", sid]) => {
             schema::verify(&[&RESOURCE[1..], &CHANGE[..]].concat(), params)?;

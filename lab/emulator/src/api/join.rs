@@ -51,7 +51,7 @@ pub fn join(host: &Host, task: &Task, params: &Params, terminal: &dyn Terminal) 
     let peer = params["hostname"].as_str();
     task.line(&format!("Establishing API connection with host '{peer}'"));
     let mut client = connect(task, peer, params.get("fingerprint").map(String::as_str), terminal)?;
-    host.delays.take(Step::JoinLogin);
+    host.delays.sleep(Step::JoinLogin);
     client.login(params.get("password").map_or("", String::as_str)).map_err(|error| error.to_string())?;
     task.line("Login succeeded.");
     task.line("check cluster join API version");
@@ -235,7 +235,7 @@ fn lose_node_files(host: &Host) {
 fn wait_for_quorum(host: &Host) {
     let is_quorate = || corosync::cluster_state(host).is_some_and(|state| state.is_quorate);
     while !is_quorate() {
-        host.delays.take(Step::LockAttempt);
+        host.delays.sleep(Step::LockAttempt);
     }
 }
 

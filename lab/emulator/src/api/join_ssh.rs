@@ -34,7 +34,7 @@ pub fn join_over_ssh(host: &Host, task: &Task, params: &Params) -> Result<(), St
 fn copy_ssh_id(host: &Host, peer: &str) -> Result<(), String> {
     let target = format!("root@{peer}");
     // ssh prompts for the host key and for passwords directly on the terminal.
-    let copied = host.system.run_asking(&["ssh-copy-id", "-i", "/root/.ssh/id_rsa", &target]);
+    let copied = host.system.run_interactive(&["ssh-copy-id", "-i", "/root/.ssh/id_rsa", &target]);
     if copied.succeeded() {
         return Ok(());
     }

@@ -41,7 +41,7 @@ pub fn with_cluster_lock<T>(
             return Err(ApiError::errno(format!("cfs-lock '{name}' error: {reason}\n"), 13));
         }
         eprintln!("trying to acquire cfs lock '{name}' ...");
-        host.delays.take(Step::LockAttempt);
+        host.delays.sleep(Step::LockAttempt);
     }
     Err(ApiError::errno(format!("cfs-lock '{name}' error: got lock request timeout\n"), 13))
 }

@@ -47,7 +47,7 @@ fn member_config(host: &Host) -> Result<CorosyncConf, ApiError> {
 }
 
 fn write_config(host: &Host, conf: &mut CorosyncConf) -> Result<(), ApiError> {
-    conf.next_version();
+    conf.increment_version();
     host.write(&format!("{CLUSTER_CONF}.new"), conf.to_string().as_bytes(), 0o640)?;
     std::fs::rename(host.path(&format!("{CLUSTER_CONF}.new")), host.path(CLUSTER_CONF))?;
     Ok(())
@@ -229,6 +229,6 @@ fn wait_until_node_left(host: &Host, id: &str) {
             .is_some_and(|view| id.parse().is_ok_and(|id| view.members.contains(&id)))
     };
     while is_member() && Instant::now() < deadline {
-        host.delays.take(Step::MembershipLook);
+        host.delays.sleep(Step::MembershipPoll);
     }
 }

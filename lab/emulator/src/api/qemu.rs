@@ -122,9 +122,9 @@ pub fn run(host: &Host, task: &Task, kind: &str, params: &Params) -> Result<(), 
         }
         "qmigrate" => {
             let options = Options { with_local_disks: is_set(params, "with-local-disks"), force: false };
-            return migration::order(host, &guest, &params["target"], options, &|text| task.print(text));
+            return migration::request(host, &guest, &params["target"], options, &|text| task.print(text));
         }
-        _ => guests::switch(host, &guest, &kind[2..], params),
+        _ => guests::change_power_state(host, &guest, &kind[2..], params),
     };
     task.print(&output?);
     Ok(())

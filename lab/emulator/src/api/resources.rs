@@ -112,7 +112,7 @@ pub(super) fn storages(host: &Host) -> Vec<Value> {
     let (all, mut list) = (ceph::storages(host), Vec::new());
     for (node, is_online) in members(host) {
         let status = if is_online || host.exists(NO_STATUS_MARKER) { "available" } else { "unknown" };
-        list.extend(all.iter().filter(|storage| migration::is_on(storage, &node) && storage.setting("disable").is_none()).map(|storage| {
+        list.extend(all.iter().filter(|storage| migration::is_available_on(storage, &node) && storage.setting("disable").is_none()).map(|storage| {
             json!({
                 "content": storage.setting("content"), "disk": node::ROOT_DISK.0, "id": format!("storage/{node}/{}", storage.name),
                 "maxdisk": node::ROOT_DISK.1, "node": node, "plugintype": storage.kind, "shared": u8::from(migration::is_shared(storage)),

@@ -20,7 +20,7 @@ pub type Child = (&'static str, bool, bool);
 /// Handles one request. Requests for other nodes are not handled here, because the HTTP layer forwards them.
 pub fn call(request: &Request<'_>) -> ApiResult {
     let host = request.host;
-    if let Some(what) = modelled::lacking_of_call(request.method, request.path, &request.params) {
+    if let Some(what) = modelled::unmodelled_in_call(request.method, request.path, &request.params) {
         return Err(modelled::refusal(host, &what));
     }
     let parts: Vec<&str> = request.path.split('/').filter(|part| !part.is_empty()).collect();

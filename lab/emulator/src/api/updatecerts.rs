@@ -77,12 +77,12 @@ pub fn finish(host: &Host) -> io::Result<()> {
 /// Waits until the cluster file system is quorate and writable, for as long as `updatecerts` does. Returns false on
 /// timeout.
 pub fn wait_for_quorum(host: &Host) -> bool {
-    let deadline = std::time::Instant::now() + host.delays.length(Step::UpdatecertsWait);
+    let deadline = std::time::Instant::now() + host.delays.duration(Step::UpdatecertsWait);
     while !corosync::has_quorum(host) {
         if std::time::Instant::now() > deadline {
             return false;
         }
-        host.delays.take(Step::LockAttempt);
+        host.delays.sleep(Step::LockAttempt);
     }
     true
 }

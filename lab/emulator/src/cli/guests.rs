@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::migration::{self, Options};
 
 pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
-    host.delays.take(Step::ToolStart);
+    host.delays.sleep(Step::ToolStart);
     if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }
@@ -40,7 +40,7 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
 pub fn lxc_stop(host: &Host, args: &[String]) -> Status {
     let id = args.iter().skip_while(|argument| *argument != "-n").nth(1).and_then(|id| id.parse().ok());
     let Some(id) = id.filter(|id| guests::is_running(host, *id)) else { return 2 };
-    host.delays.take(Step::GuestShutdown);
+    host.delays.sleep(Step::GuestShutdown);
     guests::stop(host, id);
     0
 }
@@ -72,7 +72,7 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
         ("migrate", _) => {
             let target = arguments.iter().find(|argument| !argument.starts_with('-')).copied().unwrap_or_default();
             migration::check(host, guest, target, has("online") || guest.is_container && has("restart"))?;
-            migration::order(
+            migration::request(
                 host,
                 guest,
                 target,
@@ -92,7 +92,7 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
             let mut params: Params =
                 after.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
             params.extend(has("skiplock").then(|| ("skiplock".to_owned(), "1".to_owned())));
-            guests::switch(host, guest, verb, &params)
+            guests::change_power_state(host, guest, verb, &params)
         }
     }
 }

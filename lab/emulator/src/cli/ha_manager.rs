@@ -28,7 +28,7 @@ const LIST: [Param; 3] =
 const TARGET: [Param; 2] = [required("sid", Kind::Text), required("node", Kind::Text)];
 
 pub fn run(host: &Host, args: &[String]) -> Status {
-    host.delays.take(Step::HaManagerStart);
+    host.delays.sleep(Step::HaManagerStart);
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     if let ["help", rest @ ..] = words.as_slice() {
         return help(rest);
@@ -75,13 +75,13 @@ fn run_subcommand(host: &Host, words: &[&str]) -> Result<String, CommandError> {
         let path = format!("/cluster/ha/{path}");
         api::call(&api::Request { host, method, path: &path, params, caller: Caller::shell() })
     };
-    let send_command = |line: String| ha::command(host, &line);
+    let send_command = |line: String| ha::queue_command(host, &line);
     match words {
         ["status", rest @ ..] => {
             let verbose = parse(rest, &[], vec![optional("verbose", Kind::Boolean)])?.contains_key("verbose");
             let full_state = match verbose {
                 true => {
-                    format!("full cluster state:\n{}\n", output::json_pretty(&ha::status::whole(host), 0))
+                    format!("full cluster state:\n{}\n", output::json_pretty(&ha::status::full_status(host), 0))
                 }
                 false => String::new(),
             };

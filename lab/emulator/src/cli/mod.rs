@@ -39,7 +39,7 @@ const INTERNAL_PROGRAMS: [&str; 8] = [
 pub fn run(name: &str, args: &[String]) -> ExitCode {
     let host = Host::real();
     if !INTERNAL_PROGRAMS.contains(&name) {
-        if let Some(what) = modelled::lacking_of_command(name, args) {
+        if let Some(what) = modelled::unmodelled_in_command(name, args) {
             return ExitCode::from(output::print_error(&modelled::refusal(&host, &what), ""));
         }
         if let Some(status) = shorthand::run(&host, name, args) {

@@ -169,7 +169,7 @@ const LEGACY_NAMES: [(&str, [&str; 2]); 9] = [
 
 /// Runs `pveceph <command> …`.
 pub fn run(host: &Host, args: &[String]) -> Status {
-    host.delays.take(Step::PvecephStart);
+    host.delays.sleep(Step::PvecephStart);
     if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }

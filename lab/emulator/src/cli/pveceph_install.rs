@@ -62,7 +62,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
             .into_iter()
             .chain(PACKAGES)
             .collect();
-    let installed = host.system.run_asking(&argv);
+    let installed = host.system.run_interactive(&argv);
     print!("{}", installed.stdout);
     eprint!("{}", installed.stderr);
     if !installed.succeeded() {

@@ -57,7 +57,7 @@ const UPDATECERTS: Command = Command {
 const PLAIN: Command = Command { positional: &[], schema: &[], usage: "pvecm <COMMAND>" };
 
 pub fn run(host: &Host, args: &[String]) -> Status {
-    host.delays.take(Step::PvecmStart);
+    host.delays.sleep(Step::PvecmStart);
     let Some((name, rest)) = args.split_first() else { return 255 };
     match name.as_str() {
         "help" => help(rest),
@@ -133,7 +133,7 @@ const NO_QUORUM_MARKER: &str = "/run/pve-lab-no-quorum";
 /// the kernel caches briefly.
 fn is_quorum_loss_cached(host: &Host) -> bool {
     let written = std::fs::metadata(host.path(NO_QUORUM_MARKER)).and_then(|file| file.modified());
-    written.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < host.delays.length(Step::CachedMode)))
+    written.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < host.delays.duration(Step::CachedMode)))
 }
 
 /// Calls the API tree and prints the call's progress output, but not its result.

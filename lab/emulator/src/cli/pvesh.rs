@@ -12,7 +12,7 @@ use crate::modelled;
 
 /// Runs `pvesh <get|create|set|delete|ls> <path> [--option value …]`.
 pub fn run(host: &Host, args: &[String]) -> Status {
-    host.delays.take(Step::PveshStart);
+    host.delays.sleep(Step::PveshStart);
     if let Some(exit) = pmxcfs_failure(host) {
         return exit;
     }

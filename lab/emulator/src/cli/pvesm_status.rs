@@ -10,7 +10,7 @@ use crate::{ceph, migration};
 type Capacity = Option<[u64; 3]>;
 
 pub fn run(host: &Host) -> super::Status {
-    host.delays.take(crate::delays::Step::ToolStart);
+    host.delays.sleep(crate::delays::Step::ToolStart);
     if let Some(exit) = super::pmxcfs_failure(host) {
         return exit;
     }
@@ -19,7 +19,7 @@ pub fn run(host: &Host) -> super::Status {
     let mut text =
         line(width, ["Name", "Type", "Status", "Total (KiB)", "Used (KiB)", "Available (KiB)", "%"]);
     for storage in &storages {
-        if !migration::is_on(storage, &host.nodename())
+        if !migration::is_available_on(storage, &host.nodename())
             || storage.setting("disable").is_some_and(|value| value != "0")
         {
             text.push_str(&line(width, [&storage.name, &storage.kind, "disabled", "0", "0", "0", "N/A"]));

@@ -8,7 +8,7 @@ use crate::host::Host;
 const PACKAGES: &str = include_str!("packages.txt");
 
 pub fn run(host: &Host, args: &[String]) -> Status {
-    host.delays.take(Step::ToolStart);
+    host.delays.sleep(Step::ToolStart);
     let kernel = host.read_text("/proc/sys/kernel/osrelease").unwrap_or_default();
     let kernel = kernel.trim();
     if args.iter().any(|arg| arg == "-v" || arg == "--verbose") {

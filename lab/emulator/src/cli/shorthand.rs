@@ -53,7 +53,7 @@ pub fn run(host: &Host, program: &str, args: &[String]) -> Option<Status> {
         words.enumerate().all(|(index, word)| line.get(index).is_some_and(|given| given == word))
     };
     let (usage, method, path) = COMMANDS.iter().find(|(usage, ..)| is_match(usage))?;
-    host.delays.take(Step::ToolStart);
+    host.delays.sleep(Step::ToolStart);
     Some(pmxcfs_failure(host).unwrap_or_else(|| call(host, usage, method, path, &line)))
 }
 

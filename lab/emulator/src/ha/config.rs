@@ -1,16 +1,17 @@
-//! `resources.cfg` and `rules.cfg`: sections as PVE writes them, and what the API does with resources.
+//! Reads and writes `resources.cfg` and `rules.cfg` in PVE's section format, and implements the API calls for HA
+//! resources.
 
 use std::collections::BTreeMap;
 
 use ring::digest;
 use serde_json::{Map, Value};
 
-use super::{RESOURCES, RULES, locked, ready, text, write};
+use super::{RESOURCES, RULES, with_ha_lock, ensure_ready, read_or_empty, write};
 use crate::api::{ApiError, Params};
 use crate::guests;
 use crate::host::Host;
 
-/// A section of a configuration file of PVE.
+/// One section of a PVE configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Section {
     pub kind: String,
@@ -27,12 +28,12 @@ impl Section {
         self.values.get(key).map(String::as_str)
     }
 
-    /// A word of a list, such as `resources`.
+    /// Returns the items of a comma-separated value, such as `resources`.
     pub fn list(&self, key: &str) -> Vec<&str> {
         self.value(key).unwrap_or_default().split(',').filter(|word| !word.is_empty()).collect()
     }
 
-    /// What is to become of a resource.
+    /// Returns the requested state of a resource.
     pub fn state(&self) -> &str {
         self.value("state").filter(|state| *state != "enabled").unwrap_or("started")
     }
@@ -54,14 +55,14 @@ pub fn sections(text: &str) -> Vec<Section> {
     found
 }
 
-/// The comment first, then whether it is disabled, what must be there, and the rest.
+/// Formats sections in PVE's key order: the comment, the `disable` flag, the required keys and then the rest.
 pub fn render(sections: &[Section]) -> String {
     let mut text = String::new();
     for section in sections {
         text.push_str(&format!("{}: {}\n", section.kind, section.id));
-        let place = |key: &str| ["comment", "disable"].iter().position(|known| *known == key);
+        let rank = |key: &str| ["comment", "disable"].iter().position(|known| *known == key);
         let mut values: Vec<_> = section.values.iter().collect();
-        values.sort_by_key(|(key, _)| (place(key).unwrap_or(2), *key == "strict", *key));
+        values.sort_by_key(|(key, _)| (rank(key).unwrap_or(2), *key == "strict", *key));
         for (key, value) in values {
             let value = if key == "disable" { String::new() } else { format!(" {value}") };
             text.push_str(&format!("\t{key}{value}\n"));
@@ -72,21 +73,21 @@ pub fn render(sections: &[Section]) -> String {
 }
 
 pub fn resources(host: &Host) -> Vec<Section> {
-    sections(&text(host, RESOURCES))
+    sections(&read_or_empty(host, RESOURCES))
 }
 
 pub fn rules(host: &Host) -> Vec<Section> {
-    sections(&text(host, RULES))
+    sections(&read_or_empty(host, RULES))
 }
 
-/// SHA-1 of a file, by which a writer knows whether somebody else was there first.
+/// Returns the SHA-1 digest of a file, which lets a writer detect a concurrent change.
 pub fn digest_of(host: &Host, path: &str) -> String {
     let text = host.read(path).unwrap_or_default();
     let hash = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, &text);
     hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The name of a resource, of its own or of its guest's number.
+/// Returns the resource ID for `text`, which is either a resource ID or a guest ID.
 pub fn parse_sid(host: &Host, text: &str) -> Result<String, ApiError> {
     if text.contains(':') {
         return Ok(text.to_owned());
@@ -97,23 +98,23 @@ pub fn parse_sid(host: &Host, text: &str) -> Result<String, ApiError> {
     })
 }
 
-/// Settings that a caller gave, apart from what is no setting.
+/// Returns the parameters of a request that are resource settings.
 fn settings(params: &Params) -> impl Iterator<Item = (&String, &String)> {
     params.iter().filter(|(key, _)| !["sid", "delete", "digest", "type", "purge"].contains(&key.as_str()))
 }
 
 pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {
-    ready(host)?;
+    ensure_ready(host)?;
     let sid = parse_sid(host, &params["sid"])?;
     let (kind, id) = sid.split_once(':').unwrap_or(("vm", &sid));
-    // Perl leaves the last errno as exit code: that of the folder that was there.
+    // Perl exits with the last errno. Here that is EEXIST, from creating the directory that already existed.
     if !["vm", "ct"].contains(&kind) {
         return Err(ApiError::errno(format!("unknown section type '{kind}'\n"), 17));
     }
     if !guests::all(host).contains_key(&sid) {
         return Err(ApiError::errno(format!("resource '{sid}' does not exist in cluster\n"), 17));
     }
-    locked(host, "create resource failed", || {
+    with_ha_lock(host, "create resource failed", || {
         let mut sections = resources(host);
         if sections.iter().any(|section| section.sid() == sid) {
             return Err(ApiError::die(format!("resource ID '{sid}' already defined\n")));
@@ -124,10 +125,10 @@ pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {
     })
 }
 
-/// Changes a resource.
+/// Updates the settings of a resource.
 pub fn set(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     let sid = parse_sid(host, sid)?;
-    locked(host, "update resources config failed", || {
+    with_ha_lock(host, "update resources config failed", || {
         let mut sections = resources(host);
         let known = sections.iter_mut().find(|section| section.sid() == sid);
         let section = known.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
@@ -139,13 +140,13 @@ pub fn set(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     })
 }
 
-/// Takes a resource out of the configuration, and out of its rules by default.
+/// Removes a resource from the configuration and, by default, from its rules.
 pub fn remove(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
     let sid = parse_sid(host, sid)?;
     if !resources(host).iter().any(|section| section.sid() == sid) {
         return Err(ApiError::die(format!("cannot delete service '{sid}', not HA managed!\n")));
     }
-    locked(host, "delete resource failed", || {
+    with_ha_lock(host, "delete resource failed", || {
         let mut sections = resources(host);
         sections.retain(|section| section.sid() != sid);
         write(host, RESOURCES, &render(&sections))?;
@@ -154,17 +155,17 @@ pub fn remove(host: &Host, sid: &str, params: &Params) -> Result<(), ApiError> {
             return Ok(());
         }
         for rule in &mut rules {
-            let left: Vec<&str> = rule.list("resources").into_iter().filter(|one| *one != sid).collect();
-            let left = left.join(",");
-            rule.values.insert("resources".to_owned(), left);
+            let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|one| *one != sid).collect();
+            let remaining = remaining.join(",");
+            rule.values.insert("resources".to_owned(), remaining);
         }
         rules.retain(|rule| !rule.list("resources").is_empty());
         write(host, RULES, &render(&rules))
     })
 }
 
-/// A resource as the API reports it.
-pub fn reported(host: &Host, section: &Section) -> Value {
+/// Converts a resource to the JSON that the API reports.
+pub fn to_api_json(host: &Host, section: &Section) -> Value {
     let mut map = Map::new();
     for (key, value) in &section.values {
         let number = value.parse::<u64>().ok().filter(|_| key != "comment");
@@ -181,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_written_as_they_were_read() {
+    fn parsing_and_rendering_round_trips() {
         let text =
             "node-affinity: a\n\tcomment x\n\tdisable\n\tnodes pve1\n\tresources ct:100\n\tstrict 1\n\n";
         assert_eq!(render(&sections(text)), text);

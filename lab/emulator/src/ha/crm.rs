@@ -1,13 +1,13 @@
-//! The cluster resource manager (CRM), of which one node's is the master: it takes up commands, and says for each node and resource what is
-//! to be (PVE/HA/Manager.pm).
+//! The cluster resource manager (CRM). On the node that is the master, it processes commands and decides the state of
+//! every node and resource (PVE/HA/Manager.pm).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use super::config::{Section, resources, rules};
-use super::rules::places;
+use super::rules::allowed_nodes;
 use super::{
-    COMMANDS, Disarm, LOCK, LrmStatus, MANAGER, ManagerStatus, Outcome, Service, lrm_status, text, write,
+    COMMANDS, Disarm, LOCK, LrmStatus, MANAGER, ManagerStatus, Outcome, Service, lrm_status, read_or_empty, write,
 };
 use crate::api::with_cluster_lock;
 use crate::corosync::MemberState;
@@ -16,30 +16,30 @@ use crate::guests;
 use crate::host::Host;
 use crate::tasks::epoch;
 
-/// What a master has in mind and not in its file.
+/// State that the master keeps in memory only.
 #[derive(Default)]
 pub struct Crm {
     last_online: BTreeMap<String, Instant>,
 }
 
-/// The cluster in one round.
+/// The cluster state during one round.
 struct Round<'a> {
     host: &'a Host,
     rules: Vec<Section>,
     online: Vec<String>,
-    /// Nodes that have been off for so long that they are to be fenced.
+    /// Nodes that have been offline long enough to be fenced.
     lost: BTreeSet<String>,
     lrms: BTreeMap<String, LrmStatus>,
 }
 
 impl Crm {
-    /// One look of the master.
+    /// Runs one round as the master.
     pub fn round(&mut self, host: &Host, members: &[MemberState], mut status: ManagerStatus) {
         let lrms: BTreeMap<String, LrmStatus> =
             members.iter().map(|member| (member.name.clone(), lrm_status(host, &member.name))).collect();
         status.master_node = Some(host.nodename());
         self.update_nodes(members, &lrms, &mut status);
-        let limit = host.delays.length(Step::HaSilence);
+        let limit = host.delays.duration(Step::HaFenceDelay);
         let is_lost =
             |name: &&String| self.last_online.get(*name).is_some_and(|since| since.elapsed() >= limit);
         let is_online = |name: &&String| status.node_status.get(*name).is_some_and(|state| state == "online");
@@ -64,7 +64,7 @@ impl Crm {
         let _ = write(host, MANAGER, &serde_json::to_string(&status).unwrap_or_default());
     }
 
-    /// How each node is (PVE/HA/NodeStatus.pm).
+    /// Updates the state of each node (PVE/HA/NodeStatus.pm).
     fn update_nodes(
         &mut self,
         members: &[MemberState],
@@ -93,7 +93,7 @@ impl Crm {
 }
 
 impl Service {
-    /// Another state, and with it another word for what is to be done.
+    /// Changes the state and assigns a new `uid`, which identifies the new request.
     fn change_state(&mut self, state: &str, target: Option<&str>) {
         *self = Service {
             state: state.to_owned(),
@@ -111,7 +111,7 @@ impl Service {
     }
 }
 
-/// Sixteen bytes in Base64, as of an MD5.
+/// Returns a unique ID in PVE's format: sixteen bytes, the size of an MD5 hash, in Base64.
 fn new_uid(state: &str) -> String {
     use std::sync::atomic::{AtomicU32, Ordering};
     static COUNT: AtomicU32 = AtomicU32::new(0);
@@ -126,13 +126,13 @@ impl Round<'_> {
         self.online.iter().any(|name| name == node)
     }
 
-    /// New resources come in, and those that are not configured any more go.
+    /// Adds newly configured resources and drops those that are no longer configured.
     fn update_resources(&self, configured: &[Section], status: &mut ManagerStatus) {
-        let homes = guests::all(self.host);
+        let locations = guests::all(self.host);
         let managed: BTreeMap<String, &Section> =
             configured.iter().filter(|one| one.state() != "ignored").map(|one| (one.sid(), one)).collect();
         for (sid, section) in &managed {
-            let Some(home) = homes.get(sid).filter(|_| !status.service_status.contains_key(sid)) else {
+            let Some(home) = locations.get(sid).filter(|_| !status.service_status.contains_key(sid)) else {
                 continue;
             };
             let state = if section.state() == "started" { "request_start" } else { "request_stop" };
@@ -143,14 +143,14 @@ impl Round<'_> {
         status.service_status.retain(|sid, _| managed.contains_key(sid));
     }
 
-    /// Commands, which nobody answers.
+    /// Processes the queued commands. Their senders receive no response.
     fn run_commands(&self, status: &mut ManagerStatus) {
-        if text(self.host, COMMANDS).is_empty() {
+        if read_or_empty(self.host, COMMANDS).is_empty() {
             return;
         }
         let taken = with_cluster_lock(self.host, LOCK, || {
-            let there = text(self.host, COMMANDS);
-            write(self.host, COMMANDS, "").map(|()| there)
+            let queued = read_or_empty(self.host, COMMANDS);
+            write(self.host, COMMANDS, "").map(|()| queued)
         });
         for line in taken.unwrap_or_default().lines() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
@@ -164,30 +164,31 @@ impl Round<'_> {
                 }
                 ["arm-ha"] => {
                     if status.disarm.take().is_some_and(|disarm| disarm.mode == "ignore") {
-                        let homes = guests::all(self.host);
+                        let locations = guests::all(self.host);
                         for (sid, service) in &mut status.service_status {
-                            service.node = homes.get(sid).unwrap_or(&service.node).clone();
+                            service.node = locations.get(sid).unwrap_or(&service.node).clone();
                         }
                     }
                 }
-                [order @ ("migrate" | "relocate"), sid, target] if self.is_online(target) => {
+                [action @ ("migrate" | "relocate"), sid, target] if self.is_online(target) => {
                     if let Some(service) = status.service_status.get_mut(sid).filter(|one| one.node != target)
                     {
-                        service.cmd = vec![order.to_owned(), target.to_owned()];
+                        service.cmd = vec![action.to_owned(), target.to_owned()];
                     }
                 }
-                _ => eprintln!("ignored: {line}"),
+                _ => eprintln!("ignoring command: {line}"),
             }
         }
     }
 
-    /// While high availability is disarmed, everything stays where it is. Resources on their way arrive first.
+    /// Keeps all resources in place while HA is disarmed, and returns true if it does so. Resources that are being
+    /// moved or recovered finish first.
     fn hold_while_disarmed(&self, status: &mut ManagerStatus) -> bool {
         let Some(disarm) = &mut status.disarm else { return false };
-        let is_on_the_way = |service: &Service| {
+        let is_in_transit = |service: &Service| {
             service.is_moving() || ["fence", "recovery"].contains(&service.state.as_str())
         };
-        if status.service_status.values().any(is_on_the_way) {
+        if status.service_status.values().any(is_in_transit) {
             return false;
         }
         for service in status.service_status.values_mut() {
@@ -206,23 +207,23 @@ impl Round<'_> {
         let sids: Vec<String> = status.service_status.keys().cloned().collect();
         for sid in sids {
             let Some(config) = configured.iter().find(|one| one.sid() == sid) else { continue };
-            // As often as something comes of it.
+            // Repeat until the state stops changing.
             for _ in 0..8 {
                 let before = status.service_status[&sid].clone();
-                let next = self.next(&sid, config, before.clone(), status);
-                let is_settled = next.state == before.state;
+                let next = self.next_state(&sid, config, before.clone(), status);
+                let is_stable = next.state == before.state;
                 status.service_status.insert(sid.clone(), next);
-                if is_settled {
+                if is_stable {
                     break;
                 }
             }
         }
     }
 
-    fn next(&self, sid: &str, config: &Section, mut service: Service, status: &ManagerStatus) -> Service {
+    fn next_state(&self, sid: &str, config: &Section, mut service: Service, status: &ManagerStatus) -> Service {
         let node = service.node.clone();
         let result: Option<&Outcome> = self.lrms.values().find_map(|lrm| lrm.results.get(&service.uid));
-        let wants = if config.state() == "started" { "started" } else { "request_stop" };
+        let requested = if config.state() == "started" { "started" } else { "request_stop" };
         let mode = self.lrms.get(&node).map_or("", |lrm| lrm.mode.as_str());
         match service.state.as_str() {
             "request_start" => service.change_state("started", None),
@@ -235,31 +236,31 @@ impl Round<'_> {
                     if result.exit_code == 0 {
                         service.node = service.target.clone().unwrap_or(node);
                     }
-                    service.change_state(wants, None);
+                    service.change_state(requested, None);
                 }
             }
             "stopped" if config.state() == "disabled" => {}
             "stopped" if self.lost.contains(&node) => service.change_state("fence", None),
             "stopped" if config.state() == "started" => service.change_state("request_start", None),
-            "freeze" if mode == "active" => service.change_state(wants, None),
+            "freeze" if mode == "active" => service.change_state(requested, None),
             "error" if config.state() == "disabled" => {
                 service.failed_nodes.clear();
                 service.change_state("stopped", None);
             }
             "recovery" => {
-                if let Some(target) = self.place(sid, &service, status, true) {
+                if let Some(target) = self.select_node(sid, &service, status, true) {
                     let _ = guests::steal(self.host, sid, &node, &target);
                     service.node = target;
-                    service.change_state(wants, None);
+                    service.change_state(requested, None);
                 }
             }
-            "started" => self.next_of_started(sid, config, &mut service, result, status),
+            "started" => self.next_state_when_started(sid, config, &mut service, result, status),
             _ => {}
         }
         service
     }
 
-    fn next_of_started(
+    fn next_state_when_started(
         &self,
         sid: &str,
         config: &Section,
@@ -281,9 +282,9 @@ impl Round<'_> {
         if config.state() != "started" {
             return service.change_state("request_stop", None);
         }
-        if let [order, target] = &std::mem::take(&mut service.cmd)[..] {
+        if let [action, target] = &std::mem::take(&mut service.cmd)[..] {
             if self.is_online(target) {
-                service.change_state(order, Some(target));
+                service.change_state(action, Some(target));
             }
             return;
         }
@@ -300,7 +301,7 @@ impl Round<'_> {
             service.running = Some(1);
             service.failed_nodes.clear();
         }
-        match self.place(sid, service, status, has_failed) {
+        match self.select_node(sid, service, status, has_failed) {
             Some(target) if target != node => {
                 if service.maintenance_node.as_ref().is_some_and(|home| *home != node) {
                     service.maintenance_node = None;
@@ -313,16 +314,17 @@ impl Round<'_> {
         }
     }
 
-    /// Where a resource is to run: where it is, if its rules like that place as much as any.
-    fn place(
+    /// Selects the node on which a resource should run. The resource stays on its current node if the rules prefer no
+    /// other.
+    fn select_node(
         &self,
         sid: &str,
         service: &Service,
         status: &ManagerStatus,
         must_leave: bool,
     ) -> Option<String> {
-        let mut places = places(&self.rules, sid, &self.online);
-        let with = |affinity: &str| -> BTreeSet<&str> {
+        let mut candidates = allowed_nodes(&self.rules, sid, &self.online);
+        let peer_nodes = |affinity: &str| -> BTreeSet<&str> {
             let others = self
                 .rules
                 .iter()
@@ -334,14 +336,14 @@ impl Round<'_> {
                 .filter(|other| *other != sid);
             others.filter_map(|other| Some(status.service_status.get(other)?.node.as_str())).collect()
         };
-        let apart = with("negative");
-        places.retain(|node, _| !apart.contains(node.as_str()));
-        if let Some(node) = with("positive").into_iter().find(|node| places.contains_key(*node)) {
-            places.retain(|place, _| place == node);
+        let excluded = peer_nodes("negative");
+        candidates.retain(|node, _| !excluded.contains(node.as_str()));
+        if let Some(node) = peer_nodes("positive").into_iter().find(|node| candidates.contains_key(*node)) {
+            candidates.retain(|place, _| place == node);
         }
-        let best = *places.values().max()?;
+        let best = *candidates.values().max()?;
         let mut best: Vec<&String> =
-            places.iter().filter(|(_, grade)| **grade == best).map(|(node, _)| node).collect();
+            candidates.iter().filter(|(_, priority)| **priority == best).map(|(node, _)| node).collect();
         best.retain(|node| !must_leave || !service.failed_nodes.contains(node));
         if let Some(home) = service.maintenance_node.as_ref().filter(|home| best.contains(home)) {
             return Some(home.clone());
@@ -349,7 +351,7 @@ impl Round<'_> {
         if !must_leave && best.contains(&&service.node) {
             return Some(service.node.clone());
         }
-        // Guests that run without high availability count too (`recompute_online_node_usage`).
+        // Running guests that are not HA-managed also count towards the load (`recompute_online_node_usage`).
         let mut others = guests::of_cluster(self.host);
         others.retain(|(node, guest)| {
             !status.service_status.contains_key(&guest.sid()) && guests::runs_on(self.host, node, guest.id)
@@ -361,7 +363,7 @@ impl Round<'_> {
         best.into_iter().min_by_key(|node| (load(node), (*node).clone())).cloned()
     }
 
-    /// A node is fenced when nobody renews its lock any more: it has reset itself by then.
+    /// Advances fencing. A node counts as fenced once its lock has expired, because it has reset itself by then.
     fn fence(&self, status: &mut ManagerStatus) {
         let to_fence: BTreeSet<String> = status
             .service_status
@@ -370,18 +372,18 @@ impl Round<'_> {
             .map(|service| service.node.clone())
             .collect();
         for (_, state) in status.node_status.iter_mut().filter(|(node, _)| !to_fence.contains(*node)) {
-            // Whoever has taken its resources away has settled it.
+            // The node has no resources left to fence, so its fencing is complete.
             if state == "fence" {
                 "unknown".clone_into(state);
             }
         }
-        let limit = self.host.delays.length(Step::HaLock).as_secs();
+        let limit = self.host.delays.duration(Step::HaLock).as_secs();
         for node in to_fence {
-            let sign = self.lrms.get(&node).map_or(0, |lrm| lrm.timestamp);
-            let is_over = epoch() >= sign + limit;
-            let state = if is_over { "unknown" } else { "fence" };
+            let last_update = self.lrms.get(&node).map_or(0, |lrm| lrm.timestamp);
+            let has_expired = epoch() >= last_update + limit;
+            let state = if has_expired { "unknown" } else { "fence" };
             status.node_status.insert(node.clone(), state.to_owned());
-            for service in status.service_status.values_mut().filter(|one| is_over && one.node == node) {
+            for service in status.service_status.values_mut().filter(|one| has_expired && one.node == node) {
                 if service.state == "fence" {
                     service.change_state("recovery", None);
                 }

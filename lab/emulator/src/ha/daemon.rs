@@ -1,5 +1,5 @@
-//! `pve-ha-crm` and `pve-ha-lrm` of a node in one process, and its watchdog: without quorum nobody feeds that, and the node resets itself.
-//! Where high availability is not used it writes nothing.
+//! Runs a node's `pve-ha-crm`, `pve-ha-lrm` and watchdog in one process. Without quorum the watchdog is not fed, and
+//! the node resets itself. The daemon writes nothing if HA is not in use.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -10,19 +10,20 @@ use signal_hook::consts::SIGTERM;
 
 use super::crm::Crm;
 use super::lrm::Lrm;
-use super::{COMMANDS, MANAGER, ManagerStatus, config, manager, write};
+use super::{COMMANDS, MANAGER, ManagerStatus, config, manager_status, write};
 use crate::api::with_cluster_lock;
 use crate::corosync;
 use crate::delays::Step;
 use crate::host::Host;
 use crate::tasks::epoch;
 
-/// Where it is written down that the node reset itself, and when.
+/// The file that records the time of each self-reset of the node.
 const RESETS: &str = "/var/lib/pve-lab/resets";
-/// While it is there, a round begins only when it has a word, and empties it: so a test sees every state, however slow it is.
+/// Control file for single-stepping. While it exists, a round starts only when the file is not empty, and empties it
+/// afterwards. This lets even a slow test observe every state.
 const STEPS: &str = "/var/lib/pve-lab/ha-steps";
 
-/// Until it is asked to end.
+/// Runs the daemon until it receives SIGTERM.
 pub fn run(host: &Host) -> ExitCode {
     let is_terminated = Arc::new(AtomicBool::new(false));
     if let Err(error) = signal_hook::flag::register(SIGTERM, is_terminated.clone()) {
@@ -30,11 +31,11 @@ pub fn run(host: &Host) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let (mut crm, mut lrm) = (Crm::default(), Lrm::default());
-    let mut fed: Option<Instant> = None;
+    let mut last_fed: Option<Instant> = None;
     loop {
         let begin = Instant::now();
-        let is_held = || host.exists(STEPS) && host.read_text(STEPS).unwrap_or_default().is_empty();
-        while begin.elapsed() < host.delays.length(Step::HaRound) || is_held() {
+        let is_paused = || host.exists(STEPS) && host.read_text(STEPS).unwrap_or_default().is_empty();
+        while begin.elapsed() < host.delays.duration(Step::HaRound) || is_paused() {
             if is_terminated.load(Ordering::Relaxed) {
                 resign(host);
                 return ExitCode::SUCCESS;
@@ -43,12 +44,12 @@ pub fn run(host: &Host) -> ExitCode {
         }
         let is_step = host.exists(STEPS);
         match round(host, &mut crm, &mut lrm) {
-            Some(is_holding) => fed = is_holding.then(Instant::now),
-            None if fed.is_some_and(|fed| fed.elapsed() >= host.delays.length(Step::HaSilence)) => {
+            Some(is_armed) => last_fed = is_armed.then(Instant::now),
+            None if last_fed.is_some_and(|last_fed| last_fed.elapsed() >= host.delays.duration(Step::HaFenceDelay)) => {
                 let before = host.read_text(RESETS).unwrap_or_default();
                 let _ = host.write(RESETS, format!("{before}{}\n", epoch()).as_bytes(), 0o644);
                 host.run(&["systemctl", "reboot"]);
-                fed = None;
+                last_fed = None;
             }
             None => {}
         }
@@ -58,45 +59,46 @@ pub fn run(host: &Host) -> ExitCode {
     }
 }
 
-/// Whether the node holds its watchdog; `None` without quorum.
+/// Runs one round of the LRM and the CRM. Returns whether the node's watchdog is armed, or `None` without quorum.
 fn round(host: &Host, crm: &mut Crm, lrm: &mut Lrm) -> Option<bool> {
     let cluster = corosync::cluster_state(host).filter(|cluster| cluster.is_quorate)?;
     let is_used = !config::resources(host).is_empty() || host.exists(COMMANDS) || host.exists(MANAGER);
     if !is_used {
         return Some(false);
     }
-    let is_holding = lrm.round(host);
+    let is_armed = lrm.round(host);
     let is_online = |name: &str| cluster.members.iter().any(|member| member.name == name && member.is_online);
     let is_free = |status: &ManagerStatus| {
-        let silence = epoch().saturating_sub(status.timestamp.unwrap_or(0));
-        // The lock of a master lasts for so long.
+        let age = epoch().saturating_sub(status.timestamp.unwrap_or(0));
+        // The lock of an offline master must expire first.
         status
             .master_node
             .as_deref()
-            .is_none_or(|master| !is_online(master) && silence >= host.delays.length(Step::HaLock).as_secs())
+            .is_none_or(|master| !is_online(master) && age >= host.delays.duration(Step::HaLock).as_secs())
     };
-    let status = manager(host);
+    let status = manager_status(host);
     if status.master_node.as_deref() == Some(&host.nodename()) {
         crm.round(host, &cluster.members, status);
     } else if is_free(&status) {
-        // Only one node takes over: a second one would overwrite its status, and with that the commands that it has run.
+        // Only one node may take over. A second one would overwrite the first one's status, and with it the effect of
+        // the commands already processed.
         let taken = with_cluster_lock(host, "ha_manager_lock", || {
-            let status = manager(host);
+            let status = manager_status(host);
             if is_free(&status) {
                 crm.round(host, &cluster.members, status);
             }
             Ok(())
         });
         if taken.is_err() {
-            eprintln!("pve-ha-crm: no manager lock in this round");
+            eprintln!("pve-ha-crm: could not acquire the manager lock in this round");
         }
     }
-    Some(is_holding)
+    Some(is_armed)
 }
 
-/// A master that ends gives its lock back.
+/// Releases the manager lock if this node is the master. Called when the daemon exits.
 fn resign(host: &Host) {
-    let mut status = manager(host);
+    let mut status = manager_status(host);
     if status.master_node.as_deref() == Some(&host.nodename()) {
         status.master_node = None;
         let _ = write(host, MANAGER, &serde_json::to_string(&status).unwrap_or_default());

@@ -1,5 +1,5 @@
-//! High availability: its files below /etc/pve/ha, and what changes them. `crm` decides what becomes of each resource, `lrm` does it on its
-//! node, `daemon` has both at work, and `status` reports them.
+//! High availability (HA): its files in /etc/pve/ha and the code that changes them. `crm` decides the state of each
+//! resource, `lrm` applies it on the resource's node, `daemon` runs both, and `status` reports their state.
 
 pub mod config;
 mod crm;
@@ -21,10 +21,10 @@ pub const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 pub const RULES: &str = "/etc/pve/ha/rules.cfg";
 const COMMANDS: &str = "/etc/pve/ha/crm_commands";
 const MANAGER: &str = "/etc/pve/ha/manager_status";
-/// The lock under which the configuration and the commands are written.
+/// The cluster lock that protects the configuration and the command queue.
 const LOCK: &str = "domain-ha";
 
-/// What the manager writes down each time.
+/// The status that the manager writes in every round.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct ManagerStatus {
@@ -40,7 +40,7 @@ pub struct ManagerStatus {
     pub disarm: Option<Disarm>,
 }
 
-/// High availability that was disarmed.
+/// The state of HA while it is disarming or disarmed.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Disarm {
     /// `freeze` or `ignore`.
@@ -49,13 +49,13 @@ pub struct Disarm {
     pub state: String,
 }
 
-/// A resource as the manager knows it.
+/// The manager's state of one resource.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct Service {
     pub state: String,
     pub node: String,
-    /// Another word with each state: so an answer belongs to one order.
+    /// An ID that changes with every state change, so that each result can be matched to its request.
     pub uid: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running: Option<u8>,
@@ -63,26 +63,26 @@ pub struct Service {
     pub target: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance_node: Option<String>,
-    /// Where it did not start.
+    /// The nodes on which the resource failed to start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed_nodes: Vec<String>,
-    /// What somebody asked for: `migrate` or `relocate`, and where to.
+    /// A pending request: `migrate` or `relocate`, followed by the target node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cmd: Vec<String>,
 }
 
-/// What the manager of a node writes down each time.
+/// The status that a node's LRM writes in every round.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct LrmStatus {
     pub mode: String,
     pub state: String,
-    /// What came of each order, by its `uid`.
+    /// The result of each request, keyed by its `uid`.
     pub results: BTreeMap<String, Outcome>,
     pub timestamp: u64,
 }
 
-/// What came of an order.
+/// The result of one request to the LRM.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Outcome {
     pub sid: String,
@@ -90,23 +90,24 @@ pub struct Outcome {
     pub exit_code: u8,
 }
 
-/// Whether high availability decides on a guest.
+/// Whether a guest is managed by HA.
 pub fn is_managed(host: &Host, sid: &str) -> bool {
-    let is_ignored = manager(host).disarm.is_some_and(|disarm| disarm.mode == "ignore");
-    let is_it = |section: &config::Section| section.sid() == sid && section.value("state") != Some("ignored");
-    !is_ignored && config::resources(host).iter().any(is_it)
+    let is_ignored = manager_status(host).disarm.is_some_and(|disarm| disarm.mode == "ignore");
+    let is_match = |section: &config::Section| section.sid() == sid && section.value("state") != Some("ignored");
+    !is_ignored && config::resources(host).iter().any(is_match)
 }
 
-/// PVE asks before it makes its folder.
-fn ready(host: &Host) -> Result<(), ApiError> {
+/// Checks for quorum and then creates the HA directory, in the same order as PVE.
+fn ensure_ready(host: &Host) -> Result<(), ApiError> {
     if !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
     Ok(host.create_dir("/etc/pve/ha", 0o755)?)
 }
 
-/// A file, or nothing where there is none. One that another node replaces between the look-up and the opening is only seemingly gone.
-fn text(host: &Host, path: &str) -> String {
+/// Reads a file, or returns an empty string if it does not exist. The read is retried because a file appears to be
+/// missing if another node replaces it between lookup and open.
+fn read_or_empty(host: &Host, path: &str) -> String {
     for _ in 0..10 {
         match host.read_text(path) {
             Ok(text) => return text,
@@ -122,33 +123,33 @@ fn write(host: &Host, path: &str, text: &str) -> Result<(), ApiError> {
     Ok(host.write(path, text.as_bytes(), 0o640)?)
 }
 
-/// Changes something under the lock; an error says what failed.
-fn locked<T>(host: &Host, what: &str, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
+/// Runs `work` under the HA lock. Errors are prefixed with `what`.
+fn with_ha_lock<T>(host: &Host, what: &str, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
     with_cluster_lock(host, LOCK, work).map_err(|error| {
         let status = error.status.map_or(String::new(), |status| format!("{status} "));
         ApiError { status: None, message: format!("{what}: {status}{}", error.message), ..error }
     })
 }
 
-/// A command for the manager, which takes it up when it looks the next time.
-pub fn command(host: &Host, line: &str) -> Result<(), ApiError> {
+/// Queues a command, which the manager processes in its next round.
+pub fn queue_command(host: &Host, line: &str) -> Result<(), ApiError> {
     with_cluster_lock(host, LOCK, || {
-        let there = text(host, COMMANDS);
-        write(host, COMMANDS, &format!("{there}{line}\n"))
+        let queued = read_or_empty(host, COMMANDS);
+        write(host, COMMANDS, &format!("{queued}{line}\n"))
     })
 }
 
-/// What the manager wrote down last.
-pub fn manager(host: &Host) -> ManagerStatus {
-    serde_json::from_str(&text(host, MANAGER)).unwrap_or_default()
+/// Returns the status that the manager wrote last.
+pub fn manager_status(host: &Host) -> ManagerStatus {
+    serde_json::from_str(&read_or_empty(host, MANAGER)).unwrap_or_default()
 }
 
-/// What the manager of a node wrote down last.
+/// Returns the status that a node's LRM wrote last.
 pub fn lrm_status(host: &Host, node: &str) -> LrmStatus {
-    serde_json::from_str(&text(host, &format!("/etc/pve/nodes/{node}/lrm_status"))).unwrap_or_default()
+    serde_json::from_str(&read_or_empty(host, &format!("/etc/pve/nodes/{node}/lrm_status"))).unwrap_or_default()
 }
 
-/// Anything of these as the API reports it.
+/// Converts one of the status types to the JSON that the API reports.
 fn to_json(value: impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }

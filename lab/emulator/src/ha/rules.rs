@@ -1,16 +1,16 @@
-//! Rules about where resources run: what the API does with them, and which of them it refuses (PVE/HA/Rules.pm).
+//! HA placement rules: their API calls and the checks that reject invalid rules (PVE/HA/Rules.pm).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
 use super::config::{Section, digest_of, render, resources, rules};
-use super::{RULES, locked, ready, write};
+use super::{RULES, with_ha_lock, ensure_ready, write};
 use crate::api::{ApiError, Params};
 use crate::corosync;
 use crate::host::Host;
 
-/// PVE/ParseUtils.pm, `encode_text`.
+/// Percent-encodes text like `encode_text` in PVE/ParseUtils.pm.
 fn escaped(text: &str) -> String {
     let is_plain = |byte: &u8| (0x20..=0x7e).contains(byte) && !b"%:".contains(byte);
     text.bytes()
@@ -34,7 +34,7 @@ fn nodes(host: &Host) -> BTreeSet<String> {
     members.into_iter().map(|member| member.name).chain([host.nodename()]).collect()
 }
 
-/// What is given of a rule, in its order: lists by name.
+/// Applies the request's parameters to a rule. Lists are sorted by name.
 fn apply(rule: &mut Section, params: &Params) {
     for (key, value) in params {
         let value = match key.as_str() {
@@ -65,16 +65,16 @@ fn check_names(host: &Host, rule: &Section) -> Result<(), ApiError> {
     if !unknown.is_empty() {
         return Err(ApiError::die(format!("cannot use unmanaged resource(s) {}.\n", unknown.join(", "))));
     }
-    let there = nodes(host);
+    let existing = nodes(host);
     let names = rule.list("nodes").into_iter().map(|node| node.split(':').next().unwrap_or(node));
-    let unknown: Vec<&str> = names.filter(|node| !there.contains(*node)).collect();
+    let unknown: Vec<&str> = names.filter(|node| !existing.contains(*node)).collect();
     if !unknown.is_empty() {
         return Err(ApiError::die(format!("cannot use non-existent node(s) {}.\n", unknown.join(", "))));
     }
     Ok(())
 }
 
-/// What keeps a rule from having an effect, beside the others.
+/// Returns the conflicts, within a rule or with other rules, that prevent it from taking effect.
 fn conflicts(rule: &Section, all: &[Section], node_count: usize) -> Vec<String> {
     let mut found = Vec::new();
     let own = rule.list("resources");
@@ -82,7 +82,7 @@ fn conflicts(rule: &Section, all: &[Section], node_count: usize) -> Vec<String> 
         let other = |one: &&Section| one.id != rule.id && one.value("disable").is_none();
         all.iter().filter(other).filter(|one| one.list("resources").iter().any(|sid| own.contains(sid)))
     };
-    let is_graded = |one: &Section| {
+    let has_multiple_priorities = |one: &Section| {
         let priorities =
             one.list("nodes").into_iter().map(|node| node.split_once(':').map_or("0", |(_, p)| p));
         priorities.collect::<BTreeSet<_>>().len() > 1
@@ -93,7 +93,7 @@ fn conflicts(rule: &Section, all: &[Section], node_count: usize) -> Vec<String> 
                 found.push(format!("resource '{sid}' is already used in another node affinity rule"));
             }
         }
-        if is_graded(rule) && others().any(|one| one.kind == "resource-affinity") {
+        if has_multiple_priorities(rule) && others().any(|one| one.kind == "resource-affinity") {
             found.push(
                 "resources are in a resource affinity rule and cannot be in a node affinity rule with multiple priorities"
                     .to_owned(),
@@ -107,7 +107,7 @@ fn conflicts(rule: &Section, all: &[Section], node_count: usize) -> Vec<String> 
     if rule.value("affinity") == Some("negative") && own.len() > node_count {
         found.push("rule defines more resources than available nodes".to_owned());
     }
-    if others().any(|one| one.kind == "node-affinity" && is_graded(one)) {
+    if others().any(|one| one.kind == "node-affinity" && has_multiple_priorities(one)) {
         found.push("resources are in node affinity rules with multiple priorities".to_owned());
     }
     found
@@ -123,9 +123,9 @@ fn check(host: &Host, rule: &Section, all: &[Section]) -> Result<(), ApiError> {
 }
 
 pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {
-    ready(host)?;
+    ensure_ready(host)?;
     let name = &params["rule"];
-    locked(host, "create ha rule failed", || {
+    with_ha_lock(host, "create ha rule failed", || {
         let mut all = rules(host);
         if all.iter().any(|rule| rule.id == *name) {
             return Err(ApiError::die(format!("HA rule '{name}' already defined\n")));
@@ -140,7 +140,7 @@ pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {
 }
 
 pub fn set(host: &Host, name: &str, params: &Params) -> Result<(), ApiError> {
-    locked(host, "update HA rules failed", || {
+    with_ha_lock(host, "update HA rules failed", || {
         let mut all = rules(host);
         let known = all.iter_mut().find(|rule| rule.id == name);
         let rule = known.ok_or_else(|| ApiError::die(format!("HA rule '{name}' does not exist\n")))?;
@@ -153,22 +153,22 @@ pub fn set(host: &Host, name: &str, params: &Params) -> Result<(), ApiError> {
 }
 
 pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
-    locked(host, "delete ha rule failed", || {
+    with_ha_lock(host, "delete ha rule failed", || {
         let mut all = rules(host);
         all.retain(|rule| rule.id != name);
         write(host, RULES, &render(&all))
     })
 }
 
-/// All rules as the API reports them, or those about a resource or of a type.
+/// Returns the rules in the API's format, optionally filtered by resource or type.
 pub fn list(host: &Host, params: &Params) -> Vec<Value> {
     let (all, count) = (rules(host), nodes(host).len());
-    let is_asked = |rule: &Section| {
+    let matches_filter = |rule: &Section| {
         params.get("type").is_none_or(|kind| *kind == rule.kind)
             && params.get("resource").is_none_or(|sid| rule.list("resources").contains(&sid.as_str()))
     };
     let mut list = Vec::new();
-    for (order, rule) in all.iter().enumerate().filter(|(_, rule)| is_asked(rule)) {
+    for (order, rule) in all.iter().enumerate().filter(|(_, rule)| matches_filter(rule)) {
         let mut map = Map::new();
         for (key, value) in &rule.values {
             let value = match key.as_str() {
@@ -191,8 +191,9 @@ pub fn list(host: &Host, params: &Params) -> Vec<Value> {
     list
 }
 
-/// Nodes on which a resource may run, by its priority there: all of them unless a strict rule names some.
-pub fn places(rules: &[Section], sid: &str, online: &[String]) -> BTreeMap<String, i64> {
+/// Returns the nodes on which a resource may run, with its priority on each. These are all online nodes, unless a
+/// strict rule restricts them.
+pub fn allowed_nodes(rules: &[Section], sid: &str, online: &[String]) -> BTreeMap<String, i64> {
     let rule = rules.iter().find(|rule| {
         rule.kind == "node-affinity"
             && rule.value("disable").is_none()
@@ -204,7 +205,7 @@ pub fn places(rules: &[Section], sid: &str, online: &[String]) -> BTreeMap<Strin
         .map(|node| node.split_once(':').map_or((node, 0), |(name, p)| (name, p.parse().unwrap_or(0))))
         .collect();
     let is_strict = rule.is_some_and(|rule| rule.value("strict") == Some("1"));
-    // Since pve-ha-manager 5.2.5 a rule may name the nodes to avoid.
+    // Since pve-ha-manager 5.2.5, a rule can list the nodes to avoid.
     let priority = |node: &str| match rule.and_then(|rule| rule.value("affinity")) {
         Some("negative") => (!named.contains_key(node)).then_some(0),
         _ => named.get(node).copied(),
@@ -223,25 +224,25 @@ mod tests {
     use crate::ha::config::sections;
 
     #[test]
-    fn a_negative_rule_names_the_nodes_to_avoid() {
+    fn negative_rule_lists_the_nodes_to_avoid() {
         let rules =
             sections("node-affinity: a\n\taffinity negative\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n");
-        assert_eq!(places(&rules, "vm:100", &["pve1".into(), "pve2".into()]), [("pve2".into(), 0)].into());
+        assert_eq!(allowed_nodes(&rules, "vm:100", &["pve1".into(), "pve2".into()]), [("pve2".into(), 0)].into());
     }
 
     #[test]
-    fn a_comment_may_hold_anything() {
+    fn comments_may_contain_any_character() {
         assert_eq!(escaped("a: 5 % ü"), "a%3A 5 %25 %C3%BC");
         assert_eq!(unescaped("a%3A 5 %25 %C3%BC"), "a: 5 % ü");
     }
 
     #[test]
-    fn strict_rules_leave_no_other_place() {
+    fn strict_rule_excludes_unlisted_nodes() {
         let text = "node-affinity: a\n\tnodes pve1:2,pve2\n\tresources ct:100\n";
         let online = ["pve1", "pve2", "pve3"].map(str::to_owned);
-        let found = places(&sections(text), "ct:100", &online);
+        let found = allowed_nodes(&sections(text), "ct:100", &online);
         assert_eq!(found.into_values().collect::<Vec<_>>(), [2, 0, -1]);
-        let strict = places(&sections(&format!("{text}\tstrict 1\n")), "ct:100", &online);
+        let strict = allowed_nodes(&sections(&format!("{text}\tstrict 1\n")), "ct:100", &online);
         assert!(!strict.contains_key("pve3"));
     }
 }

@@ -1,30 +1,30 @@
-//! What `ha-manager status` prints and `/cluster/ha/status` answers (PVE/API2/HA/Status.pm; golden 61-ha).
+//! The output of `ha-manager status` and the responses of `/cluster/ha/status` (PVE/API2/HA/Status.pm; golden 61-ha).
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
 use super::config::{Section, resources};
-use super::{LrmStatus, ManagerStatus, Service, lrm_status, manager, to_json};
+use super::{LrmStatus, ManagerStatus, Service, lrm_status, manager_status, to_json};
 use crate::corosync;
 use crate::host::Host;
 use crate::http::message::http_date;
 use crate::tasks::epoch;
 
-/// A manager or node that says nothing for so long is taken for dead.
-const OLD: u64 = 30;
+/// A manager or node whose timestamp is older than this many seconds is presumed dead.
+const STALE_AFTER_SECS: u64 = 30;
 
 fn is_recent(time: u64) -> bool {
-    time + OLD >= epoch()
+    time + STALE_AFTER_SECS >= epoch()
 }
 
-/// The rows of `/cluster/ha/status/current`.
+/// Returns the rows of `/cluster/ha/status/current`.
 pub fn rows(host: &Host) -> Vec<Value> {
-    let (own, status) = (host.nodename(), manager(host));
+    let (own, status) = (host.nodename(), manager_status(host));
     let is_quorate = corosync::has_quorum(host);
-    let word = if is_quorate { "OK".to_owned() } else { format!("No quorum on node '{own}'!") };
+    let label = if is_quorate { "OK".to_owned() } else { format!("No quorum on node '{own}'!") };
     let mut rows = vec![json!({
-        "id": "quorum", "node": own, "quorate": u8::from(is_quorate), "status": word, "type": "quorum",
+        "id": "quorum", "node": own, "quorate": u8::from(is_quorate), "status": label, "type": "quorum",
     })];
     let configured = resources(host);
     if let (Some(master), Some(time)) = (&status.master_node, status.timestamp) {
@@ -33,11 +33,11 @@ pub fn rows(host: &Host) -> Vec<Value> {
             false if is_quorate && configured.is_empty() => "idle",
             false => "old timestamp - dead?",
         };
-        let resting = status.disarm.as_ref();
-        let resting =
-            resting.map(|one| format!(" - {}, resource mode: {}", one.state, one.mode)).unwrap_or_default();
+        let disarm_note = status.disarm.as_ref();
+        let disarm_note =
+            disarm_note.map(|one| format!(" - {}, resource mode: {}", one.state, one.mode)).unwrap_or_default();
         rows.push(json!({
-            "id": "master", "node": master, "status": format!("{master} ({state}, {}){resting}", date(time)),
+            "id": "master", "node": master, "status": format!("{master} ({state}, {}){disarm_note}", date(time)),
             "timestamp": time, "type": "master",
         }));
     }
@@ -45,7 +45,7 @@ pub fn rows(host: &Host) -> Vec<Value> {
     for node in status.node_status.keys() {
         let lrm = lrm_status(host, node);
         let is_busy = status.service_status.values().any(|one| one.node == *node && one.state != "stopped");
-        let text = format!("{node} ({}, {})", lrm_word(&lrm, is_busy), date(lrm.timestamp));
+        let text = format!("{node} ({}, {})", lrm_summary(&lrm, is_busy), date(lrm.timestamp));
         rows.push(json!({"id": format!("lrm:{node}"), "node": node, "status": text, "timestamp": lrm.timestamp, "type": "lrm"}));
     }
     let sids: BTreeSet<String> =
@@ -73,7 +73,7 @@ fn fencing(status: &ManagerStatus, own: &str) -> Value {
     json!({"armed-state": armed, "id": "fencing", "node": node, "status": text, "type": "fencing"})
 }
 
-fn lrm_word(lrm: &LrmStatus, is_busy: bool) -> String {
+fn lrm_summary(lrm: &LrmStatus, is_busy: bool) -> String {
     let is_recent = is_recent(lrm.timestamp);
     let watchdog = match lrm.state.as_str() {
         "active" | "maintenance" if is_recent => "active",
@@ -89,12 +89,12 @@ fn lrm_word(lrm: &LrmStatus, is_busy: bool) -> String {
     format!("{state}, watchdog {watchdog}")
 }
 
-/// PVE/HA/Tools.pm, `get_verbose_service_state`.
-fn verbose(section: Option<&Section>, service: Option<&Service>, is_there: bool) -> String {
+/// Returns the displayed state of a resource (PVE/HA/Tools.pm, `get_verbose_service_state`).
+fn verbose_state(section: Option<&Section>, service: Option<&Service>, guest_exists: bool) -> String {
     let Some(section) = section else { return "deleting".to_owned() };
     let Some(service) = service else {
-        let word = if section.state() == "ignored" { "ignored" } else { "queued" };
-        return if is_there || word == "ignored" { word.to_owned() } else { "not found".to_owned() };
+        let label = if section.state() == "ignored" { "ignored" } else { "queued" };
+        return if guest_exists || label == "ignored" { label.to_owned() } else { "not found".to_owned() };
     };
     match (service.state.as_str(), section.state()) {
         (_, "ignored") => "ignored",
@@ -110,11 +110,11 @@ fn verbose(section: Option<&Section>, service: Option<&Service>, is_there: bool)
 
 fn service_row(host: &Host, sid: &str, section: Option<&Section>, status: &ManagerStatus) -> Value {
     let service = status.service_status.get(sid);
-    let home = crate::guests::all(host).remove(sid);
+    let location = crate::guests::all(host).remove(sid);
     let node =
-        service.map(|service| service.node.clone()).or(home.clone()).unwrap_or_else(|| "---".to_owned());
+        service.map(|service| service.node.clone()).or(location.clone()).unwrap_or_else(|| "---".to_owned());
     let is_ignored = status.disarm.as_ref().is_some_and(|disarm| disarm.mode == "ignore");
-    let state = if is_ignored { "ignore".to_owned() } else { verbose(section, service, home.is_some()) };
+    let state = if is_ignored { "ignore".to_owned() } else { verbose_state(section, service, location.is_some()) };
     let mut row = Map::new();
     let mut put = |key: &str, value: Value| drop(row.insert(key.to_owned(), value));
     put("id", format!("service:{sid}").into());
@@ -137,26 +137,27 @@ fn service_row(host: &Host, sid: &str, section: Option<&Section>, status: &Manag
     Value::Object(row)
 }
 
-/// `/cluster/ha/status/manager_status`, and what `ha-manager status --verbose` adds.
-pub fn whole(host: &Host) -> Value {
-    let status = manager(host);
-    let mut whole = json!({
+/// Returns the response of `/cluster/ha/status/manager_status`, which is also the extra output of `ha-manager status
+/// --verbose`.
+pub fn full_status(host: &Host) -> Value {
+    let status = manager_status(host);
+    let mut report = json!({
         "quorum": {"node": host.nodename(), "quorate": if corosync::has_quorum(host) { "1" } else { "" }},
     });
     for node in status.node_status.keys() {
-        whole["lrm_status"][node] = to_json(lrm_status(host, node));
+        report["lrm_status"][node] = to_json(lrm_status(host, node));
     }
-    whole["manager_status"] = to_json(status);
-    if let Some(map) = whole["manager_status"].as_object_mut() {
-        // Perl makes the key that it asks for, and no other.
+    report["manager_status"] = to_json(status);
+    if let Some(map) = report["manager_status"].as_object_mut() {
+        // Perl creates `node_status` simply by accessing it. All other empty maps are absent.
         map.retain(|key, value| {
             key == "node_status" || value.as_object().is_none_or(|inner| !inner.is_empty())
         });
     }
-    whole
+    report
 }
 
-/// `Thu Dec 17 18:51:02 2026`.
+/// Formats a time like `Thu Dec 17 18:51:02 2026`.
 fn date(time: u64) -> String {
     let text = http_date(time);
     let words: Vec<&str> = text.split_whitespace().collect();
@@ -165,7 +166,7 @@ fn date(time: u64) -> String {
     format!("{} {month} {day:>2} {clock} {year}", weekday.trim_end_matches(','))
 }
 
-/// The text of `ha-manager status`.
+/// Returns the output of `ha-manager status`.
 pub fn text(host: &Host) -> String {
     let line = |row: &Value| {
         let kind = row["type"].as_str().unwrap_or_default();
@@ -179,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_as_perl_prints_them() {
+    fn dates_are_formatted_as_in_perl() {
         assert_eq!(date(1_797_533_462), "Thu Dec 17 18:51:02 2026");
     }
 }

@@ -1,4 +1,4 @@
-//! Requests to another node's API, as PVE's own API client makes them. Errors carry PVE's sentences.
+//! Sends requests to another node's API in the same way as PVE's own API client. Errors use PVE's wording.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -15,9 +15,9 @@ use crate::certificates;
 
 const PORT: u16 = 8006;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What went wrong, as `<status> <message>`.
+/// A failed request, displayed as `<status> <message>`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientError {
     pub status: u16,
@@ -44,7 +44,7 @@ pub struct Client {
 
 type Stream = StreamOwned<ClientConnection, TcpStream>;
 
-/// The operating system's words for a failed connection.
+/// Returns the operating system's description of a connection error.
 pub(super) fn reason(error: &std::io::Error) -> String {
     if let Some(number) = error.raw_os_error() {
         return Errno::from_raw(number).desc().to_owned();
@@ -57,15 +57,15 @@ pub(super) fn reason(error: &std::io::Error) -> String {
 }
 
 pub(super) fn open(peer: &str, fingerprint: Option<&str>) -> Result<Stream, ClientError> {
-    let cannot =
+    let connect_error =
         |error: std::io::Error| failed(format!("Can't connect to {peer}:{PORT} ({})", reason(&error)));
     let address = (peer, PORT)
         .to_socket_addrs()
-        .map_err(cannot)?
+        .map_err(connect_error)?
         .next()
         .ok_or_else(|| failed(format!("Can't connect to {peer}:{PORT} (no address)")))?;
-    let socket = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).map_err(cannot)?;
-    socket.set_read_timeout(Some(ANSWER_TIMEOUT)).map_err(cannot)?;
+    let socket = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).map_err(connect_error)?;
+    socket.set_read_timeout(Some(RESPONSE_TIMEOUT)).map_err(connect_error)?;
     let name = ServerName::try_from(peer.to_owned()).map_err(|error| failed(error.to_string()))?;
     let config = tls::client(fingerprint).map_err(failed)?;
     let connection = ClientConnection::new(config, name).map_err(|error| failed(error.to_string()))?;
@@ -80,7 +80,7 @@ pub(super) fn open(peer: &str, fingerprint: Option<&str>) -> Result<Stream, Clie
 }
 
 impl Client {
-    /// Fingerprint of the certificate that the node shows.
+    /// Returns the fingerprint of the certificate that the node presents.
     pub fn probe(peer: &str) -> Result<String, ClientError> {
         let stream = open(peer, None)?;
         let certificate = stream.conn.peer_certificates().and_then(|chain| chain.first());
@@ -99,12 +99,12 @@ impl Client {
             ("username".to_owned(), "root@pam".to_owned()),
             ("password".to_owned(), password.to_owned()),
         ]);
-        let answer = self.request("POST", "/access/ticket", &params)?;
-        if answer["ticket"].as_str().is_some_and(|ticket| ticket.starts_with("PVE:!tfa!")) {
-            // The sentence of PVE::APIClient::LWP; a terminal to type a code into is not emulated.
+        let response = self.request("POST", "/access/ticket", &params)?;
+        if response["ticket"].as_str().is_some_and(|ticket| ticket.starts_with("PVE:!tfa!")) {
+            // This is the message of PVE::APIClient::LWP. Entering a code at a terminal is not emulated.
             return Err(failed("TFA-enabled login currently works only with a TTY."));
         }
-        let text = |key: &str| answer[key].as_str().map(str::to_owned);
+        let text = |key: &str| response[key].as_str().map(str::to_owned);
         self.login = text("ticket").zip(text("CSRFPreventionToken"));
         Ok(())
     }
@@ -140,9 +140,9 @@ impl Client {
             head.push_str(&format!("Cookie: PVEAuthCookie={ticket}\r\nCSRFPreventionToken: {csrf}\r\n"));
         }
         let mut stream = open(&self.peer, Some(&self.fingerprint))?;
-        let lost = |error: std::io::Error| failed(reason(&error));
-        stream.write_all(format!("{head}\r\n{body}").as_bytes()).map_err(lost)?;
-        let (status, reason, body) = message::read_answer(&mut stream).map_err(lost)?;
+        let io_error = |error: std::io::Error| failed(reason(&error));
+        stream.write_all(format!("{head}\r\n{body}").as_bytes()).map_err(io_error)?;
+        let (status, reason, body) = message::read_response(&mut stream).map_err(io_error)?;
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         if status == 200 {
             return Ok(json["data"].clone());

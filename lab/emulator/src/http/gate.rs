@@ -1,16 +1,17 @@
-//! From an HTTP request to an API call and back: who is it, may it, and in which words it is refused.
+//! Turns an HTTP request into an API call and its result into a response. This includes authentication and PVE's
+//! wording for refusals.
 
 use serde_json::Map;
 
-use super::message::{Answer, Request, failure, json_answer, percent_decode};
+use super::message::{Response, Request, failure, json_response, percent_decode};
 use super::proxy;
 use crate::api::{self, Caller, Reply, tokens};
 use crate::auth;
 use crate::delays::Step;
 use crate::host::Host;
 
-/// Answers a request for this node.
-pub fn answer(host: &Host, request: &Request) -> Answer {
+/// Handles a request that this node has received.
+pub fn handle(host: &Host, request: &Request) -> Response {
     let Some(path) = request.path.strip_prefix("/api2/json") else {
         if request.path.starts_with("/api2/") {
             return failure(&crate::modelled::refusal(host, &format!("{} {}", request.method, request.path)));
@@ -21,8 +22,8 @@ pub fn answer(host: &Host, request: &Request) -> Answer {
     let caller = match authenticate(host, request, &path) {
         Ok(caller) => caller,
         Err(reason) => {
-            host.delays.take(Step::FailedLogin);
-            return Answer { status: 401, reason: reason.to_owned(), ..Answer::default() };
+            host.delays.sleep(Step::FailedLogin);
+            return Response { status: 401, reason: reason.to_owned(), ..Response::default() };
         }
     };
     if let Some(node) = api::other_node(host, &path) {
@@ -33,18 +34,19 @@ pub fn answer(host: &Host, request: &Request) -> Answer {
         Ok(reply) => success(reply),
         Err(error) => {
             if error.status == Some(401) {
-                host.delays.take(Step::FailedLogin);
+                host.delays.sleep(Step::FailedLogin);
             }
             failure(&error)
         }
     }
 }
 
-/// Anything but the API: the lab has no web interface, as the nodes had none that the transcripts come from.
-fn page(request: &Request) -> Answer {
+/// Handles a path outside the API. The lab has no web interface, and neither did the nodes on which the transcripts
+/// were recorded.
+fn page(request: &Request) -> Response {
     if request.path == "/" {
         let text = "file error - /usr/share/pve-manager/index.html.tpl: not found";
-        return Answer {
+        return Response {
             status: 500,
             reason: text.to_owned(),
             body: format!("{text}\n").into_bytes(),
@@ -52,7 +54,7 @@ fn page(request: &Request) -> Answer {
         };
     }
     let reason = format!("no such file '{}'", request.path);
-    Answer { status: 404, reason, ..Answer::default() }
+    Response { status: 404, reason, ..Response::default() }
 }
 
 fn authenticate(host: &Host, request: &Request, path: &str) -> Result<Caller, &'static str> {
@@ -75,11 +77,11 @@ fn authenticate(host: &Host, request: &Request, path: &str) -> Result<Caller, &'
     Ok(caller(user))
 }
 
-fn success(reply: Reply) -> Answer {
+fn success(reply: Reply) -> Response {
     let mut body = Map::new();
     body.insert("data".to_owned(), reply.data);
     if let Some(total) = reply.total {
         body.insert("total".to_owned(), total.into());
     }
-    json_answer(200, "OK", body)
+    json_response(200, "OK", body)
 }

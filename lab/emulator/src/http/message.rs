@@ -1,4 +1,4 @@
-//! HTTP/1.1 messages, as far as the API needs them: request and answer, forms, cookies.
+//! The subset of HTTP/1.1 that the API needs: requests, responses, forms and cookies.
 
 use serde_json::{Map, Value};
 
@@ -12,21 +12,21 @@ pub const JSON: &str = "application/json;charset=UTF-8";
 const MAX_HEAD: usize = 64 * 1024;
 const MAX_BODY: usize = 2 * 1024 * 1024;
 
-/// A request as it came in.
+/// A received request.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     pub method: String,
-    /// Path as sent, without the query.
+    /// The path as it was sent, without the query string.
     pub path: String,
     pub query: String,
-    /// Header names in lower case.
+    /// The headers, with their names in lower case.
     pub headers: BTreeMap<String, String>,
     pub body: Vec<u8>,
 }
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct Response {
     pub status: u16,
     pub reason: String,
     pub content_type: Option<&'static str>,
@@ -46,7 +46,7 @@ impl Request {
             .find_map(|(key, value)| (key == name).then(|| percent_decode(value, false)))
     }
 
-    /// Parameters of query and form body; JSON bodies are taken as well.
+    /// Returns the parameters from the query string and from a form or JSON body.
     pub fn params(&self) -> BTreeMap<String, String> {
         let mut params = form(&self.query);
         if self.header("content-type").is_some_and(|kind| kind.starts_with("application/json")) {
@@ -100,11 +100,11 @@ pub fn percent_encode(text: &str) -> String {
         .collect()
 }
 
-fn bad(message: &str) -> io::Error {
+fn invalid_data(message: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// Reads up to the blank line; gives the head and what came after it.
+/// Reads up to the empty line that ends the headers. Returns the head and any bytes that were read after it.
 fn read_head(stream: &mut impl Read) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
     let mut data = Vec::new();
     let mut chunk = [0; 8192];
@@ -114,11 +114,11 @@ fn read_head(stream: &mut impl Read) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
             return Ok(Some((data, rest)));
         }
         if data.len() > MAX_HEAD {
-            return Err(bad("head too long"));
+            return Err(invalid_data("headers too long"));
         }
         match stream.read(&mut chunk)? {
             0 if data.is_empty() => return Ok(None),
-            0 => return Err(bad("connection ended within the head")),
+            0 => return Err(invalid_data("connection closed before the end of the headers")),
             count => data.extend(&chunk[..count]),
         }
     }
@@ -140,19 +140,19 @@ fn read_body(
     until_end: bool,
 ) -> io::Result<Vec<u8>> {
     let length = headers.get("content-length").and_then(|text| text.parse::<usize>().ok());
-    let wanted = match length {
-        Some(length) if length > MAX_BODY => return Err(bad("body too long")),
+    let limit = match length {
+        Some(length) if length > MAX_BODY => return Err(invalid_data("body too long")),
         Some(length) => length,
         None if until_end => MAX_BODY,
         None => 0,
     };
     let mut chunk = [0; 8192];
-    while body.len() < wanted {
+    while body.len() < limit {
         match stream.read(&mut chunk) {
             Ok(0) if until_end && length.is_none() => break,
-            Ok(0) => return Err(bad("connection ended within the body")),
+            Ok(0) => return Err(invalid_data("connection closed before the end of the body")),
             Ok(count) => body.extend(&chunk[..count]),
-            // A peer that does not close TLS properly has sent all the same.
+            // The body is complete even if the peer does not shut down TLS properly.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && length.is_none() => break,
             Err(error) => return Err(error),
         }
@@ -160,12 +160,12 @@ fn read_body(
     Ok(body)
 }
 
-/// The next request of a connection; None at its end.
+/// Reads the next request of a connection, or returns `None` if the connection was closed.
 pub fn read_request(stream: &mut impl Read) -> io::Result<Option<Request>> {
     let Some((head, rest)) = read_head(stream)? else { return Ok(None) };
     let mut headers = [httparse::EMPTY_HEADER; 64];
     let mut parsed = httparse::Request::new(&mut headers);
-    parsed.parse(&head).map_err(|error| bad(&error.to_string()))?;
+    parsed.parse(&head).map_err(|error| invalid_data(&error.to_string()))?;
     let target = parsed.path.unwrap_or("/").to_owned();
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     let headers = header_map(parsed.headers);
@@ -179,27 +179,27 @@ pub fn read_request(stream: &mut impl Read) -> io::Result<Option<Request>> {
     }))
 }
 
-/// An answer as a client gets it: status, reason, body.
-pub fn read_answer(stream: &mut impl Read) -> io::Result<(u16, String, Vec<u8>)> {
-    let (head, rest) = read_head(stream)?.ok_or_else(|| bad("no answer"))?;
+/// Reads a response and returns its status, reason phrase and body.
+pub fn read_response(stream: &mut impl Read) -> io::Result<(u16, String, Vec<u8>)> {
+    let (head, rest) = read_head(stream)?.ok_or_else(|| invalid_data("no response"))?;
     let mut headers = [httparse::EMPTY_HEADER; 64];
     let mut parsed = httparse::Response::new(&mut headers);
-    parsed.parse(&head).map_err(|error| bad(&error.to_string()))?;
+    parsed.parse(&head).map_err(|error| invalid_data(&error.to_string()))?;
     let (status, reason) = (parsed.code.unwrap_or(500), parsed.reason.unwrap_or_default().to_owned());
     let headers = header_map(parsed.headers);
     let body = read_body(stream, rest, &headers, true)?;
     Ok((status, reason, body))
 }
 
-impl Answer {
-    /// Writes the answer with the headers that PVE sends, in its order.
+impl Response {
+    /// Writes the response with the same headers as PVE, in the same order.
     pub fn write(&self, stream: &mut impl Write, date: &str, keep_alive: bool) -> io::Result<()> {
         let connection = if keep_alive { "Keep-Alive" } else { "close" };
         let mut head = format!(
             "HTTP/1.1 {} {}\r\nCache-Control: max-age=0\r\nConnection: {connection}\r\nDate: {date}\r\nPragma: no-cache\r\nServer: pve-api-daemon/3.0\r\n",
             self.status, self.reason
         );
-        // A refusal of authentication has neither body nor length.
+        // An authentication failure has no body and no Content-Length.
         if self.content_type.is_some() || !self.body.is_empty() || keep_alive {
             head.push_str(&format!("Content-Length: {}\r\n", self.body.len()));
         }
@@ -213,14 +213,14 @@ impl Answer {
     }
 }
 
-/// Year, month and day in UTC.
+/// Converts a Unix time to the year, month and day in UTC.
 pub fn civil_date(epoch: u64) -> (u64, u64, u64) {
-    // Civil date from days: years of 400, counted from 1 March of year 0.
+    // The civil-from-days algorithm, which counts 400-year eras from 1 March of year 0.
     let shifted = epoch / 86400 + 719_468;
     let era = shifted / 146_097;
-    let of_era = shifted % 146_097;
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let day_of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let day_of_era = shifted % 146_097;
+    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let month_from_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
     let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
@@ -228,7 +228,7 @@ pub fn civil_date(epoch: u64) -> (u64, u64, u64) {
     (year, month, day)
 }
 
-/// `Sun, 22 Nov 2026 14:53:18 GMT` (RFC 9110) from seconds since 1970.
+/// Formats a Unix time like `Sun, 22 Nov 2026 14:53:18 GMT` (RFC 9110).
 pub fn http_date(epoch: u64) -> String {
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     const MONTHS: [&str; 12] =
@@ -246,7 +246,7 @@ pub fn http_date(epoch: u64) -> String {
     )
 }
 
-pub fn failure(error: &ApiError) -> Answer {
+pub fn failure(error: &ApiError) -> Response {
     let mut body = Map::new();
     body.insert("data".to_owned(), Value::Null);
     body.insert("message".to_owned(), error.message.as_str().into());
@@ -255,11 +255,11 @@ pub fn failure(error: &ApiError) -> Answer {
         body.insert("errors".to_owned(), Value::Object(errors.collect()));
     }
     let reason = error.message.lines().next().unwrap_or_default();
-    json_answer(error.status.unwrap_or(500), reason, body)
+    json_response(error.status.unwrap_or(500), reason, body)
 }
 
-pub fn json_answer(status: u16, reason: &str, body: Map<String, Value>) -> Answer {
-    Answer {
+pub fn json_response(status: u16, reason: &str, body: Map<String, Value>) -> Response {
+    Response {
         status,
         reason: reason.to_owned(),
         content_type: Some(JSON),
@@ -272,13 +272,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_as_http_has_them() {
+    fn dates_use_the_http_format() {
         assert_eq!(http_date(1_795_359_198), "Sun, 22 Nov 2026 14:53:18 GMT");
         assert_eq!(http_date(951_782_400), "Tue, 29 Feb 2000 00:00:00 GMT");
     }
 
     #[test]
-    fn a_form_is_decoded() {
+    fn form_bodies_are_decoded() {
         let request =
             Request { body: b"username=root%40pam&password=a+b%2Bc".to_vec(), ..Request::default() };
         let params = request.params();

@@ -1,4 +1,5 @@
-//! HTTP over TLS: the server of port 8006 (`server`), what it answers (`gate`), requests to other nodes (`client`).
+//! HTTP over TLS: the server on port 8006 (`server`), its request handling (`gate`), and requests to other nodes
+//! (`client`).
 
 pub mod client;
 mod gate;

@@ -1,27 +1,27 @@
-//! Requests for another node, which the asked node passes on: 500 while the name does not resolve, 596 while the
-//! other shows a certificate that is not the cluster's, 595 while it does not answer.
+//! Forwards requests that are addressed to another node. The status is 500 if that node's name does not resolve, 596 if
+//! it presents a certificate that the cluster does not know, and 595 if it does not respond.
 
 use std::io::Write;
 
 use super::client::{self, ClientError};
-use super::message::{self, Answer, JSON, Request, failure};
+use super::message::{self, Response, JSON, Request, failure};
 use crate::api::ApiError;
 use crate::certificates;
 use crate::corosync;
 use crate::host::Host;
 
-pub fn forward(host: &Host, node: &str, request: &Request) -> Answer {
+pub fn forward(host: &Host, node: &str, request: &Request) -> Response {
     let address = match address_of(host, node) {
         Ok(address) => address,
         Err(error) => return failure(&error),
     };
-    match pass_on(host, node, &address, request) {
-        Ok(answer) => answer,
-        Err(error) => Answer { status: error.status, reason: error.message, ..Answer::default() },
+    match send_upstream(host, node, &address, request) {
+        Ok(response) => response,
+        Err(error) => Response { status: error.status, reason: error.message, ..Response::default() },
     }
 }
 
-/// Where a request for a node goes.
+/// Returns the address to which requests for a node are forwarded.
 pub fn address_of(host: &Host, node: &str) -> Result<String, ApiError> {
     corosync::address_of(host, node).ok_or_else(|| {
         let reason = host.system.resolve(node).err().map_or_else(String::new, |error| client::reason(&error));
@@ -31,13 +31,13 @@ pub fn address_of(host: &Host, node: &str) -> Result<String, ApiError> {
     })
 }
 
-fn pass_on(host: &Host, node: &str, address: &str, request: &Request) -> Result<Answer, ClientError> {
+fn send_upstream(host: &Host, node: &str, address: &str, request: &Request) -> Result<Response, ClientError> {
     let refused = |status: u16, message: String| ClientError { status, message, ..ClientError::default() };
     let untrusted = || refused(596, "error:0A000086:SSL routines::certificate verify failed".to_owned());
     let pinned = certificates::node_fingerprint(host, node).map_err(|_| untrusted())?;
     let mut stream = client::open(address, Some(&pinned)).map_err(|error| match error.status {
         596 => untrusted(),
-        // "Can't connect to X:8006 (reason)"
+        // Extract the reason from "Can't connect to X:8006 (reason)".
         _ => refused(
             595,
             error.message.rsplit('(').next().unwrap_or_default().trim_end_matches(')').to_owned(),
@@ -55,9 +55,9 @@ fn pass_on(host: &Host, node: &str, address: &str, request: &Request) -> Result<
         }
     }
     head.push_str(&format!("Content-Length: {}\r\n\r\n", request.body.len()));
-    let lost = |error: std::io::Error| refused(596, client::reason(&error));
-    stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(&request.body)).map_err(lost)?;
-    let (status, reason, body) = message::read_answer(&mut stream).map_err(lost)?;
+    let io_error = |error: std::io::Error| refused(596, client::reason(&error));
+    stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(&request.body)).map_err(io_error)?;
+    let (status, reason, body) = message::read_response(&mut stream).map_err(io_error)?;
     let content_type = (!body.is_empty()).then_some(JSON);
-    Ok(Answer { status, reason, content_type, body })
+    Ok(Response { status, reason, content_type, body })
 }

@@ -1,5 +1,6 @@
-//! The processes `pveproxy` (TLS on 8006) and `pvedaemon` (only its state matters). A reload brings new workers
-//! with the certificate of now, while old ones go on serving theirs for some seconds: both can be met.
+//! The `pveproxy` process (TLS on port 8006) and the `pvedaemon` process (of which only the service state matters). A
+//! reload starts new workers with the current certificate, while the old workers keep serving theirs for a few seconds.
+//! A client can therefore see either certificate.
 
 use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
@@ -22,14 +23,14 @@ use crate::delays::Step;
 use crate::host::Host;
 use crate::tasks::epoch;
 
-/// How often the local resource manager looks.
-const LRM_ROUND: Duration = Duration::from_secs(5);
-const IDLE: Duration = Duration::from_secs(30);
+/// Interval between two rounds of the local resource manager.
+const LRM_INTERVAL: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// One set of workers: a certificate, and until when it is served.
+/// One generation of workers: its certificate, and the time at which it stops serving.
 struct Generation {
     config: Arc<ServerConfig>,
-    ends: Option<Instant>,
+    serves_until: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -39,16 +40,16 @@ struct Generations {
 }
 
 impl Generations {
-    /// Workers take connections by turns: each generation that still lives gets some.
+    /// Picks the generation for a new connection, round-robin among those that are still serving.
     fn pick(&self) -> Option<Arc<ServerConfig>> {
         let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
-        list.retain(|one| one.ends.is_none_or(|ends| ends > Instant::now()));
+        list.retain(|one| one.serves_until.is_none_or(|deadline| deadline > Instant::now()));
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         list.get(turn.checked_rem(list.len())?).map(|one| Arc::clone(&one.config))
     }
 
-    /// New workers with the certificate of now; those of before serve until `old_end`. As on PVE the server runs
-    /// on when no certificate is there.
+    /// Starts new workers with the current certificate. The previous ones keep serving until `old_end`. As on PVE, the
+    /// server keeps running if the certificate is missing.
     fn load(&self, host: &Host, old_end: Instant) {
         match load(host) {
             Ok(config) => self.renew(config, old_end),
@@ -59,14 +60,14 @@ impl Generations {
     fn renew(&self, config: Arc<ServerConfig>, old_end: Instant) {
         let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
         for old in list.iter_mut() {
-            old.ends.get_or_insert(old_end);
+            old.serves_until.get_or_insert(old_end);
         }
-        list.push(Generation { config, ends: None });
+        list.push(Generation { config, serves_until: None });
     }
 }
 
 fn load(host: &Host) -> Result<Arc<ServerConfig>, String> {
-    let (certificate, key) = match host.faults.now().wrong_certificate {
+    let (certificate, key) = match host.faults.current().wrong_certificate {
         Some(file) => (file.clone(), file),
         None => certificates::served_files(host, &host.nodename()),
     };
@@ -77,7 +78,7 @@ fn load(host: &Host) -> Result<Arc<ServerConfig>, String> {
 const PROXY_PID: &str = "/run/pveproxy.pid";
 const DAEMON_PID: &str = "/run/pvedaemon.pid";
 
-/// `pveproxy start`.
+/// Implements `pveproxy start`.
 pub fn run_proxy(host: Host) -> ExitCode {
     let Ok(mut signals) = signal_hook::iterator::Signals::new([SIGHUP, SIGTERM, SIGINT]) else {
         return ExitCode::from(255);
@@ -101,22 +102,23 @@ pub fn run_proxy(host: Host) -> ExitCode {
             break;
         }
         eprintln!("server shutdown (restart)");
-        host.delays.take(Step::ServerRestart);
-        generations.load(&host, Instant::now() + host.delays.length(Step::OldWorkers));
+        host.delays.sleep(Step::ServerRestart);
+        generations.load(&host, Instant::now() + host.delays.duration(Step::OldWorkers));
         eprintln!("restarting server");
     }
     eprintln!("server stopped");
     ExitCode::SUCCESS
 }
 
-/// `pvedaemon start`: keeps port 85 as the genuine one does; pveproxy answers by itself here.
+/// Implements `pvedaemon start`. It occupies port 85 like the real daemon, although the emulated pveproxy handles all
+/// requests itself.
 pub fn run_daemon(host: &Host) -> ExitCode {
     let Ok(mut signals) = signal_hook::iterator::Signals::new([SIGHUP, SIGTERM, SIGINT]) else {
         return ExitCode::from(255);
     };
     let listener = TcpListener::bind(("127.0.0.1", 85));
-    let resting = host.clone();
-    std::thread::spawn(move || keep_lrm_status(&resting));
+    let lrm_host = host.clone();
+    std::thread::spawn(move || keep_lrm_status(&lrm_host));
     announce(host, DAEMON_PID);
     for signal in signals.forever() {
         if signal != SIGHUP {
@@ -127,7 +129,8 @@ pub fn run_daemon(host: &Host) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// What the local resource manager of a node without HA leaves in the cluster file system, soon after it can.
+/// Writes the status file that the local resource manager of a node without HA leaves in the cluster file system, soon
+/// after that becomes writable.
 fn keep_lrm_status(host: &Host) {
     loop {
         let path = host.node_file("lrm_status");
@@ -136,20 +139,21 @@ fn keep_lrm_status(host: &Host) {
                 "{{\"timestamp\":{},\"results\":{{}},\"mode\":\"active\",\"state\":\"wait_for_agent_lock\"}}\n",
                 epoch()
             );
-            // The node's directory may not be there yet, or quorum just gone: the next round does it.
+            // The node directory may not exist yet, or quorum may just have been lost. The next round retries.
             let _ = host.write(&path, status.as_bytes(), 0o640);
         }
-        std::thread::sleep(LRM_ROUND);
+        std::thread::sleep(LRM_INTERVAL);
     }
 }
 
-/// `pveproxy restart` and `pvedaemon restart`, which systemd runs to reload: the time of Perl, then the signal.
+/// Implements `pveproxy restart` and `pvedaemon restart`, which systemd runs for a reload. Waits for Perl's start-up
+/// time, then sends the signal.
 pub fn restart(host: &Host, name: &str) -> ExitCode {
     let (step, file) = match name {
         "pveproxy" => (Step::ReloadProxy, PROXY_PID),
         _ => (Step::ReloadDaemon, DAEMON_PID),
     };
-    host.delays.take(step);
+    host.delays.sleep(step);
     let pid = host.read_text(file).ok().and_then(|text| text.trim().parse().ok());
     let sent = pid.map(|pid| kill(Pid::from_raw(pid), Signal::SIGHUP));
     match sent {
@@ -161,7 +165,7 @@ pub fn restart(host: &Host, name: &str) -> ExitCode {
     }
 }
 
-/// Writes the process id where PVE's tools look for it, and notifies systemd.
+/// Writes the PID file that PVE's tools read, and notifies systemd.
 fn announce(host: &Host, pid_file: &str) {
     if let Err(error) = host.write(pid_file, format!("{}\n", std::process::id()).as_bytes(), 0o644) {
         eprintln!("{pid_file}: {error}");
@@ -194,22 +198,22 @@ fn accept(listener: &TcpListener, host: &Host, generations: &Arc<Generations>) {
         let Some(config) = picked else { continue };
         let host = host.clone();
         std::thread::spawn(move || {
-            // A client that goes away or speaks no TLS concerns nobody.
+            // A client that disconnects or does not use TLS is not worth reporting.
             let _ = serve(socket, config, &host);
         });
     }
 }
 
 fn serve(socket: TcpStream, config: Arc<ServerConfig>, host: &Host) -> io::Result<()> {
-    socket.set_read_timeout(Some(IDLE))?;
+    socket.set_read_timeout(Some(IDLE_TIMEOUT))?;
     let connection = ServerConnection::new(config).map_err(io::Error::other)?;
     let mut stream = StreamOwned::new(connection, socket);
     while let Some(request) = message::read_request(&mut stream)? {
         let keep_alive = wants_keep_alive(&request);
-        let answer = gate::answer(host, &request);
-        let stays = keep_alive && answer.status != 401;
-        answer.write(&mut stream, &message::http_date(epoch()), stays)?;
-        if !stays {
+        let response = gate::handle(host, &request);
+        let stays_open = keep_alive && response.status != 401;
+        response.write(&mut stream, &message::http_date(epoch()), stays_open)?;
+        if !stays_open {
             break;
         }
     }

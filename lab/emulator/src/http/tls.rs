@@ -1,4 +1,4 @@
-//! TLS: the server's certificates, and a client that looks at the fingerprint instead of a chain.
+//! TLS configuration for the server, and for a client that verifies a fingerprint instead of a certificate chain.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// A server configuration from PEM texts.
+/// Builds a server configuration from a certificate and key in PEM format.
 pub fn server(certificate: &str, key: &str) -> Result<Arc<ServerConfig>, String> {
     let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(certificate.as_bytes())
         .collect::<Result<_, _>>()
@@ -27,7 +27,7 @@ pub fn server(certificate: &str, key: &str) -> Result<Arc<ServerConfig>, String>
         .map_err(|error| error.to_string())
 }
 
-/// Accepts the one certificate of this fingerprint; without one, any.
+/// A verifier that accepts only the certificate with this fingerprint, or any certificate if no fingerprint is set.
 #[derive(Debug)]
 struct Pin {
     fingerprint: Option<String>,
@@ -43,10 +43,10 @@ impl ServerCertVerifier for Pin {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let shown = certificates::fingerprint(certificate);
+        let presented = certificates::fingerprint(certificate);
         match &self.fingerprint {
-            Some(pinned) if !pinned.eq_ignore_ascii_case(&shown) => {
-                Err(Error::General(format!("fingerprint '{shown}' not verified, abort!")))
+            Some(pinned) if !pinned.eq_ignore_ascii_case(&presented) => {
+                Err(Error::General(format!("fingerprint '{presented}' not verified, abort!")))
             }
             _ => Ok(ServerCertVerified::assertion()),
         }
@@ -75,7 +75,8 @@ impl ServerCertVerifier for Pin {
     }
 }
 
-/// A client that takes the certificate of this fingerprint only, or any when none is given.
+/// Builds a client configuration that accepts only the certificate with this fingerprint, or any certificate if none is
+/// given.
 pub fn client(fingerprint: Option<&str>) -> Result<Arc<ClientConfig>, String> {
     let pin = Pin { fingerprint: fingerprint.map(str::to_owned), provider: provider() };
     let builder = ClientConfig::builder_with_provider(provider())

@@ -1,4 +1,4 @@
-//! What a migration prints (PVE/AbstractMigrate.pm; golden 70-vm). It decides nothing.
+//! The log output of a migration (PVE/AbstractMigrate.pm; golden 70-vm). This file makes no decisions.
 
 use std::net::Ipv4Addr;
 
@@ -11,7 +11,7 @@ use crate::tasks::epoch;
 /// The log of one migration.
 pub(super) struct Log<'a> {
     print: &'a dyn Fn(&str),
-    began: u64,
+    started_at: u64,
 }
 
 impl<'a> Log<'a> {
@@ -22,14 +22,14 @@ impl<'a> Log<'a> {
         is_live: bool,
         print: &'a dyn Fn(&str),
     ) -> Self {
-        let log = Log { print, began: epoch() };
+        let log = Log { print, started_at: epoch() };
         if is_live {
             log.line(
                 "conntrack state migration not supported or disabled, active connections might get dropped",
             );
         }
         let mut address = corosync::address_of(host, target).unwrap_or_default();
-        if let Some(dedicated) = in_migration_network(host, &address) {
+        if let Some(dedicated) = migration_address(host, &address) {
             address = dedicated.to_string();
             log.line(&format!("use dedicated network address for sending migration traffic ({address})"));
         }
@@ -45,7 +45,8 @@ impl<'a> Log<'a> {
         }
     }
 
-    /// Nothing runs in a guest, so speed and amount are those of the recorded one, which idled.
+    /// Logs the memory transfer. Nothing runs inside an emulated guest, so the speed and size are those of the recorded
+    /// guest, which was idle.
     pub(super) fn memory_sent(&self, guest: &Guest) {
         let socket = format!("unix:/run/qemu-server/{}.migrate", guest.id);
         let memory: u64 = guest.value("memory").and_then(|text| text.parse().ok()).unwrap_or(512);
@@ -62,7 +63,7 @@ impl<'a> Log<'a> {
         self.line(&format!("migration finished successfully ({})", self.duration()));
     }
 
-    /// Returns the task's error, which does not have the reason.
+    /// Logs an aborted migration and returns the task's error, which does not include the reason.
     pub(super) fn aborted(&self, why: &str) -> String {
         let duration = self.duration();
         self.line(&format!(
@@ -71,14 +72,14 @@ impl<'a> Log<'a> {
         "migration aborted".to_owned()
     }
 
-    /// The same for what fails after the disks.
+    /// Like `aborted`, but for a failure after the disk phase.
     pub(super) fn had_problems(&self, why: &str) -> String {
         self.line(&format!("ERROR: {why}\nERROR: migration finished with problems ({})", self.duration()));
         "migration problems".to_owned()
     }
 
     fn duration(&self) -> String {
-        format!("duration {}", clock(epoch().saturating_sub(self.began)))
+        format!("duration {}", clock(epoch().saturating_sub(self.started_at)))
     }
 }
 
@@ -86,8 +87,9 @@ fn clock(seconds: u64) -> String {
     format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
-/// A node of the lab has the same last number in each network.
-fn in_migration_network(host: &Host, address: &str) -> Option<Ipv4Addr> {
+/// Returns the node's address in the migration network, if one is configured. A lab node has the same last octet in
+/// every network.
+fn migration_address(host: &Host, address: &str) -> Option<Ipv4Addr> {
     let options = host.read_text("/etc/pve/datacenter.cfg").ok()?;
     let network =
         guests::option(options.lines().find_map(|line| line.strip_prefix("migration:"))?, "network")?;

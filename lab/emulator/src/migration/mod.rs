@@ -1,4 +1,5 @@
-//! What Proxmox VE asks before it moves a guest, and what still stops it on the way (PVE/QemuMigrate.pm, PVE/LXC/Migrate.pm).
+//! Guest migration: the checks that Proxmox VE runs beforehand, and the failures that can still occur during it
+//! (PVE/QemuMigrate.pm, PVE/LXC/Migrate.pm).
 
 mod log;
 
@@ -10,20 +11,20 @@ use crate::host::Host;
 use crate::{corosync, ha};
 use log::Log;
 
-/// How a migration is asked for.
+/// The options of a migration request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// Disks on storages of the node are copied, also while the guest runs.
+    /// Copies disks on local storages, even while the guest is running.
     pub with_local_disks: bool,
-    /// Devices of the node are no obstacle for a machine that is off: so asks high availability.
+    /// Allows a stopped VM to migrate although it uses local devices. HA sets this option.
     pub force: bool,
 }
 
-/// Storages that every node has, whatever their section says.
-const SHARED: [&str; 7] = ["iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "pbs"];
-const DISKS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
+/// Storage types that are always shared, regardless of their configuration.
+const SHARED_TYPES: [&str; 7] = ["iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "pbs"];
+const DISK_KEYS: [&str; 9] = ["scsi", "sata", "ide", "virtio", "efidisk", "tpmstate", "mp", "rootfs", "unused"];
 
-/// What is refused before a task begins. `may_run`: a guest that runs was allowed for.
+/// Runs the checks that precede the migration task. `may_run` is true if the request allows a running guest.
 pub fn check(host: &Host, guest: &Guest, target: &str, may_run: bool) -> Result<(), ApiError> {
     let members = corosync::cluster_state(host).map(|state| state.members).unwrap_or_default();
     if target == host.nodename() {
@@ -39,8 +40,8 @@ pub fn check(host: &Host, guest: &Guest, target: &str, may_run: bool) -> Result<
     }
 }
 
-/// Moves a guest, or asks high availability to.
-pub fn order(
+/// Migrates a guest, or delegates the migration to HA if the guest is HA-managed.
+pub fn request(
     host: &Host,
     guest: &Guest,
     target: &str,
@@ -48,7 +49,7 @@ pub fn order(
     print: &dyn Fn(&str),
 ) -> Result<(), ApiError> {
     if ha::is_managed(host, &guest.sid()) {
-        ha::command(host, &format!("migrate {} {target}", guest.sid()))?;
+        ha::queue_command(host, &format!("migrate {} {target}", guest.sid()))?;
         print(&format!("Requesting HA migration for {} to node {target}\n", guest.title()));
         return Ok(());
     }
@@ -59,14 +60,14 @@ pub fn order(
     migrate(host, guest, target, options, print).map_err(ApiError::die)
 }
 
-/// Something that a guest has on a storage, or a file of the node.
+/// A guest's volume on a storage, or a local file that the guest uses.
 struct Volume<'a> {
     key: &'a str,
     path: &'a str,
     storage: Option<&'a str>,
     is_cd: bool,
-    /// Of a snapshot, and not of the guest as it is.
-    is_earlier: bool,
+    /// Whether the volume is referenced by a snapshot rather than by the current configuration.
+    is_in_snapshot: bool,
 }
 
 fn kind(key: &str) -> &str {
@@ -74,41 +75,42 @@ fn kind(key: &str) -> &str {
 }
 
 fn volumes(config: &str) -> Vec<Volume<'_>> {
-    let mut is_earlier = false;
+    let mut is_in_snapshot = false;
     let mut found = Vec::new();
     for line in config.lines() {
-        is_earlier |= line.starts_with('[') && line != "[PENDING]";
-        let Some((key, value)) = line.split_once(": ").filter(|(key, _)| DISKS.contains(&kind(key))) else {
+        is_in_snapshot |= line.starts_with('[') && line != "[PENDING]";
+        let Some((key, value)) = line.split_once(": ").filter(|(key, _)| DISK_KEYS.contains(&kind(key))) else {
             continue;
         };
         let path = value.split(',').next().unwrap_or_default().trim_start_matches("file=");
         let has = |option: &str| value.split(',').any(|part| part == option);
-        // A path that other nodes are said to have too, an empty drive, and what is recreated at each start.
+        // Skip paths that are declared shared, empty drives, and the cloud-init drive, which is recreated at every
+        // start.
         if has("shared=1") || path == "none" || is_cloud_init_drive(path) {
             continue;
         }
         let storage = path.split_once(':').map(|(storage, _)| storage).filter(|_| !path.starts_with('/'));
-        found.push(Volume { key, path, storage, is_cd: has("media=cdrom"), is_earlier });
+        found.push(Volume { key, path, storage, is_cd: has("media=cdrom"), is_in_snapshot });
     }
     found
 }
 
-/// `local:100/vm-100-cloudinit.qcow2` (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
+/// Recognises a volume such as `local:100/vm-100-cloudinit.qcow2` (PVE/QemuServer/Drive.pm, `drive_is_cloudinit`).
 fn is_cloud_init_drive(path: &str) -> bool {
     let name = path.rsplit([':', '/']).next().and_then(|file| file.split('.').next()).unwrap_or_default();
     name == "cloudinit" || name.starts_with("vm-") && name.ends_with("-cloudinit")
 }
 
 pub fn is_shared(storage: &Storage) -> bool {
-    SHARED.contains(&storage.kind.as_str()) || storage.setting("shared") == Some("1")
+    SHARED_TYPES.contains(&storage.kind.as_str()) || storage.setting("shared") == Some("1")
 }
 
-pub fn is_on(storage: &Storage, node: &str) -> bool {
+pub fn is_available_on(storage: &Storage, node: &str) -> bool {
     storage.setting("nodes").is_none_or(|nodes| nodes.split(',').any(|name| name == node))
 }
 
-/// Devices that a virtual machine has (PVE/QemuMigrate/Helpers.pm, `check_local_resources`), those of its node apart from those that each
-/// node has its own of.
+/// Returns the devices of a VM that restrict migration (PVE/QemuMigrate/Helpers.pm, `check_local_resources`): first the
+/// node's local devices, then the mapped devices, of which each node has its own.
 fn devices<'a>(host: &Host, guest: &'a Guest) -> (Vec<&'a str>, Vec<&'a str>) {
     let pci = host.read_text("/etc/pve/mapping/pci.cfg").unwrap_or_default();
     let is_device = |(key, value): &(&str, &str)| match kind(key) {
@@ -117,42 +119,43 @@ fn devices<'a>(host: &Host, guest: &'a Guest) -> (Vec<&'a str>, Vec<&'a str>) {
         "serial" => *value != "socket",
         _ => false,
     };
-    let (mut own, mut mapped) = (Vec::new(), Vec::new());
+    let (mut local, mut mapped) = (Vec::new(), Vec::new());
     for (key, value) in guest.settings().filter(is_device) {
         match value.split(',').find_map(|part| part.strip_prefix("mapping=")) {
-            None => own.push(key),
-            Some(id) if kind(key) == "hostpci" && moves_live(&pci, id) => {}
+            None => local.push(key),
+            Some(id) if kind(key) == "hostpci" && is_live_migratable(&pci, id) => {}
             Some(_) => mapped.push(key),
         }
     }
-    (own, mapped)
+    (local, mapped)
 }
 
-/// Whether a mapping of PCI devices is marked so: its name stands alone in a line, its settings are below.
-fn moves_live(pci: &str, id: &str) -> bool {
+/// Whether a PCI mapping is marked as capable of live migration. In the file, a mapping's name is on a line of its own,
+/// followed by its settings.
+fn is_live_migratable(pci: &str, id: &str) -> bool {
     let settings = pci.lines().skip_while(|line| line.trim_end() != id).skip(1);
     let mut settings = settings.take_while(|line| line.starts_with('\t'));
     settings.any(|line| line.trim() == "live-migration-capable 1")
 }
 
-/// The version of QEMU's machine that it runs as, if that is an old one.
+/// Returns the VM's QEMU machine version if it is older than 10.1.
 fn old_machine(guest: &Guest) -> Option<&str> {
     let (_, version) = guest.value("machine")?.split(',').next()?.rsplit_once('-')?;
     let mut numbers = version.split(['.', '+']).map_while(|word| word.parse::<u32>().ok());
     ((numbers.next()?, numbers.next()?) < (10, 1)).then_some(version)
 }
 
-/// What it asks while the guest still runs.
+/// Runs the checks that PVE performs while the guest is still running.
 fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Result<(), String> {
-    let word = if guest.is_container { "CT" } else { "VM" };
+    let label = if guest.is_container { "CT" } else { "VM" };
     if let Some(lock) = guest.value("lock") {
-        return Err(format!("{word} is locked ({lock})"));
+        return Err(format!("{label} is locked ({lock})"));
     }
     let is_running = guests::is_running(host, guest.id);
     if !guest.is_container {
-        let (own, mapped) = devices(host, guest);
-        if !own.is_empty() && (is_running || !options.force) {
-            return Err(format!("can't migrate VM which uses local devices: {}", own.join(", ")));
+        let (local, mapped) = devices(host, guest);
+        if !local.is_empty() && (is_running || !options.force) {
+            return Err(format!("can't migrate VM which uses local devices: {}", local.join(", ")));
         }
         if !mapped.is_empty() && is_running {
             let mapped = mapped.join(", ");
@@ -166,7 +169,7 @@ fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Re
         return Err("VMs with 'clipboard' set to 'vnc' are not live migratable with QEMU/machine versions older than 10.1!".to_owned());
     }
     let all = storages(host);
-    for volume in volumes(&guest.config).iter().filter(|volume| !volume.is_earlier) {
+    for volume in volumes(&guest.config).iter().filter(|volume| !volume.is_in_snapshot) {
         let Some(id) = volume.storage else {
             if guest.is_container {
                 return Err(format!("cannot migrate local bind mount point '{}'", volume.key));
@@ -175,10 +178,10 @@ fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Re
         };
         match all.iter().find(|storage| storage.name == id) {
             None => return Err(format!("storage '{id}' does not exist")),
-            Some(storage) if storage.setting("disable").is_some_and(|word| word != "0") => {
+            Some(storage) if storage.setting("disable").is_some_and(|value| value != "0") => {
                 return Err(format!("storage '{id}' is disabled"));
             }
-            Some(storage) if !is_on(storage, target) => {
+            Some(storage) if !is_available_on(storage, target) => {
                 return Err(format!("storage '{id}' is not available on node '{target}'"));
             }
             Some(_) => {}
@@ -187,46 +190,47 @@ fn check_guest(host: &Host, guest: &Guest, target: &str, options: Options) -> Re
     Ok(())
 }
 
-/// `tank:base-100-disk-0/vm-101-disk-0`, `local:100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
+/// Recognises a linked clone such as `tank:base-100-disk-0/vm-101-disk-0` or
+/// `local:100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
 fn is_clone(path: &str) -> bool {
     let parts: Vec<&str> = path.split([':', '/']).collect();
     let is_template = |part: &&str| part.starts_with("base-") || part.starts_with("basevol-");
     parts.split_last().is_some_and(|(_, before)| before.iter().any(is_template))
 }
 
-/// The guest that a volume is named after: `thin:vm-100-disk-0`, `local:100/a.qcow2`.
+/// Returns the ID of the guest that owns a volume, from a name such as `thin:vm-100-disk-0` or `local:100/a.qcow2`.
 fn owner(path: &str) -> Option<u32> {
     let mut parts = path.rsplit([':', '/']);
-    let (name, folder) = (parts.next()?, parts.next()?);
+    let (name, directory) = (parts.next()?, parts.next()?);
     let named = ["vm-", "subvol-"].iter().find_map(|kind| name.strip_prefix(kind)?.split('-').next());
-    folder.parse().ok().or_else(|| named?.parse().ok())
+    directory.parse().ok().or_else(|| named?.parse().ok())
 }
 
-/// What it finds when it looks at the disks: a container has been shut down by then.
+/// Checks whether the guest's disks can be migrated. A container has already been shut down at this point.
 fn scan_volumes(host: &Host, guest: &Guest, options: Options, log: &Log<'_>) -> Result<(), String> {
     let all = storages(host);
     let is_online = !guest.is_container && guests::is_running(host, guest.id);
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     for volume in &volumes(&guest.config) {
         let storage = volume.storage.and_then(|id| all.iter().find(|storage| storage.name == id));
         if storage.is_some_and(is_shared) {
             continue;
         }
-        if !volume.is_cd && !volume.is_earlier {
+        if !volume.is_cd && !volume.is_in_snapshot {
             let usage = if kind(volume.key) == "unused" { "unused" } else { "attached" };
             log.line(&format!("found local disk '{}' ({usage})", volume.path));
         }
         let keeps_snapshots =
             storage.is_some_and(|storage| ["zfspool", "btrfs"].contains(&storage.kind.as_str()));
-        let fault = if volume.storage.is_none() {
+        let problem = if volume.storage.is_none() {
             "local file/device"
         } else if volume.is_cd {
             "local cdrom image"
         } else if owner(volume.path).is_some_and(|owner| owner != guest.id) {
             "owned by other VM"
-        } else if volume.is_earlier && is_online {
+        } else if volume.is_in_snapshot && is_online {
             "online storage migration not possible if non-replicated snapshot exists"
-        } else if volume.is_earlier && !keeps_snapshots {
+        } else if volume.is_in_snapshot && !keeps_snapshots {
             "non-migratable snapshot exists"
         } else if is_clone(volume.path) {
             "it is a clone"
@@ -238,10 +242,10 @@ fn scan_volumes(host: &Host, guest: &Guest, options: Options, log: &Log<'_>) -> 
         } else {
             continue;
         };
-        faults.push(format!("can't migrate local disk '{}': {fault}", volume.path));
+        problems.push(format!("can't migrate local disk '{}': {problem}", volume.path));
     }
-    faults.iter().for_each(|fault| log.line(fault));
-    let error = match (faults.is_empty(), guest.is_container) {
+    problems.iter().for_each(|problem| log.line(problem));
+    let error = match (problems.is_empty(), guest.is_container) {
         (true, _) => return Ok(()),
         (_, true) => "can't migrate CT - check log",
         (_, false) => "Problem found while scanning volumes - can't migrate VM - check log",
@@ -249,10 +253,11 @@ fn scan_volumes(host: &Host, guest: &Guest, options: Options, log: &Log<'_>) -> 
     Err(error.to_owned())
 }
 
-/// What keeps it from starting on the other node, which only that one knows.
+/// Returns the error that prevents the guest from starting on the target node, if any. Only that node can tell, so it
+/// is queried over SSH.
 fn start_error_on(host: &Host, guest: &Guest, target: &str) -> Option<String> {
-    let wanted = guests::needs(host, guest, true);
-    if wanted.is_empty() {
+    let required = guests::required_paths(host, guest, true);
+    if required.is_empty() {
         return None;
     }
     let address = corosync::address_of(host, target).unwrap_or_else(|| target.to_owned());
@@ -260,24 +265,25 @@ fn start_error_on(host: &Host, guest: &Guest, target: &str) -> Option<String> {
         format!("HostKeyAlias={target}"),
         format!("UserKnownHostsFile=/etc/pve/nodes/{target}/ssh_known_hosts"),
     );
-    let (login, paths) = (format!("root@{address}"), wanted.iter().map(|(path, _)| path.as_str()));
+    let (login, paths) = (format!("root@{address}"), required.iter().map(|(path, _)| path.as_str()));
     let options = ["-o", "BatchMode=yes", "-o", &alias, "-o", &known, "-o", "GlobalKnownHostsFile=none"];
-    let look = ["ls", "-d"].into_iter().chain(paths).collect::<Vec<_>>().join(" ");
-    let output = host.run(&[&["ssh"], &options[..], &[&login, &look]].concat());
+    let command = ["ls", "-d"].into_iter().chain(paths).collect::<Vec<_>>().join(" ");
+    let output = host.run(&[&["ssh"], &options[..], &[&login, &command]].concat());
     if output.status == 255 {
         return Some(format!(
             "Can't connect to destination address using public key: {}",
             output.stderr.trim()
         ));
     }
-    wanted
+    required
         .into_iter()
         .find(|(path, _)| !output.stdout.lines().any(|line| line == path))
-        .map(|(_, fault)| fault)
+        .map(|(_, problem)| problem)
 }
 
-/// Takes a guest to another node: a virtual machine runs on while its memory travels, a container is off for so long. Where the other
-/// node can't start it, a virtual machine runs on where it was; a container has gone, and is off there.
+/// Migrates a guest to another node. A VM keeps running while its memory is transferred, whereas a container is stopped
+/// for the duration. If the guest cannot start on the target, a VM keeps running on the source node, but a container
+/// ends up stopped on the target.
 pub fn migrate(
     host: &Host,
     guest: &Guest,
@@ -298,9 +304,9 @@ pub fn migrate(
         }
         log.aborted(&why)
     };
-    host.delays.take(Step::Migration);
+    host.delays.sleep(Step::Migration);
     scan_volumes(host, guest, options, &log).map_err(abort)?;
-    if host.faults.now().migration_fails.contains(&guest.id) {
+    if host.faults.current().migration_fails.contains(&guest.id) {
         return Err(abort("interrupted by signal".to_owned()));
     }
     let start_error = if was_running { start_error_on(host, guest, target) } else { None };
@@ -332,17 +338,17 @@ mod tests {
     use super::*;
     use crate::system::{Output, System};
 
-    /// pve3, from where the other nodes have vmbr0 only.
-    struct Machine;
+    /// The node pve3, in a cluster whose other nodes have only the bridge vmbr0.
+    struct FakeSystem;
 
-    impl System for Machine {
+    impl System for FakeSystem {
         fn run(&self, argv: &[&str], _: Option<&[u8]>) -> Output {
-            let has = argv.last().is_some_and(|look| look.contains("/vmbr0"));
+            let has = argv.last().is_some_and(|command| command.contains("/vmbr0"));
             let stdout = if has { "/sys/class/net/vmbr0\n" } else { "" };
             Output { status: if has { 0 } else { 2 }, stdout: stdout.to_owned(), stderr: String::new() }
         }
 
-        fn run_asking(&self, argv: &[&str]) -> Output {
+        fn run_interactive(&self, argv: &[&str]) -> Output {
             self.run(argv, None)
         }
 
@@ -368,8 +374,9 @@ mod tests {
         fs::write(path, text).unwrap();
     }
 
-    /// Moves a guest that runs to pve1: what was said, and whether it runs here, or there.
-    fn moved(is_container: bool, config: &str, options: Options) -> (String, bool, bool) {
+    /// Migrates a running guest to pve1. Returns the output if the migration failed, and whether the guest is then
+    /// running on the source and on the target.
+    fn run_migration(is_container: bool, config: &str, options: Options) -> (String, bool, bool) {
         let root = tempfile::tempdir().unwrap();
         write(root.path(), "var/lib/pve-lab/delays", "off");
         write(root.path(), "etc/pve/storage.cfg", STORAGES);
@@ -381,7 +388,7 @@ mod tests {
         let directory = if is_container { "lxc" } else { "qemu-server" };
         write(root.path(), &format!("etc/pve/nodes/pve3/{directory}/100.conf"), config);
         fs::create_dir_all(root.path().join(format!("etc/pve/nodes/pve1/{directory}"))).unwrap();
-        let host = Host::new(root.path(), Arc::new(Machine));
+        let host = Host::new(root.path(), Arc::new(FakeSystem));
         guests::mark_running(&host, 100).unwrap();
         let guest = guests::of_node(&host, is_container).remove(0);
         let log = std::cell::RefCell::new(String::new());
@@ -393,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn what_proxmox_ve_refuses_runs_on_where_it_was() {
+    fn guest_keeps_running_on_the_source_when_migration_is_refused() {
         let with_disks = Options { with_local_disks: true, ..Options::default() };
         let snapshot = |disk: &str| format!("{disk}\n\n[clean]\n{disk}\n");
         for (is_container, config, text) in [
@@ -421,15 +428,15 @@ mod tests {
                 "script 'local:snippets/a.sh' does not exist",
             ),
         ] {
-            let (output, is_here, is_there) = moved(is_container, &config, with_disks);
-            assert!(output.contains(text) && is_here && !is_there, "{config}: {output} {is_here} {is_there}");
+            let (output, on_source, on_target) = run_migration(is_container, &config, with_disks);
+            assert!(output.contains(text) && on_source && !on_target, "{config}: {output} {on_source} {on_target}");
         }
-        let (output, is_here, _) = moved(false, "scsi0: thin:vm-100-disk-0\n", Options::default());
-        assert!(output.contains("without with-local-disks option") && is_here);
+        let (output, on_source, _) = run_migration(false, "scsi0: thin:vm-100-disk-0\n", Options::default());
+        assert!(output.contains("without with-local-disks option") && on_source);
     }
 
     #[test]
-    fn what_it_moves_runs_there() {
+    fn migrated_guest_runs_on_the_target() {
         for (is_container, config) in [
             (
                 false,
@@ -438,7 +445,7 @@ mod tests {
             (true, "rootfs: tank:subvol-100-disk-0\n\n[clean]\nrootfs: tank:subvol-100-disk-0\n"),
         ] {
             assert_eq!(
-                moved(is_container, config, Options::default()),
+                run_migration(is_container, config, Options::default()),
                 (String::new(), false, true),
                 "{config}"
             );
@@ -446,10 +453,10 @@ mod tests {
     }
 
     #[test]
-    fn a_container_whose_bridge_is_missing_has_gone_and_is_off() {
-        let (output, is_here, is_there) = moved(true, "net0: name=eth0,bridge=vmbr7\n", Options::default());
+    fn container_ends_up_stopped_on_a_target_that_lacks_its_bridge() {
+        let (output, on_source, on_target) = run_migration(true, "net0: name=eth0,bridge=vmbr7\n", Options::default());
         assert!(
-            output.contains("start container on target node failed") && !is_here && !is_there,
+            output.contains("start container on target node failed") && !on_source && !on_target,
             "{output}"
         );
     }

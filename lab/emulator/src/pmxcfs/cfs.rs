@@ -1,5 +1,5 @@
-//! The rules of the cluster file system: who may change the tree when, where it comes from, and what follows a
-//! change (corosync.conf goes to corosync). Knows neither FUSE nor how corosync is watched.
+//! The core logic of the cluster file system: when the tree may be changed, where it is loaded from, and what a change
+//! triggers (corosync.conf is handed to corosync). It is independent of FUSE and of how corosync is monitored.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,14 +21,14 @@ use crate::host::Host;
 pub const DATABASE: &str = "/var/lib/pve-cluster/config.db";
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
-/// What the installer leaves in the database.
-const INSTALLED: [(&str, &str); 3] = [
+/// The files that the installer leaves in the database.
+const INITIAL_FILES: [(&str, &str); 3] = [
     ("storage.cfg", "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup,images,rootdir,import\n"),
     ("user.cfg", "user:root@pam:1:0:::root@oracle.test::\n"),
     ("datacenter.cfg", "keyboard: en-us\n"),
 ];
 
-/// One member as `.members` shows it.
+/// A member as listed in `.members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: u32,
@@ -36,7 +36,7 @@ pub struct Member {
     pub address: Option<String>,
 }
 
-/// What changes while pmxcfs runs.
+/// The mutable state of a running pmxcfs.
 #[derive(Default)]
 pub struct State {
     pub tree: Tree,
@@ -49,7 +49,7 @@ pub struct State {
     pub members_version: u64,
     pub debug: bool,
     pub log: Vec<String>,
-    /// A write of the database failed: from then on every change is refused, until pmxcfs is restarted (pve-cluster
+    /// Whether a database write has failed. After that, every change is rejected until pmxcfs is restarted (pve-cluster
     /// `src/pmxcfs/memdb.c`, `memdb->errors`).
     is_broken: bool,
 }
@@ -61,7 +61,7 @@ pub struct Cfs {
     pub started: u32,
     address: String,
     database: LocalDatabase,
-    /// False standalone and in local mode: there is no quorum to wait for.
+    /// False on a standalone node and in local mode, where no quorum is required.
     pub in_cluster: bool,
     state: Mutex<State>,
 }
@@ -72,7 +72,8 @@ pub fn now() -> u32 {
 }
 
 impl Cfs {
-    /// Opens the database, or makes one that takes an existing corosync.conf in, as a joining node's does.
+    /// Opens the database or creates it. A new database imports an existing corosync.conf, as happens on a joining
+    /// node.
     pub fn start(host: Host, address: &str, force_local: bool) -> io::Result<Cfs> {
         let database = LocalDatabase::at(&host.path(DATABASE));
         let nodename = host.nodename();
@@ -88,7 +89,7 @@ impl Cfs {
                 match host.read(COROSYNC_CONF) {
                     Ok(conf) => put("corosync.conf", &conf)?,
                     Err(_) => {
-                        for (name, content) in INSTALLED {
+                        for (name, content) in INITIAL_FILES {
                             put(name, content.as_bytes())?;
                         }
                     }
@@ -108,9 +109,9 @@ impl Cfs {
             nodename,
         };
         if in_cluster {
-            cfs.spread_conf(false);
+            cfs.propagate_conf(false);
         }
-        cfs.note("cluster", "root", "starting cluster log");
+        cfs.append_log("cluster", "root", "starting cluster log");
         Ok(cfs)
     }
 
@@ -119,7 +120,7 @@ impl Cfs {
     }
 
     /// Adds a line to the cluster log.
-    pub fn note(&self, tag: &str, user: &str, message: &str) {
+    pub fn append_log(&self, tag: &str, user: &str, message: &str) {
         let mut state = self.lock();
         let line = format!(
             "{{\"uid\": {}, \"time\": {}, \"pri\": 6, \"tag\": \"{tag}\", \"pid\": {}, \"node\": \"{}\", \"user\": \"{user}\", \"msg\": \"{message}\"}}",
@@ -141,18 +142,18 @@ impl Cfs {
         !self.in_cluster || (state.is_quorate && state.shared.is_some())
     }
 
-    /// The state with the newest tree that this node may see.
+    /// Locks and returns the state, after updating it to the newest tree that this node is allowed to see.
     pub fn view(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         if self.refresh(&mut state) {
             drop(state);
-            self.spread_conf(false);
+            self.propagate_conf(false);
             state = self.lock();
         }
         state
     }
 
-    /// Takes over what other members wrote; true when corosync.conf changed by it.
+    /// Loads changes made by other members. Returns true if they changed corosync.conf.
     #[must_use]
     fn refresh(&self, state: &mut State) -> bool {
         if !state.is_quorate {
@@ -164,27 +165,27 @@ impl Cfs {
         }
         let Ok(Some(tree)) = shared.load() else { return false };
         let changed = tree.content("corosync.conf") != state.tree.content("corosync.conf");
-        self.take_over(state, tree);
+        self.adopt_tree(state, tree);
         changed
     }
 
-    /// What the cluster has, here too; the database may be left behind.
-    fn take_over(&self, state: &mut State, tree: Tree) {
+    /// Adopts the cluster's tree, even if it cannot be saved to the local database.
+    fn adopt_tree(&self, state: &mut State, tree: Tree) {
         let _ = self.save(state, &tree);
         state.tree = tree;
     }
 
     fn save(&self, state: &mut State, tree: &Tree) -> Result<(), Errno> {
-        self.host.faults.check_room().and_then(|()| self.database.save(tree)).map_err(|error| {
+        self.host.faults.check_free_space().and_then(|()| self.database.save(tree)).map_err(|error| {
             eprintln!("[database] crit: {DATABASE}: {error}");
             state.is_broken = true;
             Errno::EIO
         })
     }
 
-    /// Changes the tree here and for every member; returns when all of them see it.
+    /// Changes the tree on this node and for all members. The change is visible everywhere when this returns.
     pub fn change<T>(&self, edit: impl FnOnce(&mut Tree, Stamp) -> Result<T, Errno>) -> Result<T, Errno> {
-        if let Some(errno) = self.host.faults.pmxcfs_refusal() {
+        if let Some(errno) = self.host.faults.pmxcfs_write_error() {
             return Err(errno);
         }
         let mut state = self.lock();
@@ -198,10 +199,11 @@ impl Cfs {
             Some(shared) if self.in_cluster => Some(shared.lock().map_err(|_| Errno::EIO)?),
             _ => None,
         };
-        // Another member's corosync.conf reaches this node's corosync also where a write is the first to see it.
+        // Another member's new corosync.conf must reach the local corosync even if this write is the first operation to
+        // notice it.
         if self.refresh(&mut state) {
             drop((lock, state));
-            self.spread_conf(false);
+            self.propagate_conf(false);
             return self.change(edit);
         }
         let stamp = self.stamp(&state);
@@ -216,14 +218,15 @@ impl Cfs {
         drop(lock);
         drop(state);
         if conf_changed {
-            self.spread_conf(true);
+            self.propagate_conf(true);
         }
         Ok(result)
     }
 
-    /// Copies corosync.conf to where corosync reads it, unless that one is newer; the node that made the change
-    /// lets it spread and then makes corosync read it (all nodes at once), which is why the write takes a second.
-    fn spread_conf(&self, notify: bool) {
+    /// Copies corosync.conf to the path from which corosync reads it, unless the file there is newer. The node that
+    /// made the change waits for it to propagate and then makes corosync reload it on all nodes. This is why such a
+    /// write takes a second.
+    fn propagate_conf(&self, notify: bool) {
         let Some(conf) = self.lock().tree.content("corosync.conf").map(<[u8]>::to_vec) else { return };
         let version = version_of(&conf);
         if version == 0 {
@@ -245,12 +248,12 @@ impl Cfs {
         }
         eprintln!("[dcdb] notice: wrote new corosync config '{COROSYNC_CONF}' (version = {version})");
         if notify && old_version > 0 {
-            self.host.delays.take(Step::ConfigSpread);
+            self.host.delays.sleep(Step::ConfigPropagation);
             self.host.run(&["corosync-cfgtool", "-R"]);
         }
     }
 
-    /// corosync can't be reached (any more).
+    /// Records that corosync is unreachable.
     pub fn corosync_lost(&self) {
         let mut state = self.lock();
         if state.is_quorate {
@@ -260,8 +263,8 @@ impl Cfs {
         state.registration = None;
     }
 
-    /// corosync's configuration, as read last.
-    pub fn cluster_seen(&self, info: ClusterInfo) {
+    /// Records the latest corosync configuration.
+    pub fn update_cluster_info(&self, info: ClusterInfo) {
         let mut state = self.lock();
         if state.info.as_ref() != Some(&info) {
             eprintln!(
@@ -274,8 +277,9 @@ impl Cfs {
         self.update_members(&mut state);
     }
 
-    /// corosync's membership, as read last. Becoming quorate means to agree with the cluster on the tree first.
-    pub fn quorum_seen(&self, view: QuorumView) {
+    /// Records the latest corosync membership. A node that becomes quorate first synchronises its tree with the
+    /// cluster.
+    pub fn update_quorum(&self, view: QuorumView) {
         let mut state = self.lock();
         state.corosync_members = view.members;
         if view.is_quorate != state.is_quorate {
@@ -293,7 +297,7 @@ impl Cfs {
         self.update_members(&mut state);
         drop(state);
         if conf_changed {
-            self.spread_conf(false);
+            self.propagate_conf(false);
         }
     }
 
@@ -304,7 +308,8 @@ impl Cfs {
         SharedStore::open(&self.host.path("/var/lib/pve-lab/shared").join(name))
     }
 
-    /// The higher version wins, as among genuine members: an empty node takes the cluster's tree.
+    /// Synchronises the tree with the cluster. As on real nodes, the higher version wins, so an empty node adopts the
+    /// cluster's tree.
     fn synchronise(&self, state: &mut State) -> io::Result<bool> {
         let shared = self.shared_store()?;
         let lock = shared.lock()?;
@@ -312,7 +317,7 @@ impl Cfs {
         match shared.load()? {
             Some(tree) if tree.version >= state.tree.version => {
                 changed = tree.content("corosync.conf") != state.tree.content("corosync.conf");
-                self.take_over(state, tree);
+                self.adopt_tree(state, tree);
             }
             _ => shared.save(&state.tree)?,
         }
@@ -322,7 +327,7 @@ impl Cfs {
         Ok(changed)
     }
 
-    /// Runs every so often: takes over others' changes and looks who is there.
+    /// Loads other members' changes and updates the member list. Called periodically.
     pub fn tick(&self) {
         let mut state = self.view();
         self.update_members(&mut state);
@@ -334,7 +339,7 @@ impl Cfs {
             state.shared = self.shared_store().ok().filter(|_| state.is_quorate);
         }
         if state.registration.is_none() && !state.corosync_members.is_empty() {
-            // Another member may be looking at the very file: then the next tick does it.
+            // Another member may be probing this same file at the moment. In that case the next tick retries.
             state.registration =
                 self.shared_store().ok().and_then(|store| store.register(&self.nodename, &self.address).ok());
         }
@@ -345,7 +350,7 @@ impl Cfs {
             let running = match (in_corosync, name == &self.nodename) {
                 (false, _) => None,
                 (true, true) => Some(self.address.clone()),
-                (true, false) => self.shared_store().ok().and_then(|store| store.running(name)),
+                (true, false) => self.shared_store().ok().and_then(|store| store.address_if_running(name)),
             };
             let member = Member { id: *id, is_online: running.is_some(), address: running.or(known) };
             members.insert(name.clone(), member);

@@ -1,19 +1,19 @@
-//! What pmxcfs knows of the cluster: the node list from corosync's configuration map, and quorum with the
-//! members from corosync-quorumtool. Parsers only; format captured from corosync 3.1.10.
+//! Parsers for the cluster information that pmxcfs needs: the node list from corosync's configuration map, and quorum
+//! and membership from corosync-quorumtool. The formats were captured from corosync 3.1.10.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The cluster as corosync's configuration has it.
+/// The cluster as defined in corosync's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterInfo {
     pub name: String,
     pub version: u64,
-    /// Node ids by name.
+    /// Node IDs by node name.
     pub nodes: BTreeMap<String, u32>,
 }
 
 impl ClusterInfo {
-    /// From the output of `corosync-cmapctl`. None while the map says too little.
+    /// Parses the output of `corosync-cmapctl`. Returns `None` while the map is incomplete.
     pub fn from_cmap(text: &str) -> Option<ClusterInfo> {
         let values: BTreeMap<&str, &str> = text
             .lines()
@@ -40,7 +40,7 @@ impl ClusterInfo {
     }
 }
 
-/// Quorum and membership at one moment.
+/// A snapshot of quorum and membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumView {
     pub is_quorate: bool,
@@ -48,12 +48,12 @@ pub struct QuorumView {
 }
 
 impl QuorumView {
-    /// From the output of `corosync-quorumtool -s`. None when corosync did not answer.
+    /// Parses the output of `corosync-quorumtool -s`. Returns `None` if corosync did not respond.
     pub fn from_quorumtool(text: &str) -> Option<QuorumView> {
-        let word = text.lines().find_map(|line| line.strip_prefix("Quorate:"))?;
+        let quorate = text.lines().find_map(|line| line.strip_prefix("Quorate:"))?;
         let list = text.lines().skip_while(|line| !line.trim_start().starts_with("Nodeid")).skip(1);
         let members = list.filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
-        Some(QuorumView { is_quorate: word.trim() == "Yes", members })
+        Some(QuorumView { is_quorate: quorate.trim() == "Yes", members })
     }
 }
 
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_list_comes_from_the_configuration_map() {
+    fn node_list_is_parsed_from_the_configuration_map() {
         let text = "nodelist.local_node_pos (u32) = 0\nnodelist.node.0.name (str) = pve1\nnodelist.node.0.nodeid (u32) = 1\nnodelist.node.0.quorum_votes (u32) = 1\nnodelist.node.1.name (str) = pve2\nnodelist.node.1.nodeid (u32) = 7\ntotem.cluster_name (str) = oracle\ntotem.config_version (u64) = 4\n";
         let info = ClusterInfo::from_cmap(text).unwrap();
         assert_eq!((info.name.as_str(), info.version), ("oracle", 4));
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn quorum_and_members_come_from_quorumtool() {
+    fn quorum_and_members_are_parsed_from_quorumtool() {
         let text = "Quorum information\nQuorate:          No\nVotequorum information\nMembership information\n    Nodeid      Votes Name\n         1          1 pve1 (local)\n         3          1 pve3\n";
         let view = QuorumView::from_quorumtool(text);
         assert_eq!(view, Some(QuorumView { is_quorate: false, members: BTreeSet::from([1, 3]) }));

@@ -1,4 +1,4 @@
-//! The process `pmxcfs`: options, the mount, the daemon in the background, and its end.
+//! The `pmxcfs` process: option parsing, mounting, daemonising and shutdown.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Seek, Write};
@@ -23,7 +23,7 @@ const MOUNT_POINT: &str = "/etc/pve";
 const LOCK_FILE: &str = "/var/lib/pve-cluster/.pmxcfs.lockfile";
 const PID_FILE: &str = "/run/pve-cluster.pid";
 
-/// `pmxcfs [-f] [-l] [-d]`.
+/// Implements `pmxcfs [-f] [-l] [-d]`.
 pub fn run(host: Host, args: &[String]) -> ExitCode {
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
     if args.iter().any(|arg| !matches!(arg.as_str(), "-f" | "-l" | "-d" | "--foreground" | "--local")) {
@@ -43,10 +43,10 @@ pub fn run(host: Host, args: &[String]) -> ExitCode {
     }
 }
 
-/// Restarts itself in the foreground and waits until that one has mounted. What it says until then is passed on;
-/// later it has nobody to speak to, and keeps none of the caller's streams.
+/// Starts a second process with `-f` and waits until it has mounted the file system. Its output up to that point is
+/// passed on, and later output is not shown. It keeps none of the caller's streams open.
 fn start_in_background(force_local: bool) -> ExitCode {
-    match background(force_local) {
+    match spawn_daemon(force_local) {
         Ok((is_ready, output)) => {
             eprint!("{output}");
             if is_ready { ExitCode::SUCCESS } else { ExitCode::from(255) }
@@ -58,8 +58,8 @@ fn start_in_background(force_local: bool) -> ExitCode {
     }
 }
 
-fn background(force_local: bool) -> std::io::Result<(bool, String)> {
-    // A file, and not a pipe: nobody reads on once this process has ended.
+fn spawn_daemon(force_local: bool) -> std::io::Result<(bool, String)> {
+    // Use a file instead of a pipe, because a pipe would have no reader once this process has exited.
     let path = format!("/run/pmxcfs-{}.said", std::process::id());
     let mut output = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
     std::fs::remove_file(&path)?;
@@ -86,7 +86,7 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
     })?;
     eprintln!("[main] notice: resolved node name '{nodename}' to '{address}' for default node IP address");
     std::fs::create_dir_all(host.path("/var/lib/pve-cluster"))?;
-    let _alone = lock(&host, Duration::from_secs(1))?;
+    let _instance_lock = lock(&host, Duration::from_secs(1))?;
     let mount_point = host.path(MOUNT_POINT);
     detach_stale(&mount_point);
     std::fs::create_dir_all(&mount_point)?;
@@ -108,14 +108,15 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
     }
     println!("ready");
     std::io::stdout().flush()?;
-    wait_for_end(&session)?;
-    host.delays.take(Step::StopCluster);
+    wait_for_shutdown(&session)?;
+    host.delays.sleep(Step::StopCluster);
     detach_stale(&mount_point);
     let _ = host.remove(PID_FILE);
     Ok(())
 }
 
-/// A second pmxcfs waits ten pauses for the first one to end, and touches nothing meanwhile (pmxcfs.c, `main`).
+/// Takes the instance lock. A second pmxcfs retries ten times, `pause` apart, and changes nothing while it waits for
+/// the first one to exit (pmxcfs.c, `main`).
 fn lock(host: &Host, pause: Duration) -> anyhow::Result<Flock<File>> {
     for attempt in 0..=10 {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(host.path(LOCK_FILE))?;
@@ -130,7 +131,7 @@ fn lock(host: &Host, pause: Duration) -> anyhow::Result<Flock<File>> {
     anyhow::bail!("unable to acquire pmxcfs lock: Resource temporarily unavailable")
 }
 
-/// Mounts as the genuine one does; see the golden transcript 40/mount.
+/// Mounts the file system with the same options as the real pmxcfs. See the golden transcript 40/mount.
 pub fn mount(cfs: &Arc<Cfs>, mount_point: &Path) -> std::io::Result<BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![
@@ -144,8 +145,8 @@ pub fn mount(cfs: &Arc<Cfs>, mount_point: &Path) -> std::io::Result<BackgroundSe
     Session::new(CfsFuse::new(Arc::clone(cfs)), mount_point, &config)?.spawn()
 }
 
-/// Ends at a signal, or when somebody else unmounted the file system.
-fn wait_for_end(session: &BackgroundSession) -> anyhow::Result<()> {
+/// Returns when a signal arrives or another process unmounts the file system.
+fn wait_for_shutdown(session: &BackgroundSession) -> anyhow::Result<()> {
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;
     loop {
         if signals.pending().next().is_some() || session.guard.is_finished() {
@@ -155,7 +156,7 @@ fn wait_for_end(session: &BackgroundSession) -> anyhow::Result<()> {
     }
 }
 
-/// A killed pmxcfs leaves a dead mount behind; there may be several, one over the other.
+/// Detaches the dead mounts that killed pmxcfs processes leave behind. Several may be stacked on top of each other.
 fn detach_stale(mount_point: &Path) {
     for _ in 0..8 {
         if umount2(mount_point, MntFlags::MNT_DETACH).is_err() {
@@ -169,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_pmxcfs_starts_only_when_the_first_has_ended() {
+    fn second_pmxcfs_starts_only_after_the_first_has_exited() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::new(root.path(), Arc::new(crate::system::RealSystem));
         std::fs::create_dir_all(host.path("/var/lib/pve-cluster")).unwrap();

@@ -1,4 +1,4 @@
-//! The FUSE side of pmxcfs: requests of the kernel turned into operations, results into answers.
+//! The FUSE interface of pmxcfs. It translates kernel requests into operations, and their results into replies.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -13,7 +13,7 @@ use fuser::{
 use super::operations::{CfsFuse, Object, errno, object};
 use super::virtual_files;
 
-/// Nothing is cached by the kernel: others change files too.
+/// Disables caching in the kernel, because other nodes change files too.
 const TTL: Duration = Duration::ZERO;
 
 macro_rules! answer {
@@ -57,7 +57,7 @@ impl Filesystem for CfsFuse {
         } else if uid.is_some() || gid.is_some() {
             self.chown(ino, uid, gid)
         } else {
-            self.set(ino, size, mtime)
+            self.set_size_or_mtime(ino, size, mtime)
         };
         answer!(reply, result, attr => reply.attr(&TTL, &attr));
     }
@@ -82,26 +82,26 @@ impl Filesystem for CfsFuse {
         _: u32,
         reply: ReplyEntry,
     ) {
-        // Only regular files (S_IFREG) exist here.
+        // The only supported type is a regular file (S_IFREG).
         if mode & 0o170_000 != 0o100_000 {
             return reply.error(Errno::ENOSYS);
         }
-        answer!(reply, self.make(parent, name, false), attr => reply.entry(&TTL, &attr, Generation(0)));
+        answer!(reply, self.create_entry(parent, name, false), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
     fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, reply: ReplyEntry) {
-        answer!(reply, self.make(parent, name, true), attr => reply.entry(&TTL, &attr, Generation(0)));
+        answer!(reply, self.create_entry(parent, name, true), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let result = self.place(parent, name).and_then(|(directory, name)| {
+        let result = self.resolve_entry(parent, name).and_then(|(directory, name)| {
             self.cfs.change(|tree, stamp| tree.unlink(directory, name, stamp)).map_err(errno)
         });
         answer!(reply, result, _done => reply.ok());
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let result = self.place(parent, name).and_then(|(directory, name)| {
+        let result = self.resolve_entry(parent, name).and_then(|(directory, name)| {
             self.cfs.change(|tree, stamp| tree.rmdir(directory, name, stamp)).map_err(errno)
         });
         answer!(reply, result, _done => reply.ok());
@@ -121,13 +121,13 @@ impl Filesystem for CfsFuse {
         _: RenameFlags,
         reply: ReplyEmpty,
     ) {
-        let result = self.place(parent, name).and_then(|from| {
-            let to = self.place(newparent, newname)?;
-            let fault = self.cfs.host.faults.now().rename_fails;
+        let result = self.resolve_entry(parent, name).and_then(|from| {
+            let to = self.resolve_entry(newparent, newname)?;
+            let failing_targets = self.cfs.host.faults.current().rename_fails;
             self.cfs
                 .change(|tree, stamp| {
                     let target = format!("/etc/pve/{}/{}", tree.path(to.0), to.1).replace("//", "/");
-                    if fault.contains(&target) {
+                    if failing_targets.contains(&target) {
                         return Err(nix::errno::Errno::ENOENT);
                     }
                     tree.rename(from, to, stamp)
@@ -143,7 +143,7 @@ impl Filesystem for CfsFuse {
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let result = self.attr(ino, &self.cfs.view());
-        // Direct I/O, as pmxcfs has it: no shared writable mapping, and every read asks.
+        // pmxcfs uses direct I/O, so shared writable mappings are impossible and every read reaches the file system.
         answer!(reply, result, _attr => reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO));
     }
 
@@ -177,7 +177,7 @@ impl Filesystem for CfsFuse {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        answer!(reply, self.put(ino, offset, data), written => reply.written(written));
+        answer!(reply, self.write_at(ino, offset, data), written => reply.written(written));
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -213,7 +213,7 @@ impl Filesystem for CfsFuse {
     }
 
     fn create(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, _: i32, reply: ReplyCreate) {
-        answer!(reply, self.make(parent, name, false), attr => {
+        answer!(reply, self.create_entry(parent, name, false), attr => {
             reply.created(&TTL, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
         });
     }

@@ -1,5 +1,6 @@
-//! pmxcfs: the cluster file system on /etc/pve. `tree` is the data, `store` where it lives, `cfs` the rules of
-//! who may change it when, `operations` and `filesystem` the FUSE side, `monitor` the eye on corosync, `daemon` the process.
+//! pmxcfs, the cluster file system mounted on /etc/pve. `tree` holds the data, `store` persists it, and `cfs` decides
+//! when it may change. `operations` and `filesystem` implement FUSE, `monitor` watches corosync, and `daemon` is the
+//! process.
 
 mod cfs;
 mod cluster_info;

@@ -1,6 +1,6 @@
-//! The eye on corosync: a long-running `corosync-quorumtool -m` says that something happened, `-s` says what is. (A
-//! report of `-m` alone is not enough: it may lag one event behind, and a changed vote count gives none.) While
-//! corosync is away it tries again as seldom as pmxcfs does.
+//! Monitors corosync. A long-running `corosync-quorumtool -m` signals that something has changed, and `-s` then
+//! provides the current state. The output of `-m` alone is not enough: it can lag one event behind, and a changed vote
+//! count produces none. While corosync is down, the monitor retries at the same slow rate as pmxcfs.
 
 use std::io::{BufReader, Read};
 use std::process::{Command, Stdio};
@@ -12,32 +12,34 @@ use super::cfs::Cfs;
 use super::cluster_info::{ClusterInfo, QuorumView};
 use crate::delays::Step;
 
-/// How often others' changes are looked for when nobody asks.
-const TICK: Duration = Duration::from_millis(100);
-/// How often corosync is asked for its configuration shortly after news, and else.
-const AFTER_NEWS: Duration = Duration::from_millis(300);
-const BETWEEN_NEWS: Duration = Duration::from_millis(900);
-const NEWS_LASTS: Duration = Duration::from_secs(4);
-/// Its quorum costs five times as much: the pauses double from the news on, up to this.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+/// Interval at which other members' changes are loaded while the file system is idle.
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval at which corosync's configuration is polled for `FAST_POLL_PERIOD` after an event. `SLOW_POLL_INTERVAL`
+/// applies at other times.
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(300);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(900);
+const FAST_POLL_PERIOD: Duration = Duration::from_secs(4);
+/// Upper limit for the interval between quorum queries. They cost five times as much as configuration queries, so the
+/// interval starts short after an event and keeps doubling up to this limit.
+const MAX_QUORUM_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Watches until the process ends.
+/// Monitors corosync until the process exits.
 pub fn watch(cfs: &Arc<Cfs>) {
     loop {
-        if look(cfs) {
-            let news = listen();
-            follow(cfs, &news);
+        if poll(cfs) {
+            let events = listen();
+            follow(cfs, &events);
         }
         cfs.corosync_lost();
-        cfs.host.delays.take(Step::CorosyncRetry);
+        cfs.host.delays.sleep(Step::CorosyncRetry);
     }
 }
 
-/// A message whenever quorumtool prints; the channel closes when it ends.
+/// Returns a channel that receives a message whenever quorumtool prints something. It closes when quorumtool exits.
 fn listen() -> Receiver<()> {
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
-        // stdbuf, else its reports would wait in the pipe's buffer.
+        // Without stdbuf, the reports would be held in the output buffer.
         let child = Command::new("stdbuf")
             .args(["-oL", "corosync-quorumtool", "-m"])
             .env("LC_ALL", "C")
@@ -61,15 +63,15 @@ fn listen() -> Receiver<()> {
     receiver
 }
 
-/// Until corosync is gone.
-fn follow(cfs: &Cfs, news: &Receiver<()>) {
+/// Tracks corosync's state until it becomes unreachable.
+fn follow(cfs: &Cfs, events: &Receiver<()>) {
     let now = Instant::now();
-    let (mut latest_news, mut next_look, mut next_quorum) = (now, now, now);
+    let (mut last_event, mut next_poll, mut next_quorum) = (now, now, now);
     let (mut conf_seen, mut info_seen) = (Vec::new(), None);
     loop {
-        let has_news = match news.recv_timeout(TICK) {
+        let has_event = match events.recv_timeout(TICK_INTERVAL) {
             Ok(()) => {
-                while news.try_recv().is_ok() {}
+                while events.try_recv().is_ok() {}
                 true
             }
             Err(RecvTimeoutError::Disconnected) => return,
@@ -80,25 +82,25 @@ fn follow(cfs: &Cfs, news: &Receiver<()>) {
         };
         let now = Instant::now();
         let conf = cfs.host.read("/etc/corosync/corosync.conf").unwrap_or_default();
-        if has_news || conf != conf_seen {
-            (conf_seen, latest_news, next_look, next_quorum) = (conf, now, now, now);
+        if has_event || conf != conf_seen {
+            (conf_seen, last_event, next_poll, next_quorum) = (conf, now, now, now);
         }
-        if now < next_look {
+        if now < next_poll {
             continue;
         }
-        // Another configuration may have other votes.
+        // A new configuration may change the votes.
         let info = configuration(cfs);
         if info != info_seen {
-            (info_seen, latest_news, next_quorum) = (info, now, now);
+            (info_seen, last_event, next_quorum) = (info, now, now);
         }
-        let quiet = now - latest_news;
+        let quiet = now - last_event;
         if now >= next_quorum {
-            if !look(cfs) {
+            if !poll(cfs) {
                 return;
             }
-            next_quorum = Instant::now() + quiet.min(LONGEST_PAUSE);
+            next_quorum = Instant::now() + quiet.min(MAX_QUORUM_POLL_INTERVAL);
         }
-        next_look = Instant::now() + if quiet < NEWS_LASTS { AFTER_NEWS } else { BETWEEN_NEWS };
+        next_poll = Instant::now() + if quiet < FAST_POLL_PERIOD { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
     }
 }
 
@@ -106,13 +108,13 @@ fn configuration(cfs: &Cfs) -> Option<ClusterInfo> {
     ClusterInfo::from_cmap(&cfs.host.run(&["corosync-cmapctl"]).stdout)
 }
 
-/// Takes in what corosync says now; false when it says nothing.
-fn look(cfs: &Cfs) -> bool {
-    let answer = cfs.host.run(&["corosync-quorumtool", "-s"]);
-    let Some(view) = QuorumView::from_quorumtool(&answer.stdout) else { return false };
+/// Queries corosync and records its current state. Returns false if it does not respond.
+fn poll(cfs: &Cfs) -> bool {
+    let output = cfs.host.run(&["corosync-quorumtool", "-s"]);
+    let Some(view) = QuorumView::from_quorumtool(&output.stdout) else { return false };
     if let Some(info) = configuration(cfs) {
-        cfs.cluster_seen(info);
+        cfs.update_cluster_info(info);
     }
-    cfs.quorum_seen(view);
+    cfs.update_quorum(view);
     true
 }

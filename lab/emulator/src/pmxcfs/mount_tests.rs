@@ -1,5 +1,5 @@
-//! The file system on a real mount, against what was measured on a genuine pmxcfs (golden 40). Needs root and
-//! /dev/fuse, as every test of the lab does.
+//! Tests the mounted file system against the behaviour measured on a real pmxcfs (golden 40). Like all tests of the
+//! lab, they need root and /dev/fuse.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -32,8 +32,8 @@ impl Mounted {
     }
 
     fn new(directory: tempfile::TempDir, address: &str) -> Mounted {
-        for folder in ["etc/pve", "etc/corosync", "var/lib/pve-cluster", "var/lib/pve-lab"] {
-            fs::create_dir_all(directory.path().join(folder)).unwrap();
+        for dir in ["etc/pve", "etc/corosync", "var/lib/pve-cluster", "var/lib/pve-lab"] {
+            fs::create_dir_all(directory.path().join(dir)).unwrap();
         }
         fs::write(directory.path().join("var/lib/pve-lab/delays"), "off").unwrap();
         let host = Host::new(directory.path(), Arc::new(RealSystem));
@@ -43,7 +43,7 @@ impl Mounted {
         Mounted { cfs, _session: session, root, directory }
     }
 
-    /// A member of the cluster of `shared`, with itself as the only member that corosync sees.
+    /// Mounts a member of the cluster whose store is `shared`. corosync sees this node as the only member.
     fn member(shared: &Path) -> Mounted {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir_all(directory.path().join("etc/corosync")).unwrap();
@@ -58,8 +58,8 @@ impl Mounted {
 
     fn set_quorum(&self, is_quorate: bool) {
         let nodes = [(self.cfs.nodename.clone(), 1)].into();
-        self.cfs.cluster_seen(ClusterInfo { name: "c".to_owned(), version: 1, nodes });
-        self.cfs.quorum_seen(QuorumView { is_quorate, members: [1].into() });
+        self.cfs.update_cluster_info(ClusterInfo { name: "c".to_owned(), version: 1, nodes });
+        self.cfs.update_quorum(QuorumView { is_quorate, members: [1].into() });
     }
 
     fn at(&self, path: &str) -> PathBuf {
@@ -106,7 +106,7 @@ fn links_and_pipes_are_refused() {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
-fn a_large_file_is_refused_at_one_mebibyte() {
+fn files_are_limited_to_one_mebibyte() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), vec![0; 1024 * 1024]).unwrap();
     let mut file = OpenOptions::new().append(true).open(pve.at("f")).unwrap();
@@ -116,7 +116,7 @@ fn a_large_file_is_refused_at_one_mebibyte() {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
-fn the_tree_survives_a_remount() {
+fn tree_survives_a_remount() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), "kept").unwrap();
     let Mounted { cfs, _session, directory, .. } = pve;
@@ -127,13 +127,13 @@ fn the_tree_survives_a_remount() {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
-fn after_a_write_of_the_database_that_failed_nothing_can_be_changed_until_a_new_start() {
+fn failed_database_write_blocks_all_changes_until_restart() {
     let pve = Mounted::standalone();
     fs::write(pve.at("f"), "kept").unwrap();
-    let folder = pve.directory.path().join("var/lib/pve-cluster");
-    fs::rename(&folder, folder.with_extension("full")).unwrap();
+    let dir = pve.directory.path().join("var/lib/pve-cluster");
+    fs::rename(&dir, dir.with_extension("full")).unwrap();
     assert_eq!(errno(fs::create_dir(pve.at("d"))), Errno::EIO);
-    fs::rename(folder.with_extension("full"), &folder).unwrap();
+    fs::rename(dir.with_extension("full"), &dir).unwrap();
     assert_eq!(errno(fs::remove_file(pve.at("f"))), Errno::EIO);
     assert_eq!(fs::read_to_string(pve.at("f")).unwrap(), "kept");
     let Mounted { cfs, _session, directory, .. } = pve;
@@ -143,7 +143,7 @@ fn after_a_write_of_the_database_that_failed_nothing_can_be_changed_until_a_new_
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
-fn a_full_disk_is_such_a_failure() {
+fn full_disk_counts_as_a_failed_database_write() {
     let pve = Mounted::standalone();
     let full = pve.directory.path().join("run/pve-lab/full/-");
     fs::create_dir_all(&full).unwrap();
@@ -154,7 +154,7 @@ fn a_full_disk_is_such_a_failure() {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
-fn without_quorum_everything_is_refused_and_the_old_view_stays() {
+fn without_quorum_writes_are_refused_and_old_content_stays_readable() {
     let shared = tempfile::tempdir().unwrap();
     let pve = Mounted::member(shared.path());
     assert_eq!(errno(fs::write(pve.at("f"), "x")), Errno::EACCES);
@@ -172,7 +172,7 @@ fn without_quorum_everything_is_refused_and_the_old_view_stays() {
 
 #[test]
 #[ignore = "mounts a file system: cargo xtask test runs it as root"]
-fn members_of_one_cluster_see_each_write_when_it_returns() {
+fn completed_write_is_visible_on_all_quorate_members() {
     let shared = tempfile::tempdir().unwrap();
     let (one, two) = (Mounted::member(shared.path()), Mounted::member(shared.path()));
     one.set_quorum(true);

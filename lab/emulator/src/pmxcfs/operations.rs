@@ -1,5 +1,6 @@
-//! What the file system does, inode by inode: modes, owners and refusals as measured (golden 40 and 15). Inode 1
-//! is the root, the tree's inodes follow, virtual files and links have numbers far above. Knows no FUSE request.
+//! File system operations on inodes, with the modes, owners and errors that were measured on PVE (golden 40 and 15).
+//! Inode 1 is the root, and the tree's inodes follow it. Virtual files and symlinks have much higher numbers. Nothing
+//! here handles FUSE requests directly.
 
 use std::ffi::OsStr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,9 +13,9 @@ use super::tree::{Entry, ROOT};
 use super::virtual_files::{self, Counters};
 
 const WWW_DATA: u32 = 33;
-const VIRTUAL: u64 = 1 << 60;
+const FIRST_VIRTUAL_INODE: u64 = 1 << 60;
 
-/// What an inode number stands for.
+/// The object to which an inode number refers.
 pub(super) enum Object {
     Root,
     Tree(u64),
@@ -22,7 +23,7 @@ pub(super) enum Object {
     Link(&'static str),
 }
 
-/// The file system that the kernel talks to.
+/// The file system that is mounted through FUSE.
 pub struct CfsFuse {
     pub(super) cfs: Arc<Cfs>,
     counters: Mutex<Counters>,
@@ -31,13 +32,13 @@ pub struct CfsFuse {
 fn virtual_names() -> impl Iterator<Item = (u64, Object, &'static str)> {
     let files = virtual_files::FILES.iter().map(|&(name, mode)| (Object::File(name, mode), name));
     let links = virtual_files::link_names().map(|name| (Object::Link(name), name));
-    files.chain(links).enumerate().map(|(index, (object, name))| (VIRTUAL + index as u64, object, name))
+    files.chain(links).enumerate().map(|(index, (object, name))| (FIRST_VIRTUAL_INODE + index as u64, object, name))
 }
 
 pub(super) fn object(ino: INodeNo) -> Option<Object> {
     match ino.0 {
         1 => Some(Object::Root),
-        number if number >= VIRTUAL => {
+        number if number >= FIRST_VIRTUAL_INODE => {
             virtual_names().find(|(inode, ..)| *inode == number).map(|(_, object, _)| object)
         }
         number => Some(Object::Tree(number - 1)),
@@ -75,7 +76,8 @@ impl CfsFuse {
         virtual_files::content(name, &self.cfs, state, &mut counters).unwrap_or_default()
     }
 
-    /// Modes are fixed; without quorum nothing but the root and `.debug` shows a write bit.
+    /// Returns the attributes of an inode. Modes are fixed, and without quorum only the root and `.debug` have a write
+    /// bit.
     pub(super) fn attr(&self, ino: INodeNo, state: &State) -> Result<FileAttr, Errno> {
         let writable = self.cfs.is_writable(state);
         let mask = if writable { 0o777 } else { 0o555 };
@@ -136,8 +138,9 @@ impl CfsFuse {
         self.attr(self.find(parent, name, &state)?, &state)
     }
 
-    /// Parent and name of something that is to be made or moved; virtual names belong to nobody.
-    pub(super) fn place<'a>(&self, parent: INodeNo, name: &'a OsStr) -> Result<(u64, &'a str), Errno> {
+    /// Resolves the parent inode and name of an entry that is to be created, moved or removed. The names of virtual
+    /// files are reserved.
+    pub(super) fn resolve_entry<'a>(&self, parent: INodeNo, name: &'a OsStr) -> Result<(u64, &'a str), Errno> {
         let name = name.to_str().ok_or(Errno::EINVAL)?;
         if parent == INodeNo::ROOT && virtual_names().any(|(_, _, known)| known == name) {
             return Err(Errno::EACCES);
@@ -145,8 +148,8 @@ impl CfsFuse {
         Ok((tree_inode(parent)?, name))
     }
 
-    pub(super) fn make(&self, parent: INodeNo, name: &OsStr, is_directory: bool) -> Result<FileAttr, Errno> {
-        let (directory, name) = self.place(parent, name)?;
+    pub(super) fn create_entry(&self, parent: INodeNo, name: &OsStr, is_directory: bool) -> Result<FileAttr, Errno> {
+        let (directory, name) = self.resolve_entry(parent, name)?;
         let inode = self
             .cfs
             .change(|tree, stamp| {
@@ -160,7 +163,7 @@ impl CfsFuse {
         self.attr(INodeNo(inode + 1), &self.cfs.view())
     }
 
-    pub(super) fn set(
+    pub(super) fn set_size_or_mtime(
         &self,
         ino: INodeNo,
         size: Option<u64>,
@@ -221,7 +224,7 @@ impl CfsFuse {
         }
     }
 
-    pub(super) fn put(&self, ino: INodeNo, offset: u64, data: &[u8]) -> Result<u32, Errno> {
+    pub(super) fn write_at(&self, ino: INodeNo, offset: u64, data: &[u8]) -> Result<u32, Errno> {
         let length = u32::try_from(data.len()).map_err(|_| Errno::EFBIG)?;
         match object(ino).ok_or(Errno::ENOENT)? {
             Object::File(".debug", _) => self.cfs.lock().debug = data.first() == Some(&b'1'),

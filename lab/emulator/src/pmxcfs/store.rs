@@ -1,5 +1,5 @@
-//! Where the tree lives: the node's own database file, and the store that the members of one cluster share (the
-//! lab's stand-in for corosync's group communication). Knows no FUSE and no quorum.
+//! Storage for the tree: the node's own database file, and the store that all members of a cluster share. The shared
+//! store is the lab's substitute for corosync's group communication. Nothing here depends on FUSE or quorum.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -13,7 +13,7 @@ use super::tree::{Entry, Tree};
 
 const MAGIC: &[u8; 8] = b"PVELAB01";
 
-/// The tree as bytes: magic, version, then each entry.
+/// Serialises the tree: the magic number, the version and then each entry.
 fn encode(tree: &Tree) -> Vec<u8> {
     let mut out = MAGIC.to_vec();
     out.extend(tree.version.to_le_bytes());
@@ -86,14 +86,14 @@ fn save(path: &Path, tree: &Tree) -> io::Result<()> {
 fn load(path: &Path) -> io::Result<Option<Tree>> {
     match fs::read(path) {
         Ok(bytes) => decode(&bytes).map(Some).ok_or_else(|| {
-            io::Error::other(format!("{}: not a database of the emulator: remove it", path.display()))
+            io::Error::other(format!("{} is not an emulator database: remove it", path.display()))
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-/// `/var/lib/pve-cluster/config.db`: the node's own copy, which survives everything but a join.
+/// The node's own copy of the tree, `/var/lib/pve-cluster/config.db`. Only a join discards it.
 #[derive(Clone, Debug)]
 pub struct LocalDatabase {
     path: PathBuf,
@@ -112,7 +112,7 @@ impl LocalDatabase {
         save(&self.path, tree)
     }
 
-    /// The database as the SQL that `sqlite3 .dump` of a genuine one gives: contents in hexadecimal.
+    /// Returns the SQL that `sqlite3 .dump` prints for a real database, with file contents in hexadecimal.
     pub fn dump(&self) -> io::Result<String> {
         let tree = self.load()?.unwrap_or_default();
         let mut out = String::from("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n");
@@ -131,7 +131,7 @@ impl LocalDatabase {
     }
 }
 
-/// The store of one cluster, in a directory that all its nodes mount.
+/// The shared store of one cluster, in a directory that all its nodes mount.
 #[derive(Debug)]
 pub struct SharedStore {
     directory: PathBuf,
@@ -147,7 +147,7 @@ impl SharedStore {
         self.directory.join("tree.db")
     }
 
-    /// Version of the tree last written, without reading it whole.
+    /// Returns the version of the stored tree without reading the whole file.
     pub fn version(&self) -> io::Result<Option<u64>> {
         let mut header = [0; 16];
         match File::open(self.tree_file()) {
@@ -166,12 +166,12 @@ impl SharedStore {
         save(&self.tree_file(), tree)
     }
 
-    /// Excludes every other writer of the cluster until dropped.
+    /// Locks out all other writers in the cluster until the returned lock is dropped.
     pub fn lock(&self) -> io::Result<Flock<File>> {
         lock_file(&self.directory.join("lock"), FlockArg::LockExclusive)
     }
 
-    /// Says that this node's pmxcfs runs, for as long as the value lives.
+    /// Marks this node's pmxcfs as running until the returned lock is dropped.
     pub fn register(&self, node: &str, address: &str) -> io::Result<Flock<File>> {
         let mut lock =
             lock_file(&self.directory.join("members").join(node), FlockArg::LockExclusiveNonblock)?;
@@ -180,8 +180,8 @@ impl SharedStore {
         Ok(lock)
     }
 
-    /// The address of a node whose pmxcfs runs now.
-    pub fn running(&self, node: &str) -> Option<String> {
+    /// Returns a node's address if its pmxcfs is currently running.
+    pub fn address_if_running(&self, node: &str) -> Option<String> {
         let path = self.directory.join("members").join(node);
         let text = fs::read_to_string(&path).ok()?;
         match File::open(&path).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock)) {
@@ -203,7 +203,7 @@ mod tests {
     use crate::pmxcfs::tree::{ROOT, Stamp};
 
     #[test]
-    fn a_tree_survives_the_disk() {
+    fn tree_round_trips_through_the_database() {
         let directory = tempfile::tempdir().unwrap();
         let mut tree = Tree::default();
         let stamp = Stamp { writer: 3, time: 77 };
@@ -218,13 +218,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_runs_for_as_long_as_it_is_registered() {
+    fn node_counts_as_running_while_it_is_registered() {
         let directory = tempfile::tempdir().unwrap();
         let store = SharedStore::open(directory.path()).unwrap();
-        assert_eq!(store.running("pve1"), None);
+        assert_eq!(store.address_if_running("pve1"), None);
         let registration = store.register("pve1", "10.88.0.11").unwrap();
-        assert_eq!(store.running("pve1").as_deref(), Some("10.88.0.11"));
+        assert_eq!(store.address_if_running("pve1").as_deref(), Some("10.88.0.11"));
         drop(registration);
-        assert_eq!(store.running("pve1"), None);
+        assert_eq!(store.address_if_running("pve1"), None);
     }
 }

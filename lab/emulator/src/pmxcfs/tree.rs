@@ -1,17 +1,17 @@
-//! The tree of files that pmxcfs keeps in memory: entries by inode, one version that every change raises. Pure
-//! data with pmxcfs's own rules (sizes, virtual guests, locks); knows no disk, no FUSE and no cluster.
+//! The file tree that pmxcfs keeps in memory: entries by inode, and one version number that every change increments. It
+//! enforces pmxcfs's own rules for sizes, guests and locks, and is independent of the disk, FUSE and the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use nix::errno::Errno;
 
-/// Largest file, as measured: a write beyond it is EFBIG.
+/// The maximum file size, as measured. A write beyond it fails with EFBIG.
 pub const MAX_FILE: usize = 1024 * 1024;
-/// Largest sum of all files.
+/// The maximum total size of all files.
 const MAX_TOTAL: usize = 128 * 1024 * 1024;
 const MAX_NAME: usize = 256;
-/// Age after which a lock directory counts as abandoned.
+/// The age in seconds after which a lock directory is considered abandoned.
 const LOCK_LIFETIME: u32 = 120;
 pub const ROOT: u64 = 0;
 
@@ -24,7 +24,7 @@ pub struct Entry {
     pub version: u64,
     pub writer: u32,
     pub mtime: u32,
-    /// None for a directory.
+    /// The file's content, or `None` for a directory.
     pub data: Option<Arc<Vec<u8>>>,
 }
 
@@ -34,14 +34,14 @@ impl Entry {
     }
 }
 
-/// Who changes the tree, and when.
+/// The node ID of the writer and the time of a change.
 #[derive(Clone, Copy, Debug)]
 pub struct Stamp {
     pub writer: u32,
     pub time: u32,
 }
 
-/// All entries.
+/// All files and directories of the cluster file system.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tree {
     entries: BTreeMap<u64, Entry>,
@@ -81,7 +81,7 @@ impl Tree {
         self.lookup(path)?.data.as_ref().map(|data| data.as_slice())
     }
 
-    /// Path below the root, without a leading slash.
+    /// Returns the path relative to the root, without a leading slash.
     pub fn path(&self, inode: u64) -> String {
         let mut names = Vec::new();
         let mut at = inode;
@@ -93,7 +93,7 @@ impl Tree {
         names.join("/")
     }
 
-    /// Inserts an entry as it was stored.
+    /// Inserts a stored entry unchanged.
     pub fn restore(&mut self, entry: Entry) {
         self.children.insert((entry.parent, entry.name.clone()), entry.inode);
         self.entries.insert(entry.inode, entry);
@@ -137,7 +137,7 @@ impl Tree {
         }
     }
 
-    /// A guest's number is unique in the cluster: a second config file of the same number is refused.
+    /// Rejects a second configuration file with the same guest ID, because guest IDs are unique across the cluster.
     fn check_guest(&self, parent: u64, name: &str, moved: Option<u64>) -> Result<(), Errno> {
         let Some(id) = guest_id(&self.path(parent), name) else { return Ok(()) };
         let taken = self.guests().any(|guest| guest.id == id && Some(guest.inode) != moved);
@@ -197,7 +197,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Sets the time of an entry. On a lock directory 0 asks for its removal, granted once it is stale.
+    /// Sets the modification time of an entry. On a lock directory, a time of 0 requests its removal, which succeeds
+    /// only if the lock is stale.
     pub fn set_mtime(&mut self, inode: u64, mtime: u32, stamp: Stamp) -> Result<(), Errno> {
         let is_lock = self.path(inode).starts_with("priv/lock/");
         let entry = self.entries.get_mut(&inode).ok_or(Errno::ENOENT)?;
@@ -278,7 +279,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Every virtual guest: a config file under nodes/*/qemu-server or nodes/*/lxc.
+    /// Returns all guests, one for each configuration file in nodes/*/qemu-server or nodes/*/lxc.
     pub fn guests(&self) -> impl Iterator<Item = Guest> + '_ {
         self.entries.values().filter(|entry| !entry.is_directory()).filter_map(|entry| {
             let directory = self.path(entry.parent);
@@ -291,7 +292,7 @@ impl Tree {
     }
 }
 
-/// A virtual guest of the cluster.
+/// A VM or container in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guest {
     pub id: u32,

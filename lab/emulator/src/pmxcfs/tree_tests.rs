@@ -1,11 +1,11 @@
-//! The tree's rules, as measured on a genuine pmxcfs (golden 40).
+//! Tests the tree's rules against the behaviour measured on a real pmxcfs (golden 40).
 
 use super::*;
 
 const NOW: Stamp = Stamp { writer: 1, time: 1000 };
 
 #[test]
-fn a_file_beyond_one_mebibyte_is_refused() {
+fn write_beyond_one_mebibyte_is_refused() {
     let mut tree = Tree::default();
     let file = tree.create(ROOT, "f", NOW).unwrap();
     assert_eq!(tree.write(file, 0, &vec![0; MAX_FILE], NOW), Ok(()));
@@ -14,7 +14,7 @@ fn a_file_beyond_one_mebibyte_is_refused() {
 }
 
 #[test]
-fn a_non_empty_directory_is_neither_renamed_nor_removed() {
+fn non_empty_directory_cannot_be_renamed_or_removed() {
     let mut tree = Tree::default();
     let directory = tree.mkdir(ROOT, "d", NOW).unwrap();
     tree.create(directory, "f", NOW).unwrap();
@@ -23,7 +23,7 @@ fn a_non_empty_directory_is_neither_renamed_nor_removed() {
 }
 
 #[test]
-fn a_rename_replaces_the_target() {
+fn rename_replaces_the_target() {
     let mut tree = Tree::default();
     let old = tree.create(ROOT, "old", NOW).unwrap();
     tree.write(old, 0, b"old", NOW).unwrap();
@@ -35,7 +35,7 @@ fn a_rename_replaces_the_target() {
 }
 
 #[test]
-fn a_guest_number_exists_once_in_the_cluster_and_may_move() {
+fn guest_id_is_unique_but_can_move_between_nodes() {
     let mut tree = Tree::default();
     let nodes = tree.mkdir(ROOT, "nodes", NOW).unwrap();
     let mut directories = Vec::new();
@@ -51,7 +51,7 @@ fn a_guest_number_exists_once_in_the_cluster_and_may_move() {
 }
 
 #[test]
-fn a_lock_goes_on_request_only_when_it_is_stale() {
+fn lock_is_removed_on_request_only_when_stale() {
     let mut tree = Tree::default();
     let private = tree.mkdir(ROOT, "priv", NOW).unwrap();
     let locks = tree.mkdir(private, "lock", NOW).unwrap();

@@ -1,5 +1,5 @@
-//! The files of /etc/pve that no tree holds: `.members`, `.version`, `.vmlist`, `.clusterlog`, `.rrd`, `.debug`,
-//! and the links to the node's own directory. Their text is as the golden transcripts have it.
+//! The generated files of /etc/pve, which are not stored in the tree: `.members`, `.version`, `.vmlist`, `.clusterlog`,
+//! `.rrd`, `.debug` and the symlinks to the node's own directory. Their format follows the golden transcripts.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,11 @@ pub const FILES: [(&str, u16); 6] = [
     (".debug", 0o640),
 ];
 
-/// Names of the links and what they point to below the node's directory.
+/// The names of the symlinks and their targets, relative to the node's directory.
 const LINKS: [(&str, &str); 4] =
     [("local", ""), ("lxc", "/lxc"), ("openvz", "/openvz"), ("qemu-server", "/qemu-server")];
 
-/// The files whose version `.version` counts, in its order.
+/// The files for which `.version` has a change counter, in the order in which it lists them.
 const OBSERVED: [&str; 43] = [
     "corosync.conf",
     "corosync.conf.new",
@@ -67,17 +67,17 @@ const OBSERVED: [&str; 43] = [
     "mapping/usb.cfg",
 ];
 
-/// Where a link points to, if `name` is one.
+/// Returns the target if `name` is one of the symlinks.
 pub fn link_target(name: &str, nodename: &str) -> Option<String> {
-    let (_, below) = LINKS.iter().find(|(link, _)| *link == name)?;
-    Some(format!("nodes/{nodename}{below}"))
+    let (_, suffix) = LINKS.iter().find(|(link, _)| *link == name)?;
+    Some(format!("nodes/{nodename}{suffix}"))
 }
 
 pub fn link_names() -> impl Iterator<Item = &'static str> {
     LINKS.iter().map(|(name, _)| *name)
 }
 
-/// Counts what changed since this pmxcfs started: the numbers in `.version` and `.vmlist`.
+/// The change counters in `.version` and `.vmlist`, which count from the start of this pmxcfs process.
 #[derive(Default)]
 pub struct Counters {
     files: BTreeMap<&'static str, (u64, u64)>,
@@ -86,7 +86,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    fn look(&mut self, tree: &Tree) {
+    fn update(&mut self, tree: &Tree) {
         for path in OBSERVED {
             let seen = tree.lookup(path).map_or(0, |entry| entry.version);
             let counter = self.files.entry(path).or_insert((seen, 1));
@@ -102,9 +102,9 @@ impl Counters {
     }
 }
 
-/// The text of a virtual file.
+/// Returns the content of a virtual file.
 pub fn content(name: &str, cfs: &Cfs, state: &State, counters: &mut Counters) -> Option<String> {
-    counters.look(&state.tree);
+    counters.update(&state.tree);
     Some(match name {
         ".members" => members(cfs, state),
         ".vmlist" => guest_list(&state.tree, counters),
@@ -185,10 +185,10 @@ fn versions(cfs: &Cfs, state: &State, counters: &Counters) -> String {
     if nodes.is_empty() {
         nodes.push(&cfs.nodename);
     }
-    let known = |name: &str| {
+    let node_entry = |name: &str| {
         format!("\"{name}\": {{\n\"tasklist\": 1,\n\"kv/network\": 1,\n\"kv/version-info\": 0}}")
     };
-    let stores: Vec<String> = nodes.into_iter().map(known).collect();
+    let stores: Vec<String> = nodes.into_iter().map(node_entry).collect();
     out.push_str(&format!("\"kvstore\": {{\n{}\n}}\n}}\n", stores.join("\n,\n")));
     out
 }

@@ -1,47 +1,48 @@
-//! What a scenario needs of the nodes it runs on. Two benches offer it: namespaces of this machine with fake
-//! corosync and systemd, and the lab's containers with genuine ones.
+//! The interface between a scenario and the nodes on which it runs. There are two test benches: local namespaces with a
+//! fake corosync and systemd, and the lab's containers with the real ones.
 
 use std::process::Command;
 
-/// Nodes that can be made, switched, cut off and spoken to.
+/// A set of nodes that can be created, powered on and off, disconnected and sent commands.
 pub trait Bench {
-    /// Makes a node as freshly installed, running, in place of one of the same name. A bench may use a disk that
-    /// it has kept, unless the node must have keys that nobody has seen.
-    fn fresh(&mut self, node: &str, with_new_keys: bool);
-    /// Says that a fresh node serves now: a bench may keep what it has become.
-    fn settled(&mut self, node: &str);
-    /// Takes the power away.
+    /// Creates and boots a freshly installed node, replacing any node with the same name. The bench may reuse a cached
+    /// disk, unless the node needs new keys.
+    fn install(&mut self, node: &str, with_new_keys: bool);
+    /// Tells the bench that a fresh node is serving requests, so that it may cache the node's disk.
+    fn mark_ready(&mut self, node: &str);
+    /// Cuts the node's power.
     fn kill(&mut self, node: &str);
-    /// Gives it back and waits until the node has started its services as far as it can.
+    /// Powers the node on and waits until it has started all the services that it can.
     fn boot(&mut self, node: &str);
-    /// Unplugs or plugs a link of a node.
-    fn plug(&mut self, node: &str, link: u8, is_plugged: bool);
-    /// A command that runs these words on a node; its standard streams are the caller's to set.
+    /// Connects or disconnects one link of a node.
+    fn set_link(&mut self, node: &str, link: u8, is_plugged: bool);
+    /// Builds a command that runs `argv` on a node. The caller sets up its standard streams.
     fn command(&self, node: &str, argv: &[&str], on_terminal: bool) -> Command;
-    /// A command that reads a raw request, sends it over TLS to the address and prints the raw answer.
+    /// Builds a command that reads a raw request, sends it to the address over TLS and prints the raw response.
     fn https(&self, address: &str) -> Command;
-    /// A text with recorded addresses, with those that the nodes have. At the recorded ones another lab may answer.
-    fn here(&self, text: &str) -> String {
+    /// Replaces the recorded addresses in a text with the nodes' actual addresses. The recorded ones may belong to
+    /// another lab.
+    fn to_actual(&self, text: &str) -> String {
         text.to_owned()
     }
-    /// The way back.
-    fn recorded(&self, text: &str) -> String {
+    /// Replaces the nodes' actual addresses in a text with the recorded ones.
+    fn to_recorded(&self, text: &str) -> String {
         text.to_owned()
     }
-    /// From now on fresh nodes have so many disks and Ceph's packages, where the bench has them.
-    fn give_disks(&mut self, _count: u8) {}
+    /// Gives all nodes that are created afterwards this many disks and the Ceph packages, if the bench supports that.
+    fn set_disk_count(&mut self, _count: u8) {}
     /// Whether corosync and systemd are the real ones.
     fn is_genuine(&self) -> bool;
 }
 
-/// The address of a node on a link, as all transcripts have it.
+/// Returns the address that a node has on a link in all transcripts.
 pub fn address(node: &str, link: u8) -> String {
     let number: u8 =
-        node.strip_prefix("pve").and_then(|number| number.parse().ok()).expect("a node is called pveN");
+        node.strip_prefix("pve").and_then(|number| number.parse().ok()).expect("node names have the form pveN");
     format!("10.{}.0.{}", 88 + link, 10 + number)
 }
 
-/// The environment that a login shell of root has.
+/// The environment of root's login shell.
 pub const ENVIRONMENT: [&str; 5] = [
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
     "HOME=/root",

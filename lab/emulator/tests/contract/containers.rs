@@ -1,12 +1,12 @@
-//! Nodes as the lab's containers (`cargo xtask lab`), with genuine corosync and systemd. The lab must have an image;
-//! its nodes pve1 to pve4 are taken over and recreated. SDDC_PVE_LAB reports which lab, as everywhere.
+//! The bench whose nodes are the lab's containers (`cargo xtask lab`), with the real corosync and systemd. The lab's
+//! image must exist. Its nodes pve1 to pve4 are taken over and recreated. As elsewhere, SDDC_PVE_LAB selects the lab.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::bench::{Bench, ENVIRONMENT};
 
-/// The lab.
+/// The bench that uses the lab's containers.
 pub struct Containers {
     repository: PathBuf,
     disks: String,
@@ -21,7 +21,7 @@ impl Containers {
         let status = Command::new(env!("CARGO"))
             .args(["xtask", "lab"])
             .args(args)
-            // The flags of the static build that this test comes from.
+            // Do not pass on the flags of the static build that produced this test.
             .env_remove("CARGO_ENCODED_RUSTFLAGS")
             .current_dir(&self.repository)
             .status()
@@ -36,31 +36,31 @@ impl Containers {
 }
 
 fn container(node: &str) -> String {
-    match number() {
+    match lab_number() {
         0 => format!("sddc-pve-{node}"),
         other => format!("sddc-pve{other}-{node}"),
     }
 }
 
-/// How the addresses of links 0 and 1 begin.
-fn ranges() -> [String; 2] {
-    [0, 1].map(|link| format!("10.{}.", 88 + 2 * number() + link))
+/// Returns the address prefixes of links 0 and 1.
+fn address_prefixes() -> [String; 2] {
+    [0, 1].map(|link| format!("10.{}.", 88 + 2 * lab_number() + link))
 }
 
-/// The number of the lab.
-fn number() -> u8 {
+/// Returns the number of the selected lab.
+fn lab_number() -> u8 {
     std::env::var("SDDC_PVE_LAB").ok().and_then(|word| word.parse().ok()).unwrap_or(0)
 }
 
 impl Bench for Containers {
-    fn fresh(&mut self, node: &str, _: bool) {
+    fn install(&mut self, node: &str, _: bool) {
         let verb = if Containers::exists(node) { "reset" } else { "add" };
         self.lab(&[verb, node, "--disks", &self.disks]);
         let mut command = self.command(node, &["sh", "-c", "echo off >/var/lib/pve-lab/delays"], false);
-        assert!(command.status().is_ok_and(|status| status.success()), "{node} takes no delays");
+        assert!(command.status().is_ok_and(|status| status.success()), "cannot disable the delays on {node}");
     }
 
-    fn settled(&mut self, _: &str) {}
+    fn mark_ready(&mut self, _: &str) {}
 
     fn kill(&mut self, node: &str) {
         self.lab(&["kill", node]);
@@ -70,7 +70,7 @@ impl Bench for Containers {
         self.lab(&["start", node]);
     }
 
-    fn plug(&mut self, node: &str, link: u8, is_plugged: bool) {
+    fn set_link(&mut self, node: &str, link: u8, is_plugged: bool) {
         let verb = if is_plugged { "heal" } else { "cut" };
         self.lab(&[verb, node, "--link", &link.to_string()]);
     }
@@ -84,29 +84,29 @@ impl Bench for Containers {
         for setting in ENVIRONMENT {
             command.args(["--env", setting]);
         }
-        command.arg(container(node)).args(argv.iter().map(|word| self.here(word)));
+        command.arg(container(node)).args(argv.iter().map(|word| self.to_actual(word)));
         command
     }
 
     fn https(&self, address: &str) -> Command {
-        // The containers' network is reachable from here; the program is this one under another name.
+        // The container network is reachable from this host. The client is this test binary under another name.
         let mut command = Command::new("bash");
-        let program = std::env::current_exe().expect("the test knows its own file");
-        command.args(["-c", "exec -a https-request \"$0\" \"$@\""]).arg(program).arg(self.here(address));
+        let program = std::env::current_exe().expect("the path of the test binary is known");
+        command.args(["-c", "exec -a https-request \"$0\" \"$@\""]).arg(program).arg(self.to_actual(address));
         command
     }
 
-    fn here(&self, text: &str) -> String {
-        let [first, second] = ranges();
+    fn to_actual(&self, text: &str) -> String {
+        let [first, second] = address_prefixes();
         text.replace("10.89.", &second).replace("10.88.", &first)
     }
 
-    fn recorded(&self, text: &str) -> String {
-        let [first, second] = ranges();
+    fn to_recorded(&self, text: &str) -> String {
+        let [first, second] = address_prefixes();
         text.replace(&first, "10.88.").replace(&second, "10.89.")
     }
 
-    fn give_disks(&mut self, count: u8) {
+    fn set_disk_count(&mut self, count: u8) {
         self.disks = count.to_string();
     }
 

@@ -1,5 +1,5 @@
-//! The disk of a freshly installed node in a namespace: folders, accounts, addresses, keys. Knows nothing of what
-//! runs on it.
+//! Builds the disk of a freshly installed namespace node: directories, accounts, addresses and keys. It is independent
+//! of what runs on the node.
 
 use std::fs;
 use std::io::Write;
@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use crate::bench::address;
 
-/// As Debian ships it, without its comments, and as Proxmox VE's installer leaves it.
+/// Debian's sshd_config without its comments, as the Proxmox VE installer leaves it.
 const SSHD_CONFIG: &str = "\
 Include /etc/ssh/sshd_config.d/*.conf
 PermitRootLogin yes
@@ -21,7 +21,7 @@ AcceptEnv LANG LC_* COLORTERM NO_COLOR
 Subsystem\tsftp\t/usr/lib/openssh/sftp-server
 ";
 
-/// As the installer writes it.
+/// /etc/hosts as the installer writes it.
 const HOSTS: &str = "\
 127.0.0.1 localhost.localdomain localhost
 ADDRESS NODE.oracle.test NODE
@@ -36,7 +36,7 @@ ff02::2 ip6-allrouters
 ff02::3 ip6-allhosts
 ";
 
-/// The recorded nodes' networks.
+/// The network configuration of the recorded nodes.
 const INTERFACES: &str = "\
 auto lo
 iface lo inet loopback
@@ -58,12 +58,12 @@ iface nic1 inet static
 source /etc/network/interfaces.d/*
 ";
 
-/// The disk of a freshly installed node.
+/// Creates the disk of a freshly installed node in `root`.
 pub fn install(root: &Path, node: &str) {
-    let folders = "usr host/usr dev sys proc run tmp root/.ssh var/log/pve/tasks var/lib/pve-cluster var/lib/fabric \
+    let directories = "usr host/usr dev sys proc run tmp root/.ssh var/log/pve/tasks var/lib/pve-cluster var/lib/fabric \
                    var/lib/pve-lab/shared var/lib/dpkg var/lib/corosync etc/corosync/uidgid.d etc/ssh etc/network etc/pve var/tmp";
-    for folder in folders.split_whitespace() {
-        fs::create_dir_all(root.join(folder)).expect("temporary folder");
+    for directory in directories.split_whitespace() {
+        fs::create_dir_all(root.join(directory)).expect("writable temporary directory");
     }
     for (link, target) in [
         ("bin", "usr/bin"),
@@ -73,13 +73,13 @@ pub fn install(root: &Path, node: &str) {
         ("var/lock", "/run/lock"),
         ("var/run", "/run"),
     ] {
-        symlink(target, root.join(link)).expect("temporary folder");
+        symlink(target, root.join(link)).expect("writable temporary directory");
     }
-    fs::set_permissions(root.join("tmp"), fs::Permissions::from_mode(0o1777)).expect("temporary folder");
-    for folder in ["root", "root/.ssh"] {
-        fs::set_permissions(root.join(folder), fs::Permissions::from_mode(0o700)).expect("temporary folder");
+    fs::set_permissions(root.join("tmp"), fs::Permissions::from_mode(0o1777)).expect("writable temporary directory");
+    for directory in ["root", "root/.ssh"] {
+        fs::set_permissions(root.join(directory), fs::Permissions::from_mode(0o700)).expect("writable temporary directory");
     }
-    // Accounts, name services, libraries and terminals as this machine has them.
+    // Accounts, name services, libraries and terminals are copied from this host.
     for name in [
         "passwd",
         "group",
@@ -92,7 +92,7 @@ pub fn install(root: &Path, node: &str) {
         "login.defs",
     ] {
         let copied = Command::new("cp").arg("-a").arg(format!("/etc/{name}")).arg(root.join("etc")).status();
-        assert!(copied.is_ok_and(|status| status.success()), "/etc/{name} can't be copied");
+        assert!(copied.is_ok_and(|status| status.success()), "cannot copy /etc/{name}");
     }
     let address = address(node, 0);
     let files = [
@@ -115,26 +115,26 @@ pub fn install(root: &Path, node: &str) {
         ("var/lib/pve-lab/delays", "off\n".to_owned()),
     ];
     for (path, text) in files {
-        fs::write(root.join(path), text).expect("temporary folder");
+        fs::write(root.join(path), text).expect("writable temporary directory");
     }
     for path in ["root/.ssh/authorized_keys", "etc/shadow"] {
-        fs::set_permissions(root.join(path), fs::Permissions::from_mode(0o600)).expect("temporary folder");
+        fs::set_permissions(root.join(path), fs::Permissions::from_mode(0o600)).expect("writable temporary directory");
     }
-    for folder in ["ssh_config.d", "sshd_config.d"] {
-        fs::create_dir(root.join("etc/ssh").join(folder)).expect("temporary folder");
+    for directory in ["ssh_config.d", "sshd_config.d"] {
+        fs::create_dir(root.join("etc/ssh").join(directory)).expect("writable temporary directory");
     }
     for (kind, bits) in [("rsa", "2048"), ("ed25519", "256"), ("ecdsa", "256")] {
         let file = root.join(format!("etc/ssh/ssh_host_{kind}_key"));
         let comment = format!("root@{node}");
-        let made = Command::new("ssh-keygen")
+        let generated = Command::new("ssh-keygen")
             .args(["-q", "-t", kind, "-b", bits, "-N", "", "-C", &comment, "-f"])
             .arg(file)
             .status();
-        assert!(made.is_ok_and(|status| status.success()), "ssh-keygen makes no host key");
+        assert!(generated.is_ok_and(|status| status.success()), "ssh-keygen failed to generate a host key");
     }
 }
 
-/// As /etc/shadow holds it.
+/// Hashes a password in the format of /etc/shadow.
 fn password_hash(password: &str) -> String {
     let mut child = Command::new("openssl")
         .args(["passwd", "-6", "-salt", "contract", "-stdin"])
@@ -143,8 +143,8 @@ fn password_hash(password: &str) -> String {
         .spawn()
         .expect("openssl is installed");
     let mut input = child.stdin.take().expect("piped");
-    input.write_all(format!("{password}\n").as_bytes()).expect("openssl reads");
+    input.write_all(format!("{password}\n").as_bytes()).expect("openssl reads its input");
     drop(input);
-    let output = child.wait_with_output().expect("openssl ends");
+    let output = child.wait_with_output().expect("openssl exits");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }

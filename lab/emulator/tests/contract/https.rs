@@ -1,5 +1,5 @@
-//! One raw HTTP exchange over TLS that trusts whoever answers: what the transcripts were recorded with. Also shows
-//! the fingerprint of the certificate that is served.
+//! Performs one raw HTTP exchange over TLS without verifying the certificate, which is how the transcripts were
+//! recorded. It can also print the fingerprint of the served certificate.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -11,12 +11,12 @@ use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -51,16 +51,17 @@ impl ServerCertVerifier for Anybody {
     }
 }
 
-/// `https-request ADDRESS [--fingerprint]`: the request on standard input, the answer on standard output.
+/// Implements `https-request ADDRESS [--fingerprint]`. It reads the request from standard input and writes the response
+/// to standard output.
 pub fn run(args: &[&str]) -> i32 {
     let mut request = Vec::new();
     let only_fingerprint = args.contains(&"--fingerprint");
-    let answered = std::io::stdin()
+    let result = std::io::stdin()
         .read_to_end(&mut request)
         .map_err(|error| error.to_string())
         .and_then(|_| exchange(args.first().copied().unwrap_or_default(), &request, only_fingerprint));
-    match answered {
-        Ok(answer) => i32::from(std::io::stdout().write_all(&answer).is_err()),
+    match result {
+        Ok(response) => i32::from(std::io::stdout().write_all(&response).is_err()),
         Err(error) => {
             eprintln!("{error}");
             1
@@ -75,13 +76,13 @@ fn exchange(address: &str, request: &[u8], only_fingerprint: bool) -> Result<Vec
         .with_safe_default_protocol_versions()
         .map_err(|error| text(&error))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider)))
         .with_no_client_auth();
     let name = ServerName::try_from("pve").map_err(|error| text(&error))?;
     let connection = ClientConnection::new(Arc::new(config), name).map_err(|error| text(&error))?;
     let socket = address.to_socket_addrs().map_err(|error| text(&error))?.next().ok_or("no address")?;
-    let socket = TcpStream::connect_timeout(&socket, PATIENCE).map_err(|error| text(&error))?;
-    socket.set_read_timeout(Some(PATIENCE)).map_err(|error| text(&error))?;
+    let socket = TcpStream::connect_timeout(&socket, TIMEOUT).map_err(|error| text(&error))?;
+    socket.set_read_timeout(Some(TIMEOUT)).map_err(|error| text(&error))?;
     let mut stream = StreamOwned::new(connection, socket);
     stream.write_all(request).and_then(|()| stream.flush()).map_err(|error| text(&error))?;
     if only_fingerprint {
@@ -92,11 +93,11 @@ fn exchange(address: &str, request: &[u8], only_fingerprint: bool) -> Result<Vec
             stream.conn.peer_certificates().and_then(|chain| chain.first()).ok_or("no certificate")?;
         return Ok(fingerprint(certificate).into_bytes());
     }
-    let mut answer = Vec::new();
-    match stream.read_to_end(&mut answer) {
-        Ok(_) => Ok(answer),
-        // A peer that closes without a farewell has still said what it said.
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(answer),
+    let mut response = Vec::new();
+    match stream.read_to_end(&mut response) {
+        Ok(_) => Ok(response),
+        // The response is complete even if the peer closes the connection without a TLS close_notify.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(response),
         Err(error) => Err(text(&error)),
     }
 }

@@ -1,15 +1,15 @@
-//! The one list of transcripts that are not simply modelled, each with its reason: `not_modelled.txt`.
+//! Reads `not_modelled.txt`, the single list of transcripts that need special handling, each with its reason.
 
-use crate::transcript::{all, fits};
+use crate::transcript::{all, glob_matches};
 
-/// Why a transcript is on the list.
+/// The reason why a transcript is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Answered by genuine programs that only the lab's containers have: compared there.
+    /// It needs real programs that only the lab's containers have, so it is compared only there.
     Genuine,
-    /// Nothing that an emulated node could or need answer.
+    /// An emulated node cannot reproduce it, or does not need to.
     Outside,
-    /// Runs, and is known to differ.
+    /// It is replayed and known to differ.
     Deviates,
 }
 
@@ -19,7 +19,7 @@ struct Line {
     reason: String,
 }
 
-/// The list.
+/// The parsed content of `not_modelled.txt`.
 pub struct Listing(Vec<Line>);
 
 impl Listing {
@@ -28,22 +28,23 @@ impl Listing {
         let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
         Listing(
             lines
-                .map(|line| Line::parse(line).unwrap_or_else(|| panic!("not_modelled.txt: {line:?}")))
+                .map(|line| Line::parse(line).unwrap_or_else(|| panic!("not_modelled.txt: invalid line {line:?}")))
                 .collect(),
         )
     }
 
-    /// What the list says of a transcript.
+    /// Returns how a transcript is listed, if at all.
     pub fn kind(&self, path: &str) -> Option<Kind> {
-        self.0.iter().find(|line| fits(&line.pattern, path)).map(|line| line.kind)
+        self.0.iter().find(|line| glob_matches(&line.pattern, path)).map(|line| line.kind)
     }
 
-    /// Lines that fit no transcript, transcripts that several lines fit, lines without a reason.
+    /// Returns the problems in the list: lines that match no transcript, lines without a reason, and transcripts that
+    /// match several lines.
     pub fn findings(&self) -> Vec<String> {
         let all = all();
         let mut findings = Vec::new();
         for line in &self.0 {
-            if !all.iter().any(|path| fits(&line.pattern, path)) {
+            if !all.iter().any(|path| glob_matches(&line.pattern, path)) {
                 findings.push(format!("not_modelled.txt lists {}, which does not exist", line.pattern));
             }
             if line.reason.is_empty() {
@@ -51,7 +52,7 @@ impl Listing {
             }
         }
         for path in &all {
-            let count = self.0.iter().filter(|line| fits(&line.pattern, path)).count();
+            let count = self.0.iter().filter(|line| glob_matches(&line.pattern, path)).count();
             if count > 1 {
                 findings.push(format!("not_modelled.txt lists {path} {count} times"));
             }

@@ -1,5 +1,6 @@
-//! Nodes as namespaces of this machine: each has its own root directory, network, processes and host name, the real
-//! emulator with its real FUSE mount and TLS, and fakes for corosync and systemd. Needs root or user namespaces.
+//! The bench whose nodes are namespaces on this host. Each node has its own root directory, network, processes and host
+//! name. It runs the real emulator with its FUSE mount and TLS, and fakes for corosync and systemd. Requires root or
+//! user namespaces.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,10 +15,10 @@ use tempfile::TempDir;
 use crate::bench::{Bench, ENVIRONMENT};
 use crate::{disk, fakes};
 
-/// The world's network: one bridge a link, one network namespace a node, nothing that leads outside. What this machine
-/// has mounted of other namespaces is let go: each container that is removed meanwhile would keep its network, and
-/// answer at the address of the one that is made in its place.
-const WORLD: &str = "\
+/// The script that sets up the isolated test network, with one bridge per link and one network namespace per node. It
+/// first unmounts the other namespaces that are mounted on this host. Otherwise a container that is removed during the
+/// test would keep its network, and respond at the address of its replacement.
+const NETWORK_SCRIPT: &str = "\
 set -e
 mount --make-rprivate /
 while read -r _ _ _ _ place rest; do
@@ -48,8 +49,8 @@ echo ready
 exec cat
 ";
 
-/// Turns a namespace into a node: $1 world folder, $2 name.
-const NODE: &str = "\
+/// The script that turns a namespace into a node. $1 is the bench's directory and $2 the node name.
+const NODE_SCRIPT: &str = "\
 set -e
 mount --make-rprivate /
 root=$1/$2
@@ -68,125 +69,127 @@ mount --bind $1/fabric $root/var/lib/fabric
 exec chroot $root /usr/lib/contract/init
 ";
 
-/// Disks of nodes that have booted once: making keys and certificates takes seconds, copying them does not.
+/// A cache of the disks of nodes that have booted once. Generating keys and certificates takes seconds, while copying
+/// them is fast.
 #[derive(Default)]
-pub struct Disks(Mutex<BTreeMap<String, TempDir>>);
+pub struct DiskCache(Mutex<BTreeMap<String, TempDir>>);
 
 /// All nodes of one scenario.
 pub struct Namespaces<'a> {
-    disks: &'a Disks,
-    folder: TempDir,
-    world: Child,
+    disks: &'a DiskCache,
+    directory: TempDir,
+    network: Child,
     nodes: BTreeMap<String, Node>,
 }
 
 struct Node {
     child: Child,
-    /// The node ends when this closes.
-    _life: Option<ChildStdin>,
-    /// Process 1 of the node, as this machine numbers it.
+    /// The node shuts down when this pipe is closed.
+    _stdin: Option<ChildStdin>,
+    /// The host's PID for process 1 of the node.
     pid: u32,
 }
 
 impl<'a> Namespaces<'a> {
-    pub fn new(disks: &'a Disks) -> Namespaces<'a> {
-        let folder = tempfile::Builder::new().prefix("pve-contract").tempdir().expect("temporary folder");
+    pub fn new(disks: &'a DiskCache) -> Namespaces<'a> {
+        let directory = tempfile::Builder::new().prefix("pve-contract").tempdir().expect("writable temporary directory");
         for name in ["shared", "fabric", "bin"] {
-            fs::create_dir(folder.path().join(name)).expect("temporary folder");
+            fs::create_dir(directory.path().join(name)).expect("writable temporary directory");
         }
-        let bin = folder.path().join("bin");
-        // Copies: a build that goes on meanwhile must not take the programs away from under the nodes.
+        let bin = directory.path().join("bin");
+        // Use copies, so that a concurrent build cannot replace the programs while the nodes are using them.
         for (program, name) in [("/proc/self/exe", "fake"), (env!("CARGO_BIN_EXE_pve-lab"), "pve-lab")] {
-            fs::copy(program, bin.join(name)).expect("temporary folder");
+            fs::copy(program, bin.join(name)).expect("writable temporary directory");
         }
-        symlink("fake", bin.join("https-request")).expect("temporary folder");
-        programs(&folder.path().join("usr"));
-        let mut world = Command::new("unshare")
-            .args(["--mount", "--net", "sh", "-c", WORLD])
+        symlink("fake", bin.join("https-request")).expect("writable temporary directory");
+        build_usr(&directory.path().join("usr"));
+        let mut network = Command::new("unshare")
+            .args(["--mount", "--net", "sh", "-c", NETWORK_SCRIPT])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
             .expect("unshare (util-linux) is installed");
         let mut output = String::new();
-        let mut lines = BufReader::new(world.stdout.take().expect("piped"));
-        lines.read_line(&mut output).expect("the world speaks");
-        assert_eq!(output, "ready\n", "the namespaces for the test network can't be made: run as root");
-        Namespaces { disks, folder, world, nodes: BTreeMap::new() }
+        let mut lines = BufReader::new(network.stdout.take().expect("piped"));
+        lines.read_line(&mut output).expect("the output of the network script is readable");
+        assert_eq!(output, "ready\n", "cannot create the namespaces for the test network: run as root");
+        Namespaces { disks, directory, network, nodes: BTreeMap::new() }
     }
 
     fn root(&self, node: &str) -> PathBuf {
-        self.folder.path().join(node)
+        self.directory.path().join(node)
     }
 
-    fn in_world(&self) -> Command {
+    fn in_network(&self) -> Command {
         let mut command = Command::new("nsenter");
-        command.args(["--target", &self.world.id().to_string(), "--mount", "--net", "--"]);
+        command.args(["--target", &self.network.id().to_string(), "--mount", "--net", "--"]);
         command
     }
 }
 
 impl Bench for Namespaces<'_> {
-    fn fresh(&mut self, node: &str, with_new_keys: bool) {
+    fn install(&mut self, node: &str, with_new_keys: bool) {
         if self.nodes.contains_key(node) {
             self.kill(node);
         }
         let root = self.root(node);
         if root.exists() {
-            fs::remove_dir_all(&root).expect("the node is off, nothing is mounted");
+            fs::remove_dir_all(&root).expect("the node is powered off and has no mounts");
         }
         match self.disks.lock().get(node).filter(|_| !with_new_keys) {
-            Some(disk) => copy(&disk.path().join(node), self.folder.path()),
+            Some(disk) => copy(&disk.path().join(node), self.directory.path()),
             None => disk::install(&root, node),
         }
         self.boot(node);
     }
 
-    fn settled(&mut self, node: &str) {
+    fn mark_ready(&mut self, node: &str) {
         let mut disks = self.disks.lock();
         if !disks.contains_key(node) {
             let disk =
-                tempfile::Builder::new().prefix("pve-contract-disk").tempdir().expect("temporary folder");
+                tempfile::Builder::new().prefix("pve-contract-disk").tempdir().expect("writable temporary directory");
             copy(&self.root(node), disk.path());
             disks.insert(node.to_owned(), disk);
         }
     }
 
     fn kill(&mut self, node: &str) {
-        let mut node = self.nodes.remove(node).expect("the node runs");
-        let pid = nix::unistd::Pid::from_raw(i32::try_from(node.pid).expect("a process number"));
-        nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL).expect("the node runs");
+        let mut node = self.nodes.remove(node).expect("the node is running");
+        let pid = nix::unistd::Pid::from_raw(i32::try_from(node.pid).expect("a valid PID"));
+        nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL).expect("the node is running");
         node.child.wait().expect("the node is a child of this test");
     }
 
     fn boot(&mut self, node: &str) {
-        let mut command = self.in_world();
+        let mut command = self.in_network();
         command
             .args(["nsenter", &format!("--net=/run/netns/{node}"), "unshare"])
-            .args(["--mount", "--uts", "--pid", "--fork", "--kill-child", "sh", "-c", NODE, "node"])
-            .arg(self.folder.path())
+            .args(["--mount", "--uts", "--pid", "--fork", "--kill-child", "sh", "-c", NODE_SCRIPT, "node"])
+            .arg(self.directory.path())
             .arg(node);
-        // What the making says is of interest only when it fails: the end of a node is loud too.
-        let log = self.folder.path().join(format!("{node}.log"));
-        let file = fs::File::create(&log).expect("temporary folder");
+        // Standard error goes to a log that is shown only if the boot fails, because a normal shutdown also prints
+        // messages.
+        let log = self.directory.path().join(format!("{node}.log"));
+        let file = fs::File::create(&log).expect("writable temporary directory");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(file);
         let mut child = command.spawn().expect("nsenter is installed");
-        let life = child.stdin.take();
+        let stdin = child.stdin.take();
         let mut output = String::new();
         let mut lines = BufReader::new(child.stdout.take().expect("piped"));
-        lines.read_line(&mut output).expect("the node speaks");
+        lines.read_line(&mut output).expect("the output of the node is readable");
         let log = fs::read_to_string(log).unwrap_or_default();
-        assert_eq!(output, "booted\n", "{node} does not boot: {log}");
+        assert_eq!(output, "booted\n", "{node} failed to boot: {log}");
         let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", child.id()));
         let pid = children.ok().and_then(|pids| pids.trim().parse().ok()).expect("unshare has one child");
-        self.nodes.insert(node.to_owned(), Node { child, _life: life, pid });
+        self.nodes.insert(node.to_owned(), Node { child, _stdin: stdin, pid });
     }
 
-    fn plug(&mut self, node: &str, link: u8, is_plugged: bool) {
+    fn set_link(&mut self, node: &str, link: u8, is_plugged: bool) {
         let port = format!("p{}l{link}", &node[3..]);
         let state = if is_plugged { "up" } else { "down" };
-        let done = self.in_world().args(["ip", "link", "set", &port, state]).status();
-        assert!(done.is_ok_and(|status| status.success()), "{port} can't be set {state}");
-        let cuts = self.folder.path().join("fabric").join(fakes::CUTS);
+        let result = self.in_network().args(["ip", "link", "set", &port, state]).status();
+        assert!(result.is_ok_and(|status| status.success()), "cannot set {port} {state}");
+        let cuts = self.directory.path().join("fabric").join(fakes::CUTS);
         let line = format!("{node} {link}\n");
         let mut text = fs::read_to_string(&cuts).unwrap_or_default().replace(&line, "");
         if !is_plugged {
@@ -196,7 +199,7 @@ impl Bench for Namespaces<'_> {
     }
 
     fn command(&self, node: &str, argv: &[&str], on_terminal: bool) -> Command {
-        let pid = self.nodes.get(node).unwrap_or_else(|| panic!("{node} is off")).pid;
+        let pid = self.nodes.get(node).unwrap_or_else(|| panic!("{node} is powered off")).pid;
         let mut command = Command::new("nsenter");
         command.args([
             "--target",
@@ -217,8 +220,8 @@ impl Bench for Namespaces<'_> {
     }
 
     fn https(&self, address: &str) -> Command {
-        let mut command = self.in_world();
-        command.arg(self.folder.path().join("bin/https-request")).arg(address);
+        let mut command = self.in_network();
+        command.arg(self.directory.path().join("bin/https-request")).arg(address);
         command
     }
 
@@ -232,58 +235,58 @@ impl Drop for Namespaces<'_> {
         for name in self.nodes.keys().cloned().collect::<Vec<_>>() {
             self.kill(&name);
         }
-        // `cat` ends with its input.
-        drop(self.world.stdin.take());
-        let _ = self.world.wait();
+        // `cat` exits when its input is closed.
+        drop(self.network.stdin.take());
+        let _ = self.network.wait();
     }
 }
 
-impl Disks {
+impl DiskCache {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, TempDir>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Copies a disk into a folder. What a node mounts is not seen from here.
+/// Copies a disk into a directory. The node's own mounts are not visible from this namespace.
 fn copy(disk: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").arg(disk).arg(to).status();
-    assert!(copied.is_ok_and(|status| status.success()), "{} can't be copied", disk.display());
+    assert!(copied.is_ok_and(|status| status.success()), "cannot copy {}", disk.display());
 }
 
-/// The programs that all nodes share: those of this machine, the emulator's links, and the fakes over them.
-fn programs(usr: &Path) {
-    for folder in ["bin", "sbin", "lib"] {
-        let to = usr.join(folder);
-        fs::create_dir_all(&to).expect("temporary folder");
-        for entry in fs::read_dir(format!("/usr/{folder}")).expect("this machine has programs") {
-            let name = entry.expect("a readable folder").file_name();
-            symlink(Path::new("/host/usr").join(folder).join(&name), to.join(&name))
-                .expect("temporary folder");
+/// Builds the /usr that all nodes share: this host's programs, overridden by the emulator's symlinks and the fakes.
+fn build_usr(usr: &Path) {
+    for directory in ["bin", "sbin", "lib"] {
+        let to = usr.join(directory);
+        fs::create_dir_all(&to).expect("writable temporary directory");
+        for entry in fs::read_dir(format!("/usr/{directory}")).expect("the host's /usr is readable") {
+            let name = entry.expect("the directory is readable").file_name();
+            symlink(Path::new("/host/usr").join(directory).join(&name), to.join(&name))
+                .expect("writable temporary directory");
         }
     }
     for name in ["share", "lib64", "libexec"] {
-        symlink(Path::new("/host/usr").join(name), usr.join(name)).expect("temporary folder");
+        symlink(Path::new("/host/usr").join(name), usr.join(name)).expect("writable temporary directory");
     }
-    for (folder, file) in [("contract", "fake"), ("pve-lab", "pve-lab")] {
-        fs::create_dir(usr.join("lib").join(folder)).expect("temporary folder");
-        fs::write(usr.join("lib").join(folder).join(file), "").expect("temporary folder");
+    for (directory, file) in [("contract", "fake"), ("pve-lab", "pve-lab")] {
+        fs::create_dir(usr.join("lib").join(directory)).expect("writable temporary directory");
+        fs::write(usr.join("lib").join(directory).join(file), "").expect("writable temporary directory");
     }
-    let links = fs::read_to_string(image().join("links.txt")).expect("the image lists the emulator's names");
+    let links = fs::read_to_string(image().join("links.txt")).expect("the image's links.txt is readable");
     for link in links.lines().filter(|line| line.starts_with('/')) {
-        place(usr, link, "/usr/lib/pve-lab/pve-lab");
+        install_link(usr, link, "/usr/lib/pve-lab/pve-lab");
     }
-    for (folder, name) in fakes::NAMES {
-        place(usr, &format!("{folder}/{name}"), fakes::PROGRAM);
+    for (directory, name) in fakes::NAMES {
+        install_link(usr, &format!("{directory}/{name}"), fakes::PROGRAM);
     }
 }
 
-fn place(usr: &Path, path: &str, target: &str) {
-    let at = usr.join(path.strip_prefix("/usr/").expect("programs are below /usr"));
+fn install_link(usr: &Path, path: &str, target: &str) {
+    let at = usr.join(path.strip_prefix("/usr/").expect("programs are installed under /usr"));
     let _ = fs::remove_file(&at);
-    symlink(target, at).expect("temporary folder");
+    symlink(target, at).expect("writable temporary directory");
 }
 
-/// What the lab's node image is made of.
+/// Returns the directory with the sources of the lab's node image.
 fn image() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../image")
 }

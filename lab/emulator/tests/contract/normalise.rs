@@ -1,122 +1,123 @@
-//! Everything that may differ between a transcript and a run, each with its reason. Both sides pass through here;
-//! what is not named here must be the same to the byte.
+//! Defines everything that may differ between a transcript and its replay, each with a reason. Both sides are
+//! normalised here. Anything that no rule covers must match byte for byte.
 
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 use serde_json::Value;
 
-use crate::transcript::{Outcome, fits};
+use crate::transcript::{Outcome, glob_matches};
 
-/// One kind of text that is another each time: pattern, what stands for it, why.
+/// Rules for text that varies between runs: the pattern, its replacement and the reason.
 const TEXTS: &[(&str, &str, &str)] = &[
-    (r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", "<FINGERPRINT>", "each node makes its own certificate"),
-    (r"SHA256:[A-Za-z0-9+/]{43}", "<HOST KEY>", "each node makes its own ssh keys"),
-    (r"ssh-(?:rsa|ed25519) AAAA[A-Za-z0-9+/=]+", "<SSH KEY>", "each node makes its own ssh keys"),
-    (r"PVE:([a-z@]+):[0-9A-F]{8}::[A-Za-z0-9+/=]+", "PVE:$1:<TICKET>", "a ticket carries time and signature"),
-    (r"[0-9A-F]{8}:[A-Za-z0-9+/]{43}", "<CSRF TOKEN>", "a token carries time and signature"),
+    (r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", "<FINGERPRINT>", "each node generates its own certificate"),
+    (r"SHA256:[A-Za-z0-9+/]{43}", "<HOST KEY>", "each node generates its own SSH keys"),
+    (r"ssh-(?:rsa|ed25519) AAAA[A-Za-z0-9+/=]+", "<SSH KEY>", "each node generates its own SSH keys"),
+    (r"PVE:([a-z@]+):[0-9A-F]{8}::[A-Za-z0-9+/=]+", "PVE:$1:<TICKET>", "a ticket contains a time and a signature"),
+    (r"[0-9A-F]{8}:[A-Za-z0-9+/]{43}", "<CSRF TOKEN>", "a token contains a time and a signature"),
     (
         r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}",
         "<UUID>",
-        "secrets of API tokens are random",
+        "API token secrets are random",
     ),
     (
         r"UPID:([a-z0-9]+):[0-9A-F]{8}:[0-9A-F]{8}:[0-9A-F]{8}:",
         "UPID:$1:<PROCESS AND TIME>:",
-        "a task is named after its process and its time",
+        "a task ID contains the process and the start time",
     ),
     (
         r"(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) (?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec) [ 0-9]\d \d\d:\d\d:\d\d \d{4}",
         "<DATE>",
-        "time goes on",
+        "depends on the current time",
     ),
     (
         r"(Date|Expires): [A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d GMT",
         "$1: <DATE>",
-        "time goes on",
+        "depends on the current time",
     ),
-    (r"\b(?:1[6-9]|2[0-9])\d{8}\b(?:\.\d+)?", "<SECONDS>", "time goes on"),
-    (r"[A-Z][a-z]{2} [ 0-9]\d  ?(?:\d\d:\d\d| ?\d{4})", "<DATE>", "time goes on; dates of ls"),
-    (r"(?m)^total \d+$", "total <BLOCKS>", "blocks depend on the file system that a node stands on"),
+    (r"\b(?:1[6-9]|2[0-9])\d{8}\b(?:\.\d+)?", "<SECONDS>", "depends on the current time"),
+    (r"[A-Z][a-z]{2} [ 0-9]\d  ?(?:\d\d:\d\d| ?\d{4})", "<DATE>", "dates printed by ls depend on the current time"),
+    (r"(?m)^total \d+$", "total <BLOCKS>", "block counts depend on the node's underlying file system"),
     (
         r"(?m)^([bcdlps-][rwxsStT-]{9}) +\d+ +(\S+) +(\S+) +\d+ (<DATE>)",
         "$1 $2 $3 <SIZE> $4",
-        "lengths of keys and certificates vary by some bytes, those of folders by the file system; ls aligns to them",
+        "sizes of keys and certificates vary by a few bytes, directory sizes depend on the file system, and ls \
+         aligns its columns to them",
     ),
-    (r"(?m)^(\d{3} \S+:\S+ .*?)\d+ (/\S+)$", "$1<SIZE> $2", "as before, for stat"),
+    (r"(?m)^(\d{3} \S+:\S+ .*?)\d+ (/\S+)$", "$1<SIZE> $2", "the same sizes, as printed by stat"),
     (
         r"(?m)(<SSH KEY>) \d+$",
         "$1 <BLOCKS>",
-        "as before, where a listing follows a file that ends without an end of line",
+        "block counts again, where a listing follows a file without a trailing newline",
     ),
     (
         r"(?m)^trying to acquire cfs lock 'domain-ha' \.\.\.\n",
         "",
-        "a command waits while the HA manager, which works on by itself, has that lock",
+        "a command has to wait if the HA manager, which runs in the background, holds that lock",
     ),
-    (r#""[A-Za-z0-9+/]{22}""#, r#""<UID>""#, "the HA manager marks each order with another word"),
-    (r"\b[0-9a-f]{64}\b", "<SHA-256>", "sshd_config is Debian's, and another one in each release"),
+    (r#""[A-Za-z0-9+/]{22}""#, r#""<UID>""#, "the HA manager gives each request a unique ID"),
+    (r"\b[0-9a-f]{64}\b", "<SHA-256>", "sshd_config comes from Debian and differs between releases"),
     (
         r"(?m)^(?:  \[[A-Z]+ *\] .*|\[[a-z]+\] (?:notice|crit): .*|(?:Started |Failed to start )?corosync\.service.*)\n",
         "",
-        "what corosync and pmxcfs log is their own history, and nothing keeps a journal in namespaces",
+        "the logs of corosync and pmxcfs depend on their history, and namespace nodes have no journal",
     ),
-    (r#"("corosync_authkey" : )".*""#, "$1<SECRET>", "each cluster makes its own key"),
-    (r"(not(?:Before|After)=)[A-Z].*", "$1<DATE>", "time goes on"),
+    (r#"("corosync_authkey" : )".*""#, "$1<SECRET>", "each cluster generates its own key"),
+    (r"(not(?:Before|After)=)[A-Z].*", "$1<DATE>", "depends on the current time"),
     (
         r"(\(?Ring ID: +)[0-9a-f]+\.[0-9a-f]+",
         "$1<RING>",
-        "corosync counts memberships since the cluster was made",
+        "corosync counts membership changes since the cluster was created",
     ),
     (
         r#""(pid|pstart|starttime|endtime)" ?: ?\d+"#,
         r#""$1": <NUMBER>"#,
-        "processes are numbered by the kernel",
+        "PIDs are assigned by the kernel",
     ),
-    (r"\[\d+(?:\.\d+)? ms\]|: \d+\.\d ms each", "<TIME>", "another machine is faster or slower"),
+    (r"\[\d+(?:\.\d+)? ms\]|: \d+\.\d ms each", "<TIME>", "depends on the speed of the host"),
     (
         r"\.fuse_hidden[0-9a-f]+",
         ".fuse_hidden<NUMBER>",
         "the kernel numbers files that are removed while open",
     ),
-    (r"oracle\.test|sddc\.test", "<DOMAIN>", "the nodes' domain is no matter of PVE"),
-    (r"oracle-lab", "<COMMENT>", "whose key it is that the controller logs in with"),
+    (r"oracle\.test|sddc\.test", "<DOMAIN>", "the nodes' domain does not depend on PVE"),
+    (r"oracle-lab", "<COMMENT>", "the comment names the owner of the key that the controller logs in with"),
     (
         r"(?m)^Content-Length: [1-9]\d*$",
         "Content-Length: <NUMBER>",
-        "follows from what the other rules replace",
+        "depends on text that the other rules replace",
     ),
     (
         r"(?m)^  File .*\n(?:    .*\n)*",
         "",
-        "where in its own text a script failed is no matter of PVE, and the versions of Python disagree on how to show it",
+        "the line at which a script failed does not depend on PVE, and Python versions display it differently",
     ),
     (
         r"(?m)\r$",
         "",
-        "whether a carriage return shows after the password is a race with the terminal's own, recorded both ways",
+        "a carriage return after the password races with the terminal's own, and both outcomes were recorded",
     ),
-    (r"(?m)^(real|user|sys)\t.*$", "$1 <TIME>", "another machine is faster or slower"),
-    (r"running kernel: [^)]*", "running kernel: <KERNEL>", "the machine's kernel"),
+    (r"(?m)^(real|user|sys)\t.*$", "$1 <TIME>", "depends on the speed of the host"),
+    (r"running kernel: [^)]*", "running kernel: <KERNEL>", "depends on the host's kernel"),
     (
         r#"(\{ "node": "\w+", "type": "\w+", "version": )\d+"#,
         "$1<COUNT>",
-        "pmxcfs counts every change of a guest's file, from where its tree stands",
+        "pmxcfs counts every change to a guest's file, starting from the current version of its tree",
     ),
     (
         r"(line \d+, )?<(?:DATA|STDIN|\$fh)> line \d+",
         "$1<HANDLE> line <NUMBER>",
-        "Perl reports how far it has read in some file",
+        "Perl reports its position in the file that it last read",
     ),
     (
         r" at /usr/share/perl5/([A-Za-z0-9/]+)\.pm line \d+",
         " at $1 line <NUMBER>",
-        "line numbers of PVE's own source move with its version",
+        "line numbers in PVE's source change between versions",
     ),
 ];
 
-/// Transcripts of nodes with a past that no scenario repeats: there versions that count changes differ.
-const WITH_A_PAST: &[&str] = &[
+/// Transcripts recorded on nodes whose history no scenario reproduces, so their change counters differ.
+const WITH_HISTORY: &[&str] = &[
     "12-three-nodes/*",
     "13-addnode-api/*",
     "14-one-down/*",
@@ -129,46 +130,46 @@ const WITH_A_PAST: &[&str] = &[
     "40-pmxcfs/*",
 ];
 
-/// What such a past leaves.
-const PAST: &[(&str, &str, &str)] = &[
-    (r"(Config Version: +)\d+", "$1<VERSION>", "counts the changes of corosync.conf"),
-    (r"(config_version: )\d+", "$1<VERSION>", "counts the changes of corosync.conf"),
-    (r#"("config_version" ?: ?)"\d+""#, r#"$1"<VERSION>""#, "counts the changes of corosync.conf"),
-    (r"(config_version \(u64\) = )\d+", "$1<VERSION>", "counts the changes of corosync.conf"),
+/// Rules for the values that depend on that history.
+const HISTORY: &[(&str, &str, &str)] = &[
+    (r"(Config Version: +)\d+", "$1<VERSION>", "counts changes to corosync.conf"),
+    (r"(config_version: )\d+", "$1<VERSION>", "counts changes to corosync.conf"),
+    (r#"("config_version" ?: ?)"\d+""#, r#"$1"<VERSION>""#, "counts changes to corosync.conf"),
+    (r"(config_version \(u64\) = )\d+", "$1<VERSION>", "counts changes to corosync.conf"),
     (r#"("config_digest" ?: ?)"[0-9a-f]{40}""#, r#"$1"<DIGEST>""#, "the digest covers the version"),
-    (r#"("type" ?: ?"cluster",\s*"version" ?: ?)\d+"#, "$1<VERSION>", "counts the changes of corosync.conf"),
-    (r#"("name": "oracle", "version": )\d+"#, "$1<VERSION>", "counts the changes of corosync.conf"),
-    (r"(join_count \(u32\) = )\d+", "$1<NUMBER>", "counts how often a node came back"),
+    (r#"("type" ?: ?"cluster",\s*"version" ?: ?)\d+"#, "$1<VERSION>", "counts changes to corosync.conf"),
+    (r#"("name": "oracle", "version": )\d+"#, "$1<VERSION>", "counts changes to corosync.conf"),
+    (r"(join_count \(u32\) = )\d+", "$1<NUMBER>", "counts how often a node has rejoined"),
 ];
 
-/// What is another each time where Ceph speaks.
+/// Rules for Ceph's output.
 const CEPH: &[(&str, &str, &str)] = &[
-    (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+(?:\+0000|Z)", "<TIME>", "time goes on"),
-    (r"(<TIME> )[0-9a-f]{12} ", "$1<THREAD> ", "threads are numbered by their addresses"),
-    (r"AuthRegistry\(0x[0-9a-f]+\)", "AuthRegistry(<ADDRESS>)", "where something lies in memory"),
-    (r"loop\d+", "loop<NUMBER>", "loop devices are numbered by the machine"),
-    (r"(?m)^ stderr: ", "", "where ceph-volume cuts what its programs say is chance"),
-    (r"copied, .*", "copied", "another machine is faster or slower"),
-    (r"(Running command: )(?:/usr)?/bin/", "$1", "the same folder under both names"),
-    (r"(?m)^.*lab-udev: command not found\n", "", "a slip of the recorded nodes' stand-in for udev"),
+    (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+(?:\+0000|Z)", "<TIME>", "depends on the current time"),
+    (r"(<TIME> )[0-9a-f]{12} ", "$1<THREAD> ", "threads are identified by their addresses"),
+    (r"AuthRegistry\(0x[0-9a-f]+\)", "AuthRegistry(<ADDRESS>)", "memory addresses vary"),
+    (r"loop\d+", "loop<NUMBER>", "loop device numbers depend on the host"),
+    (r"(?m)^ stderr: ", "", "ceph-volume splits the output of its programs at arbitrary points"),
+    (r"copied, .*", "copied", "depends on the speed of the host"),
+    (r"(Running command: )(?:/usr)?/bin/", "$1", "both paths are the same directory"),
+    (r"(?m)^.*lab-udev: command not found\n", "", "a bug in the udev substitute of the recorded nodes"),
 ];
 
-/// What is another each time where settings are made.
+/// Rules for the transcripts that change settings.
 const SETTINGS: &[(&str, &str, &str)] = &[
-    (r"\b[0-9a-f]{40}\b", "<DIGEST>", "covers random numbers, and words in the order of a Perl hash"),
+    (r"\b[0-9a-f]{40}\b", "<DIGEST>", "the digest covers random numbers and values in Perl's hash order"),
     (r"creation-qemu=[0-9.]+", "creation-qemu=<VERSION>", "the recorded node had Debian's QEMU"),
 ];
 
-/// What is another each time where virtual machines run.
-const MACHINES: &[(&str, &str, &str)] = &[
-    (r"(?m)^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d ", "<TIME> ", "time goes on"),
-    (r"(duration|downtime) [\d:]+", "$1 <TIME>", "another machine is faster or slower"),
+/// Rules for the transcripts with running VMs.
+const VMS: &[(&str, &str, &str)] = &[
+    (r"(?m)^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d ", "<TIME> ", "depends on the current time"),
+    (r"(duration|downtime) [\d:]+", "$1 <TIME>", "depends on the speed of the host"),
     (
         r"(?m)^(\t*(?:netin|pid|uptime|pressure\w+)): [\d.]+$",
         "$1: <NUMBER>",
         "nothing runs in an emulated guest",
     ),
-    (r"(?m)( running .* )[1-9]\d* *$", "$1<PID>", "processes are numbered by the kernel"),
+    (r"(?m)( running .* )[1-9]\d* *$", "$1<PID>", "PIDs are assigned by the kernel"),
     (r"(?m)^running-machine: .*\n", "", "other installations print more fields than the recorded one"),
     (
         r"(lrm pve[12] \()(?:(?:idle|wait_for_agent_lock), watchdog standby|active, watchdog active)",
@@ -177,19 +178,19 @@ const MACHINES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Transcripts that show counters of pmxcfs, which count every event since the daemon started.
+/// Rules for the counters of pmxcfs, which count every event since the daemon started.
 const COUNTERS: &[(&str, &str, &str)] = &[
     (r#"(?m)^"version": \d+(,?)$"#, r#""version": <COUNT>$1"#, "pmxcfs counts every change that it sees"),
     (
         r#"(?s)"kvstore": \{\n.*\n\}\n\}\n"#,
         "<KVSTORE>\n",
-        "what the status daemons broadcast: none of them runs on an emulated node",
+        "broadcast by the status daemons, which do not run on an emulated node",
     ),
     (r#"(?m)^("[a-zA-Z._/-]+"): \d+(,?\}?)$"#, "$1: <COUNT>$2", "pmxcfs counts every change that it sees"),
 ];
 
-/// Keys whose numbers are those of the machine, not of PVE.
-const MACHINE: &[&str] = &[
+/// JSON keys whose values depend on the host rather than on PVE.
+const HOST_DEPENDENT: &[&str] = &[
     "boot-info",
     "cpu",
     "cpuinfo",
@@ -226,55 +227,55 @@ const MACHINE: &[&str] = &[
     "pstart",
 ];
 
-/// Keys that hold a secret of the node.
+/// JSON keys whose values come from a node's secrets.
 const SECRETS: &[&str] = &["corosync_authkey", "pem", "notafter", "notbefore", "serial"];
 
-/// Keys that hold a list in no order: joined by commas or blanks from a Perl hash.
+/// JSON keys whose values are comma-separated lists in the arbitrary order of a Perl hash.
 const UNORDERED: &[&str] = &["content"];
 
 type Rules = Vec<(Regex, &'static str)>;
 
 fn compile(rules: &[(&str, &'static str, &str)]) -> Rules {
-    rules.iter().map(|(pattern, with, _)| (Regex::new(pattern).expect("a valid rule"), *with)).collect()
+    rules.iter().map(|(pattern, with, _)| (Regex::new(pattern).expect("valid regex"), *with)).collect()
 }
 
 static TEXT_RULES: LazyLock<Rules> = LazyLock::new(|| compile(TEXTS));
-static PAST_RULES: LazyLock<Rules> = LazyLock::new(|| compile(PAST));
+static HISTORY_RULES: LazyLock<Rules> = LazyLock::new(|| compile(HISTORY));
 static CEPH_RULES: LazyLock<Rules> = LazyLock::new(|| compile(CEPH));
 static SETTINGS_RULES: LazyLock<Rules> = LazyLock::new(|| compile(SETTINGS));
-static MACHINE_RULES: LazyLock<Rules> = LazyLock::new(|| compile(MACHINES));
+static VM_RULES: LazyLock<Rules> = LazyLock::new(|| compile(VMS));
 static COUNTER_RULES: LazyLock<Rules> = LazyLock::new(|| compile(COUNTERS));
 
-/// What of an outcome must agree.
+/// Reduces an outcome to the parts that must match.
 pub fn outcome(path: &str, outcome: &Outcome) -> Outcome {
-    let of = |text: &str| stream(path, text);
-    Outcome { exit: outcome.exit.clone(), stdout: of(&outcome.stdout), stderr: of(&outcome.stderr) }
+    let normalised = |text: &str| stream(path, text);
+    Outcome { exit: outcome.exit.clone(), stdout: normalised(&outcome.stdout), stderr: normalised(&outcome.stderr) }
 }
 
 fn stream(path: &str, text: &str) -> String {
-    let is_counted =
-        ["*/version", "*/members", "*/vmlist", "*/prep-guest"].iter().any(|name| fits(name, path));
+    let has_counters =
+        ["*/version", "*/members", "*/vmlist", "*/prep-guest"].iter().any(|name| glob_matches(name, path));
     let text = match serde_json::from_str::<Value>(text) {
-        // pmxcfs writes these by hand: there the order and the line breaks are part of it.
-        _ if is_counted => text.to_owned(),
+        // pmxcfs formats these files by hand, so their order and line breaks are significant.
+        _ if has_counters => text.to_owned(),
         Ok(value) if value.is_object() || value.is_array() => json(&value, text.trim().contains('\n')),
         _ => text.to_owned(),
     };
     let mut text = cells(&inner_json(&text));
     text = apply(&TEXT_RULES, text);
-    if WITH_A_PAST.iter().any(|pattern| fits(pattern, path)) {
-        text = apply(&PAST_RULES, text);
+    if WITH_HISTORY.iter().any(|pattern| glob_matches(pattern, path)) {
+        text = apply(&HISTORY_RULES, text);
     }
-    if fits("60-ceph/*", path) {
+    if glob_matches("60-ceph/*", path) {
         text = apply(&CEPH_RULES, text);
     }
-    if fits("70-vm/*", path) {
-        text = apply(&MACHINE_RULES, text);
+    if glob_matches("70-vm/*", path) {
+        text = apply(&VM_RULES, text);
     }
-    if fits("80-api/*", path) {
+    if glob_matches("80-api/*", path) {
         text = apply(&SETTINGS_RULES, text);
     }
-    if is_counted || text.contains("\"nodename\":") {
+    if has_counters || text.contains("\"nodename\":") {
         text = apply(&COUNTER_RULES, text);
     }
     sorted_lists(&text)
@@ -284,7 +285,7 @@ fn apply(rules: &Rules, text: String) -> String {
     rules.iter().fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
 }
 
-/// Lines that are JSON each, in the output of several commands.
+/// Normalises lines that are JSON documents of their own, as in the combined output of several commands.
 fn inner_json(text: &str) -> String {
     let lines = text.split_inclusive('\n').map(|line| match serde_json::from_str::<Value>(line) {
         Ok(value) if value.is_object() || value.is_array() => json(&value, false),
@@ -293,34 +294,35 @@ fn inner_json(text: &str) -> String {
     lines.collect()
 }
 
-/// JSON in a cell of a table, as `pvesh` draws them: the list in it has no order either, and the same width in any.
+/// Normalises JSON in the cells of a table drawn by `pvesh`. Such a list is unordered too, and has the same width in
+/// any order.
 fn cells(text: &str) -> String {
     static CELLS: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"(?m)^(│[^│]*│ )(\[\{.*\}\])( *│)$").expect("a valid rule"));
-    let settled = |found: &Captures<'_>| match serde_json::from_str::<Value>(&found[2]) {
+        LazyLock::new(|| Regex::new(r"(?m)^(│[^│]*│ )(\[\{.*\}\])( *│)$").expect("valid regex"));
+    let canonical_cell = |found: &Captures<'_>| match serde_json::from_str::<Value>(&found[2]) {
         Ok(mut value) => {
-            settle(&mut value);
+            canonicalise(&mut value);
             format!("{}{value}{}", &found[1], &found[3])
         }
         Err(_) => found[0].to_owned(),
     };
-    CELLS.replace_all(text, settled).into_owned()
+    CELLS.replace_all(text, canonical_cell).into_owned()
 }
 
-/// Perl orders the keys of a hash again in each process, and what it lists from one; whether the text is indented
-/// stays a difference.
+/// Returns a canonical form of a JSON value. Perl orders the keys of a hash, and lists built from one, differently in
+/// every process. Whether the text was indented remains significant.
 fn json(value: &Value, is_indented: bool) -> String {
     let mut value = value.clone();
-    settle(&mut value);
-    // Both over several lines, so that a difference shows where it is.
+    canonicalise(&mut value);
+    // Both forms are printed on several lines, so that a diff shows where they differ.
     format!("{} {value:#}\n", if is_indented { "indented" } else { "compact" })
 }
 
-fn settle(value: &mut Value) {
+fn canonicalise(value: &mut Value) {
     match value {
         Value::Array(list) => {
-            list.iter_mut().for_each(settle);
-            // A list of objects is listed from a hash; a list of words or numbers has its order.
+            list.iter_mut().for_each(canonicalise);
+            // A list of objects comes from a hash and is unordered. The order of strings or numbers is significant.
             if list.iter().all(Value::is_object) {
                 list.sort_by_key(Value::to_string);
             }
@@ -328,10 +330,10 @@ fn settle(value: &mut Value) {
         Value::Object(map) => {
             map.sort_keys();
             for (key, inner) in map.iter_mut() {
-                settle(inner);
+                canonicalise(inner);
                 let text = inner.as_str().unwrap_or_default();
-                if MACHINE.contains(&key.as_str()) {
-                    forget(inner);
+                if HOST_DEPENDENT.contains(&key.as_str()) {
+                    mask_values(inner);
                 } else if SECRETS.contains(&key.as_str()) {
                     *inner = Value::from("<SECRET>");
                 } else if UNORDERED.contains(&key.as_str()) {
@@ -345,19 +347,20 @@ fn settle(value: &mut Value) {
     }
 }
 
-/// Keeps the keys, not what they are worth.
-fn forget(value: &mut Value) {
+/// Replaces all values with a placeholder and keeps the keys.
+fn mask_values(value: &mut Value) {
     match value {
-        Value::Array(list) => list.iter_mut().for_each(forget),
-        Value::Object(map) => map.values_mut().for_each(forget),
+        Value::Array(list) => list.iter_mut().for_each(mask_values),
+        Value::Object(map) => map.values_mut().for_each(mask_values),
         _ => *value = Value::from("<MACHINE>"),
     }
 }
 
-/// What is listed from a hash, in no order: neighbouring lines `* …` of Perl's errors, the nodes of `.members`.
+/// Sorts lines that are listed from a hash in arbitrary order: adjacent `* …` lines in Perl's errors, and the nodes
+/// in `.members`.
 fn sorted_lists(text: &str) -> String {
     static LISTS: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"(?m)(?:^\* .*\n){2,}|(?:^  "[a-z0-9]+": \{ "id": .*\n){2,}"#).expect("a valid rule")
+        Regex::new(r#"(?m)(?:^\* .*\n){2,}|(?:^  "[a-z0-9]+": \{ "id": .*\n){2,}"#).expect("valid regex")
     });
     let sort = |found: &Captures<'_>| {
         let mut lines: Vec<&str> = found[0].lines().map(|line| line.trim_end_matches(',')).collect();

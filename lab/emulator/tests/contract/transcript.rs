@@ -1,52 +1,52 @@
-//! A golden transcript as data: header, sections, and what is needed to run it again. Knows neither nodes nor how
-//! outputs are compared.
+//! Parses a golden transcript into its header, its sections and the information needed to replay it. It is independent
+//! of the nodes and of how outputs are compared.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where the transcripts are.
-pub fn folder() -> PathBuf {
+/// Returns the directory that holds the transcripts.
+pub fn golden_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
 }
 
 /// One recorded command.
 #[derive(Clone, Debug, Default)]
 pub struct Transcript {
-    /// Path below the golden folder, without `.txt`.
+    /// The path relative to the golden directory, without `.txt`.
     pub path: String,
     header: BTreeMap<String, String>,
     sections: Vec<(String, String)>,
 }
 
-/// How a command was given to its node.
+/// How a command was sent to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Via {
-    /// A shell without a terminal, and what its standard input held.
+    /// Through a shell without a terminal, with this standard input.
     Shell(String),
-    /// A terminal, where prompts were answered.
+    /// Through a terminal, with these answers to its prompts.
     Terminal(Vec<Answer>),
-    /// A raw request over TLS.
+    /// As a raw request over TLS.
     Https(String),
-    /// A recording of several things over time, or by hand.
+    /// Not a single command: the recording covers several events over time, or was made by hand.
     Other,
 }
 
-/// What was typed at a prompt.
+/// The input that was typed at a prompt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// A regular expression for the end of what the screen shows.
+    /// A regular expression that matches the end of the screen output.
     pub prompt: String,
-    /// None: the interrupt key.
+    /// The typed text, or `None` for the interrupt key.
     pub typed: Option<String>,
 }
 
-/// What came of it.
+/// The result of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// `0`, `255`, or `HTTP 200`.
+    /// The exit status or HTTP status, such as `0`, `255` or `HTTP 200`.
     pub exit: String,
-    /// Standard output, the screen, or the head of the response.
+    /// Standard output, the screen output, or the status line and headers of the response.
     pub stdout: String,
     /// Standard error, or the body of the response.
     pub stderr: String,
@@ -54,7 +54,7 @@ pub struct Outcome {
 
 impl Transcript {
     pub fn load(path: &str) -> Transcript {
-        let file = folder().join(format!("{path}.txt"));
+        let file = golden_dir().join(format!("{path}.txt"));
         let text = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
         Transcript { path: path.to_owned(), ..Transcript::parse(&text) }
     }
@@ -114,7 +114,7 @@ impl Transcript {
         Via::Other
     }
 
-    /// What was recorded, in the form in which a run comes back.
+    /// Returns the recorded result in the same form as the result of a replay.
     pub fn outcome(&self) -> Outcome {
         let text = |name: &str| self.section(name).unwrap_or_default().to_owned();
         let (stdout, stderr) = match self.via() {
@@ -133,26 +133,26 @@ fn standard_input(via: &str) -> Option<String> {
     (via.contains("no pty") || via.starts_with("nsenter")).then(String::new)
 }
 
-/// `0.94s prompt /password for '[^']*': / -> sent 'wrong'`
+/// Parses a line such as `0.94s prompt /password for '[^']*': / -> sent 'wrong'`.
 fn answer(line: &str) -> Option<Answer> {
     let (prompt, typed) = line.split_once(" prompt /")?.1.rsplit_once("/ -> sent ")?;
     let typed = typed.strip_prefix('\'').and_then(|typed| typed.strip_suffix('\'')).map(str::to_owned);
     Some(Answer { prompt: prompt.to_owned(), typed })
 }
 
-/// Every transcript there is.
+/// Returns the paths of all transcripts.
 pub fn all() -> Vec<String> {
     let mut found = Vec::new();
-    collect(&folder(), "", &mut found);
+    collect(&golden_dir(), "", &mut found);
     found.sort();
     found
 }
 
-fn collect(folder: &Path, below: &str, found: &mut Vec<String>) {
-    for entry in fs::read_dir(folder).expect("the golden folder is readable") {
-        let entry = entry.expect("the golden folder is readable");
+fn collect(directory: &Path, prefix: &str, found: &mut Vec<String>) {
+    for entry in fs::read_dir(directory).expect("the golden directory is readable") {
+        let entry = entry.expect("the golden directory is readable");
         let name = entry.file_name().to_string_lossy().into_owned();
-        let path = if below.is_empty() { name.clone() } else { format!("{below}/{name}") };
+        let path = if prefix.is_empty() { name.clone() } else { format!("{prefix}/{name}") };
         if entry.path().is_dir() {
             collect(&entry.path(), &path, found);
         } else if let Some(case) = path.strip_suffix(".txt") {
@@ -161,23 +161,23 @@ fn collect(folder: &Path, below: &str, found: &mut Vec<String>) {
     }
 }
 
-/// Whether a path fits a pattern with `*` for any run of characters.
-pub fn fits(pattern: &str, path: &str) -> bool {
+/// Whether a path matches a pattern in which `*` stands for any sequence of characters.
+pub fn glob_matches(pattern: &str, path: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == path,
         Some((start, rest)) => path.strip_prefix(start).is_some_and(|left| {
-            (0..=left.len()).filter(|at| left.is_char_boundary(*at)).any(|at| fits(rest, &left[at..]))
+            (0..=left.len()).filter(|at| left.is_char_boundary(*at)).any(|at| glob_matches(rest, &left[at..]))
         }),
     }
 }
 
-/// Proves of the parser what the suite stands on; called before anything else.
+/// Tests the parser behaviour on which the suite depends. Called before anything else.
 pub fn check_parser() {
     let refused = Transcript::load("07-add-errors/wrong-password");
     let expected = Answer { prompt: "password for '[^']*': ".into(), typed: Some("wrong".into()) };
     match refused.via() {
         Via::Terminal(answers) => assert_eq!((answers.len(), &answers[0]), (2, &expected)),
-        other => panic!("wrong-password ran on a terminal, not {other:?}"),
+        other => panic!("expected wrong-password to use a terminal, but got {other:?}"),
     }
     assert!(refused.outcome().stdout.ends_with("\n401 authentication failure\n"));
     let piped = Transcript::load("07-add-errors/no-pty-wrong-password-on-stdin");
@@ -185,6 +185,6 @@ pub fn check_parser() {
     let body = Transcript::load("02-http-standalone/ticket-GET-config-nodes").outcome();
     assert_eq!((body.exit.as_str(), body.stderr.as_str()), ("HTTP 200", "{\"data\":[]}"));
     let long = Transcript::load("40-pmxcfs/replication-visibility");
-    assert!(long.command().ends_with("\nX"), "a command goes on over several lines");
-    assert!(fits("1*/a*c", "12/abc") && !fits("1*/a*c", "12/abd"));
+    assert!(long.command().ends_with("\nX"), "a command can span several lines");
+    assert!(glob_matches("1*/a*c", "12/abc") && !glob_matches("1*/a*c", "12/abd"));
 }

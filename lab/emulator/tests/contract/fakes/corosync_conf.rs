@@ -1,12 +1,12 @@
-//! corosync.conf as corosync reads it, as far as the fake needs it. On purpose not the emulator's own reader: the
-//! two must agree by the format, not by the code.
+//! Parses corosync.conf as corosync does, to the extent that the fake needs. It deliberately does not use the
+//! emulator's parser, so that the two agree because of the format and not because they share code.
 
 use std::collections::BTreeMap;
 
-/// The keys of one section.
+/// The keys and values of one section.
 pub type Keys = BTreeMap<String, String>;
 
-/// What corosync takes from the file.
+/// The parts of the file that corosync uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conf {
     pub totem: Keys,
@@ -45,7 +45,7 @@ impl Conf {
         self.nodes.iter().find(|node| node.get("name").is_some_and(|found| found == name))
     }
 
-    /// Why corosync would refuse to start on this node.
+    /// Returns the reason why corosync would refuse to start on this node, if any.
     pub fn refusal(&self, name: &str, can_resolve: impl Fn(&str) -> bool) -> Option<String> {
         let mut ids: Vec<u32> = self.nodes.iter().map(id).collect();
         ids.sort_unstable();
@@ -69,7 +69,7 @@ pub fn votes(node: &Keys) -> u32 {
     node.get("quorum_votes").and_then(|votes| votes.parse().ok()).unwrap_or(1)
 }
 
-/// Addresses by link number.
+/// Returns a node's addresses by link number.
 pub fn links(node: &Keys) -> BTreeMap<u8, String> {
     let number = |key: &str| key.strip_prefix("ring")?.strip_suffix("_addr")?.parse().ok();
     node.iter().filter_map(|(key, address)| Some((number(key)?, address.clone()))).collect()

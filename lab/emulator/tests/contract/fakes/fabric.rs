@@ -1,5 +1,6 @@
-//! The wire between the fake corosyncs: a folder that all nodes share. A running corosync holds a lock on its own
-//! file there; who is connected to whom follows from locks, keys, configurations and cut cables.
+//! The simulated network between the fake corosync daemons, which is a directory that all nodes share. A running daemon
+//! holds a lock on its own file there. Connectivity is derived from the locks, keys, configurations and disconnected
+//! links.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -10,12 +11,12 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::corosync_conf::{Conf, id, links, votes};
 
-/// The folder, the same on each node.
-pub const FOLDER: &str = "/var/lib/fabric";
-/// In it: lines `<node> <link>` of cables that are cut.
+/// The shared directory, which has the same path on every node.
+pub const DIRECTORY: &str = "/var/lib/fabric";
+/// The file in that directory that lists the disconnected links, one `<node> <link>` per line.
 pub const CUTS: &str = "cuts";
 
-/// One running corosync as the others see it.
+/// A running corosync as its peers see it.
 #[derive(Clone, Debug)]
 pub struct Peer {
     pub name: String,
@@ -27,12 +28,12 @@ pub struct Peer {
 }
 
 fn file(node: &str, name: &str) -> PathBuf {
-    PathBuf::from(FOLDER).join(node).join(name)
+    PathBuf::from(DIRECTORY).join(node).join(name)
 }
 
-/// Says that corosync runs on this node for as long as the lock lives.
+/// Marks corosync as running on this node until the returned lock is dropped.
 pub fn announce(node: &str) -> io::Result<Flock<File>> {
-    fs::create_dir_all(PathBuf::from(FOLDER).join(node))?;
+    fs::create_dir_all(PathBuf::from(DIRECTORY).join(node))?;
     for stale in ["expected", "kill"] {
         let _ = fs::remove_file(file(node, stale));
     }
@@ -40,11 +41,12 @@ pub fn announce(node: &str) -> io::Result<Flock<File>> {
     if is_running(node) {
         return Err(io::ErrorKind::AlreadyExists.into());
     }
-    // Whoever looks whether it runs holds the lock for a moment.
+    // Use a blocking lock, because a process that checks whether the daemon is running holds the lock briefly.
     Flock::lock(lock, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
 }
 
-/// What this node's corosync runs with now. Renamed into place: who reads half a key takes a running member for gone.
+/// Publishes the key and configuration that this node's corosync is using. The files are renamed into place, because a
+/// reader that saw a partial key would consider a running member offline.
 pub fn publish(node: &str, conf: &str, key: &[u8]) -> io::Result<()> {
     for (name, content) in [("key", key), ("conf", conf.as_bytes())] {
         fs::write(file(node, "new"), content)?;
@@ -60,7 +62,7 @@ fn is_running(node: &str) -> bool {
     }
 }
 
-/// The corosync of a node, if it runs.
+/// Returns a node's corosync, if it is running.
 pub fn peer(node: &str) -> Option<Peer> {
     if !is_running(node) {
         return None;
@@ -78,12 +80,12 @@ pub fn peer(node: &str) -> Option<Peer> {
     })
 }
 
-fn cut(node: &str, link: u8) -> bool {
-    let cuts = fs::read_to_string(PathBuf::from(FOLDER).join(CUTS)).unwrap_or_default();
+fn is_cut(node: &str, link: u8) -> bool {
+    let cuts = fs::read_to_string(PathBuf::from(DIRECTORY).join(CUTS)).unwrap_or_default();
     cuts.lines().any(|line| line == format!("{node} {link}"))
 }
 
-/// Whether two corosyncs hear each other on a link.
+/// Whether two corosync daemons can reach each other on a link.
 pub fn connected(one: &Peer, other: &Peer, link: u8) -> bool {
     let lists = |conf: &Conf, of: &Peer| {
         conf.node(&of.name)
@@ -93,11 +95,11 @@ pub fn connected(one: &Peer, other: &Peer, link: u8) -> bool {
         && one.links.contains_key(&link)
         && lists(&one.conf, other)
         && lists(&other.conf, one)
-        && !cut(&one.name, link)
-        && !cut(&other.name, link)
+        && !is_cut(&one.name, link)
+        && !is_cut(&other.name, link)
 }
 
-/// The nodes that one corosync forms a cluster with, itself included, by id.
+/// Returns the members of the cluster that `own` belongs to, including itself, sorted by node ID.
 pub fn members(own: &Peer) -> Vec<Peer> {
     let names = own.conf.nodes.iter().filter_map(|node| node.get("name"));
     let mut found: Vec<Peer> = names
@@ -108,19 +110,19 @@ pub fn members(own: &Peer) -> Vec<Peer> {
     found
 }
 
-/// A word from the administrator to one corosync: `reload`, `kill`, `expected`.
+/// Sends an administrator's command to one corosync: `reload`, `kill` or `expected`.
 pub fn notify(node: &str, what: &str, content: &str) -> io::Result<()> {
     fs::write(file(node, what), content)
 }
 
-/// Takes such a word.
+/// Consumes a pending command and returns its content.
 pub fn take(node: &str, what: &str) -> Option<String> {
-    let word = fs::read_to_string(file(node, what)).ok()?;
+    let content = fs::read_to_string(file(node, what)).ok()?;
     let _ = fs::remove_file(file(node, what));
-    Some(word)
+    Some(content)
 }
 
-/// Expected votes as set by hand.
+/// Returns the expected votes, if they were set manually.
 pub fn expected(node: &str) -> Option<u32> {
     fs::read_to_string(file(node, "expected")).ok()?.parse().ok()
 }

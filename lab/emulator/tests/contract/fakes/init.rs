@@ -1,5 +1,5 @@
-//! The first process of a node: starts its services, buries its dead, and ends with whoever holds its standard
-//! input. All other processes of the node end with it.
+//! Process 1 of a node. It starts the services, reaps child processes, and exits when its standard input is closed. All
+//! other processes of the node exit with it.
 
 use std::io::{Read, Write};
 use std::thread::sleep;
@@ -12,7 +12,7 @@ use super::systemctl;
 pub fn run() -> i32 {
     std::thread::spawn(|| {
         let mut rest = Vec::new();
-        // The end of the input is the end of the node, however it comes.
+        // The node shuts down when the input ends, whether by EOF or by an error.
         let _ = std::io::stdin().read_to_end(&mut rest);
         std::process::exit(0);
     });
@@ -22,7 +22,7 @@ pub fn run() -> i32 {
         return 1;
     }
     loop {
-        // Without children there is nothing to wait for yet.
+        // Sleep if there is no child to reap yet.
         if !matches!(waitpid(None, Some(WaitPidFlag::WNOHANG)), Ok(status) if status.pid().is_some()) {
             sleep(Duration::from_millis(20));
         }

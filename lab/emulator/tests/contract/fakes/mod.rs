@@ -1,5 +1,6 @@
-//! The programs that a test node has in place of genuine ones: `init`, `systemctl` and corosync's own. One binary,
-//! the test itself, acts on the name it is called by. Knows nothing of PVE but which units run which program.
+//! The fakes that replace real programs on a test node: `init`, `systemctl`, and corosync with its tools. They are all
+//! the test binary itself, which selects the program by the name under which it is invoked. The fakes know nothing
+//! about PVE except which unit runs which program.
 
 mod corosync;
 mod corosync_conf;
@@ -11,10 +12,10 @@ mod tools;
 
 pub use fabric::CUTS;
 
-/// Where a node keeps the fakes.
+/// The path of the fake binary on a node.
 pub const PROGRAM: &str = "/usr/lib/contract/fake";
 
-/// Every name that the binary answers to, with the folder where a node has it.
+/// Every name under which the binary can be invoked, with its directory on a node.
 pub const NAMES: [(&str, &str); 9] = [
     ("/usr/bin", "systemctl"),
     ("/usr/sbin", "corosync"),
@@ -27,8 +28,8 @@ pub const NAMES: [(&str, &str); 9] = [
     ("/usr/lib/contract", "https-request"),
 ];
 
-/// Runs the program of this name and gives its exit status, if it is one of them.
-pub fn play(name: &str, args: &[String]) -> Option<i32> {
+/// Runs the fake with this name and returns its exit status, or `None` if there is no such fake.
+pub fn dispatch(name: &str, args: &[String]) -> Option<i32> {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     Some(match name {
         "init" => init::run(),
@@ -39,7 +40,7 @@ pub fn play(name: &str, args: &[String]) -> Option<i32> {
         "corosync-cmapctl" => tools::cmapctl(&args),
         "corosync-keygen" => tools::keygen(&args),
         "https-request" => crate::https::run(&args),
-        // Nothing is logged on a test node.
+        // A test node has no journal.
         "journalctl" => 0,
         _ => return None,
     })

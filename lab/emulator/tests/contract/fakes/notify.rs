@@ -1,4 +1,4 @@
-//! The protocol of sd_notify(3), both ends: a service says that it is ready, `systemctl start` waits for it.
+//! Both ends of the sd_notify(3) protocol: a service reports that it is ready, and `systemctl start` waits for that.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 pub const VARIABLE: &str = "NOTIFY_SOCKET";
 
-/// Says to whoever started this process that it is ready.
+/// Tells the process that started this one that it is ready.
 pub fn ready() {
     let Some(path) = std::env::var_os(VARIABLE) else { return };
     if let Ok(socket) = UnixDatagram::unbound() {
-        // Nobody may listen any more; then nobody cares.
+        // The listener may already be gone, in which case the notification is not needed.
         let _ = socket.send_to(b"READY=1", Path::new(&path));
     }
 }
 
-/// Where one start listens.
+/// The socket on which one service start waits for the notification.
 pub struct Listener {
     socket: UnixDatagram,
     pub path: PathBuf,
@@ -29,19 +29,19 @@ impl Listener {
         Ok(Listener { socket, path: path.into() })
     }
 
-    /// Until the service is ready or `ended` says how it ended; None: neither within the time.
-    pub fn wait<T>(&self, limit: Duration, mut ended: impl FnMut() -> Option<T>) -> Option<Result<(), T>> {
-        let begin = Instant::now();
+    /// Waits until the service is ready or `exited` returns its exit status. Returns `None` on timeout.
+    pub fn wait<T>(&self, timeout: Duration, mut exited: impl FnMut() -> Option<T>) -> Option<Result<(), T>> {
+        let start = Instant::now();
         let mut buffer = [0; 256];
-        while begin.elapsed() < limit {
+        while start.elapsed() < timeout {
             if let Ok(length) = self.socket.recv(&mut buffer)
                 && (buffer[..length].starts_with(b"READY=1")
                     || buffer[..length].windows(8).any(|w| w == b"\nREADY=1"))
             {
                 return Some(Ok(()));
             }
-            if let Some(how) = ended() {
-                return Some(Err(how));
+            if let Some(status) = exited() {
+                return Some(Err(status));
             }
         }
         None

@@ -1,5 +1,5 @@
-//! systemctl over the few units that matter: starts and stops their programs as the units of the lab's image do.
-//! Knows no ordering beyond what it is given and no unit that is not in its table.
+//! A fake systemctl for the few relevant units. It starts and stops their programs in the same way as the units of the
+//! lab's image. It supports only the units in its table, and no ordering other than the one it is given.
 
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
@@ -13,17 +13,17 @@ use nix::unistd::Pid;
 
 use super::notify::{Listener, VARIABLE};
 
-const STATE: &str = "/run/units";
-const START: Duration = Duration::from_secs(30);
-const STOP: Duration = Duration::from_secs(10);
+const STATE_DIR: &str = "/run/units";
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How a unit's program says that it is up.
+/// How a unit's program signals that it has started.
 enum Kind {
-    /// Goes to the background by itself and leaves its number here.
+    /// It daemonises and writes its PID to this file.
     Forking(&'static str),
-    /// Says so over the socket.
+    /// It sends a notification over the socket.
     Notify,
-    /// Nothing runs behind it.
+    /// The unit has no process, only a state.
     State,
 }
 
@@ -31,13 +31,13 @@ struct Unit {
     name: &'static str,
     kind: Kind,
     argv: &'static [&'static str],
-    before: &'static [&'static str],
-    /// Without this file the unit is skipped.
+    start_pre: &'static [&'static str],
+    /// The unit is skipped if this file does not exist.
     condition: Option<&'static str>,
     wants: &'static [&'static str],
 }
 
-const PLAIN: Unit = Unit { name: "", kind: Kind::State, argv: &[], before: &[], condition: None, wants: &[] };
+const PLAIN: Unit = Unit { name: "", kind: Kind::State, argv: &[], start_pre: &[], condition: None, wants: &[] };
 
 const UNITS: [Unit; 14] = [
     Unit {
@@ -59,7 +59,7 @@ const UNITS: [Unit; 14] = [
         name: "pveproxy",
         kind: Kind::Notify,
         argv: &["/usr/bin/pveproxy", "start"],
-        before: &["/usr/bin/pvecm", "updatecerts", "--silent"],
+        start_pre: &["/usr/bin/pvecm", "updatecerts", "--silent"],
         wants: &["pvedaemon"],
         ..PLAIN
     },
@@ -75,7 +75,7 @@ const UNITS: [Unit; 14] = [
     Unit { name: "ssh", ..PLAIN },
 ];
 
-/// What a boot starts, in order.
+/// Starts all units in order, as at boot.
 pub fn boot() {
     for unit in &UNITS {
         start(unit);
@@ -122,7 +122,7 @@ pub fn run(args: &[&str]) -> i32 {
 }
 
 fn file(unit: &Unit, what: &str) -> PathBuf {
-    Path::new(STATE).join(format!("{}.{what}", unit.name))
+    Path::new(STATE_DIR).join(format!("{}.{what}", unit.name))
 }
 
 fn pid(unit: &Unit) -> Option<i32> {
@@ -132,7 +132,7 @@ fn pid(unit: &Unit) -> Option<i32> {
     };
     let pid: i32 = fs::read_to_string(path).ok()?.trim().parse().ok()?;
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // A zombie has ended; its parent has not looked yet.
+    // A zombie has already exited, but its parent has not reaped it yet.
     (!stat.rsplit_once(')')?.1.trim_start().starts_with('Z')).then_some(pid)
 }
 
@@ -141,7 +141,7 @@ fn state(unit: &Unit) -> &'static str {
         Kind::State => file(unit, "up").exists(),
         _ => pid(unit).is_some(),
     };
-    // What was started, was not stopped and is gone has failed.
+    // A unit has failed if it was started and not stopped, but its process is gone.
     match (up, file(unit, "failed").exists() || file(unit, "up").exists()) {
         (true, _) => "active",
         (false, true) => "failed",
@@ -165,20 +165,20 @@ fn launch(unit: &Unit) -> bool {
     if state(unit) == "active" {
         return true;
     }
-    let _ = fs::create_dir_all(STATE);
+    let _ = fs::create_dir_all(STATE_DIR);
     let _ = fs::remove_file(file(unit, "failed"));
     if unit.condition.is_some_and(|path| !Path::new(path).exists()) {
         return true;
     }
     let _ = fs::write(file(unit, "up"), "");
-    if let Some((program, args)) = unit.before.split_first() {
-        // `ExecStartPre=-`: how it ends does not matter.
+    if let Some((program, args)) = unit.start_pre.split_first() {
+        // As with `ExecStartPre=-`, the exit status is ignored.
         let _ = Command::new(program).args(args).stdin(Stdio::null()).output();
     }
     let started = match unit.kind {
         Kind::State => true,
-        Kind::Forking(_) => forking(unit),
-        Kind::Notify => notifying(unit),
+        Kind::Forking(_) => start_forking(unit),
+        Kind::Notify => start_notifying(unit),
     };
     if !started {
         let _ = fs::remove_file(file(unit, "up"));
@@ -186,7 +186,7 @@ fn launch(unit: &Unit) -> bool {
         return false;
     }
     for wanted in UNITS.iter().filter(|other| unit.wants.contains(&other.name)) {
-        // Wanted, not required: how it ends is not reported.
+        // The unit is wanted but not required, so a failure is not reported.
         launch(wanted);
     }
     true
@@ -203,17 +203,17 @@ fn command(unit: &Unit) -> Command {
     command
 }
 
-fn forking(unit: &Unit) -> bool {
-    let ended = command(unit).status();
-    ended.is_ok_and(|status| status.success()) && pid(unit).is_some()
+fn start_forking(unit: &Unit) -> bool {
+    let exited = command(unit).status();
+    exited.is_ok_and(|status| status.success()) && pid(unit).is_some()
 }
 
-fn notifying(unit: &Unit) -> bool {
-    let Ok(listener) = Listener::at(&format!("{STATE}/{}.notify", unit.name)) else { return false };
+fn start_notifying(unit: &Unit) -> bool {
+    let Ok(listener) = Listener::at(&format!("{STATE_DIR}/{}.notify", unit.name)) else { return false };
     let Ok(mut child) = command(unit).env(VARIABLE, &listener.path).spawn() else { return false };
     let _ = fs::write(file(unit, "pid"), child.id().to_string());
-    let ended = |child: &mut Child| child.try_wait().ok().flatten();
-    matches!(listener.wait(START, || ended(&mut child)), Some(Ok(())))
+    let exited = |child: &mut Child| child.try_wait().ok().flatten();
+    matches!(listener.wait(START_TIMEOUT, || exited(&mut child)), Some(Ok(())))
 }
 
 fn signal(unit: &Unit, signal: Signal) -> bool {
@@ -229,7 +229,7 @@ fn stop(unit: &Unit) -> bool {
     for step in [Signal::SIGTERM, Signal::SIGKILL] {
         signal(unit, step);
         let begin = Instant::now();
-        while begin.elapsed() < STOP {
+        while begin.elapsed() < STOP_TIMEOUT {
             if pid(unit).is_none() {
                 return true;
             }
@@ -239,7 +239,7 @@ fn stop(unit: &Unit) -> bool {
     false
 }
 
-/// A running unit is asked to reload, one that is down is started.
+/// Reloads a running unit, or starts a stopped one.
 fn reload(unit: &Unit) -> bool {
     match unit.kind {
         Kind::Notify if pid(unit).is_some() => signal(unit, Signal::SIGHUP),

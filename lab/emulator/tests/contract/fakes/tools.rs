@@ -1,4 +1,5 @@
-//! corosync's tools over the fabric. What they print is held against the golden transcripts of the genuine ones.
+//! Fakes of the corosync tools, based on the fabric. Their output is compared with the golden transcripts of the real
+//! tools.
 
 use std::fs;
 use std::io::Write;
@@ -39,8 +40,8 @@ pub fn quorumtool(args: &[&str]) -> i32 {
         return 1;
     };
     let flags: String = args.iter().filter_map(|arg| arg.strip_prefix('-')).collect();
-    if let (true, Some(wanted)) = (flags.contains('e'), args.last().and_then(|votes| votes.parse().ok())) {
-        return set_expected(&own, wanted);
+    if let (true, Some(requested)) = (flags.contains('e'), args.last().and_then(|votes| votes.parse().ok())) {
+        return set_expected(&own, requested);
     }
     if flags.contains('m') {
         return monitor(&node);
@@ -55,31 +56,31 @@ pub fn quorumtool(args: &[&str]) -> i32 {
     if quorum.is_quorate() { 0 } else { 2 }
 }
 
-fn set_expected(own: &Peer, wanted: u32) -> i32 {
+fn set_expected(own: &Peer, requested: u32) -> i32 {
     let quorum = Quorum::of(own);
-    if wanted < quorum.total || wanted / 2 + 1 > quorum.total {
+    if requested < quorum.total || requested / 2 + 1 > quorum.total {
         eprintln!("Unable to set expected votes: CS_ERR_INVALID_PARAM");
         return 1;
     }
-    let reported =
-        quorum.members.iter().map(|member| fabric::notify(&member.name, "expected", &wanted.to_string()));
-    i32::from(reported.filter(Result::is_err).count() > 0)
+    let notified =
+        quorum.members.iter().map(|member| fabric::notify(&member.name, "expected", &requested.to_string()));
+    i32::from(notified.filter(Result::is_err).count() > 0)
 }
 
-/// `-m`: the status, and again whenever it changes.
+/// Implements `-m`: prints the status, and prints it again whenever it changes.
 fn monitor(node: &str) -> i32 {
     let mut last = String::new();
     while let Some(own) = fabric::peer(node) {
         let quorum = Quorum::of(&own);
         let now = status(&own, &quorum, false, false);
-        // The first lines carry the date, which is no news.
-        let news = now.split_once("Quorum provider").map_or(now.clone(), |(_, rest)| rest.to_owned());
-        if news != last {
+        // The first lines contain the date, which must not count as a change.
+        let state = now.split_once("Quorum provider").map_or(now.clone(), |(_, rest)| rest.to_owned());
+        if state != last {
             print!("{now}");
             if std::io::stdout().flush().is_err() {
                 return 0;
             }
-            last = news;
+            last = state;
         }
         sleep(Duration::from_millis(10));
     }
@@ -133,8 +134,8 @@ pub fn cfgtool(args: &[&str]) -> i32 {
     match args {
         ["-R"] => {
             println!("Reloading corosync.conf...");
-            let reported = members(&own).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
-            let failed = reported.filter(Result::is_err).count();
+            let notified = members(&own).into_iter().map(|member| fabric::notify(&member.name, "reload", ""));
+            let failed = notified.filter(Result::is_err).count();
             println!("Done");
             i32::from(failed > 0)
         }
@@ -150,9 +151,9 @@ pub fn cfgtool(args: &[&str]) -> i32 {
     }
 }
 
-fn kill(own: &Peer, wanted: &str) -> i32 {
-    println!("Killing node {wanted}");
-    let found = members(own).into_iter().find(|member| member.id.to_string() == wanted);
+fn kill(own: &Peer, requested: &str) -> i32 {
+    println!("Killing node {requested}");
+    let found = members(own).into_iter().find(|member| member.id.to_string() == requested);
     match found.map(|member| fabric::notify(&member.name, "kill", "")) {
         Some(Ok(())) => 0,
         _ => {
@@ -164,7 +165,7 @@ fn kill(own: &Peer, wanted: &str) -> i32 {
 
 fn link_states(own: &Peer) -> String {
     let mut out = format!("Local node ID {}, transport knet\n", own.id);
-    // A node alone has nobody to reach on its other links: corosync shows the first only.
+    // A single node has no peer on its other links, so corosync shows only the first.
     let shown = if own.conf.nodes.len() == 1 { 1 } else { own.links.len() };
     for (link, address) in own.links.iter().take(shown) {
         out.push_str(&format!("LINK ID {link} udp\n\taddr\t= {address}\n\tstatus:\n"));
@@ -200,9 +201,9 @@ pub fn cmapctl(args: &[&str]) -> i32 {
         eprintln!("Failed to initialize the cmap API. Error CS_ERR_LIBRARY");
         return 1;
     };
-    let wanted = args.last().copied().unwrap_or_default();
+    let requested = args.last().copied().unwrap_or_default();
     let known = [nodelist(&own), member_keys(&own), totem(&own)].concat();
-    for (key, value) in known.iter().filter(|(key, _)| key.starts_with(wanted)) {
+    for (key, value) in known.iter().filter(|(key, _)| key.starts_with(requested)) {
         println!("{key} {value}");
     }
     0
@@ -225,7 +226,7 @@ fn nodelist(own: &Peer) -> Vec<(String, String)> {
 }
 
 fn member_keys(own: &Peer) -> Vec<(String, String)> {
-    let of = |member: &Peer| {
+    let keys_of = |member: &Peer| {
         let key = |name: &str| format!("runtime.members.{}.{name}", member.id);
         let rings: String =
             member.links.iter().map(|(link, address)| format!("r({link}) ip({address}) ")).collect();
@@ -236,7 +237,7 @@ fn member_keys(own: &Peer) -> Vec<(String, String)> {
             (key("status"), "(str) = joined".to_owned()),
         ]
     };
-    members(own).iter().flat_map(of).collect()
+    members(own).iter().flat_map(keys_of).collect()
 }
 
 fn totem(own: &Peer) -> Vec<(String, String)> {
@@ -264,11 +265,11 @@ pub fn keygen(args: &[&str]) -> i32 {
     println!(
         "Corosync Cluster Engine Authentication key generator.\nGathering 2048 bits for key from /dev/urandom."
     );
-    let made = fs::File::open("/dev/urandom").and_then(|mut random| {
+    let result = fs::File::open("/dev/urandom").and_then(|mut random| {
         let mut key = [0; 256];
         std::io::Read::read_exact(&mut random, &mut key)?;
         println!("Writing corosync key to {path}.");
         fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o400).open(path)?.write_all(&key)
     });
-    i32::from(made.is_err())
+    i32::from(result.is_err())
 }

@@ -1,13 +1,13 @@
-//! Create and join through the API (golden 20 and 21).
+//! Creating and joining a cluster through the API (golden 20 and 21).
 
 use crate::session::Session;
 
 pub fn create(session: &mut Session<'_>) {
     session.fresh(&["pve1"]);
     session.sequence("20-api-create", "POST-cluster-config");
-    session.until_quorate("pve1", 1);
-    session.until_serving("pve1");
-    session.known.forget();
+    session.wait_for_quorum("pve1", 1);
+    session.wait_for_api("pve1");
+    session.issued.forget_tickets();
     session.sequence("20-api-create", "task-log task-list");
     session.all("20-api-create/*");
 }
@@ -18,11 +18,11 @@ pub fn join(session: &mut Session<'_>) {
     session.all("21-api-join/err-*");
     session.all("21-api-join/prep-*");
     session.sequence("21-api-join", "POST-join");
-    session.until_quorate("pve2", 2);
-    session.until("pve2", "test -e /etc/pve/local/pve-ssl.pem");
-    session.until_serving("pve2");
+    session.wait_for_quorum("pve2", 2);
+    session.wait_until("pve2", "test -e /etc/pve/local/pve-ssl.pem");
+    session.wait_for_api("pve2");
     session.case("21-api-join/old-ticket-after");
-    session.known.forget();
+    session.issued.forget_tickets();
     session.sequence("21-api-join", "task-status-after-new-login task-log-after");
     session.all("21-api-join/*");
 }

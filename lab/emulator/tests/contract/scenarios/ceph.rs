@@ -1,19 +1,19 @@
-//! Ceph behind `pveceph` (golden 60): what is refused before there is any, on every bench; and the life of a cluster of
-//! three nodes with a disk each, on the lab's containers.
+//! Ceph through `pveceph` (golden 60). The refusals before Ceph is set up run on every bench. The life cycle of a
+//! three-node cluster with one disk per node runs only on the lab's containers.
 
 use crate::session::Session;
 
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
-/// Programs without which `pveceph` refuses.
+/// Programs that `pveceph` requires to be installed.
 const PROGRAMS: &str = "/usr/bin/ceph-mon /usr/bin/ceph-mgr";
 
 pub fn refusals(session: &mut Session<'_>) {
     session.fresh(&["pve1"]);
-    session.must("pve1", &format!("rm -f {PROGRAMS}"));
+    session.run_ok("pve1", &format!("rm -f {PROGRAMS}"));
     session.sequence("60-ceph/00-package-missing", "mgr-create mon-create osd-create status");
-    session.must("pve1", &format!("touch {PROGRAMS}"));
-    let folder = "60-ceph/01-not-initialised";
-    session.sequence(folder, "api-node-status api-status mgr-create mon-create osd-create pool-ls status");
+    session.run_ok("pve1", &format!("touch {PROGRAMS}"));
+    let directory = "60-ceph/01-not-initialised";
+    session.sequence(directory, "api-node-status api-status mgr-create mon-create osd-create pool-ls status");
     session.case("60-ceph/02-init/bad-network");
 }
 
@@ -21,53 +21,53 @@ pub fn cluster(session: &mut Session<'_>) {
     if !session.bench.is_genuine() {
         return;
     }
-    session.bench.give_disks(1);
+    session.bench.set_disk_count(1);
     session.cluster(&NODES);
-    session.delays(&NODES, false);
+    session.set_delays(&NODES, false);
     session.case("60-ceph/01-not-initialised/version");
     session.sequence("60-ceph/02-init", "init files again-other-node again-other-network");
     session
         .sequence("60-ceph/02-init", "mgr-create-without-mon osd-create-without-mon pool-create-without-mon");
 
     session.sequence("60-ceph/03-mon", "create-first create-again-same-node create-second");
-    until(session, "quorum_status", "quorum", 2);
+    wait_for_ceph(session, "quorum_status", "quorum", 2);
     session.case("60-ceph/03-mon/create-third");
-    until(session, "quorum_status", "quorum", 3);
+    wait_for_ceph(session, "quorum_status", "quorum", 3);
     session.sequence("60-ceph/04-mgr", "create-pve1 create-pve2 create-pve3 create-again");
 
     session.case("60-ceph/06-pool/create-without-osd");
     session.sequence("60-ceph/05-osd", "create-missing-device disks-before");
     session.sequence("60-ceph/05-osd", "create-pve1 create-disk-in-use disks-after create-pve2 create-pve3");
-    until(session, "osd stat", "num_up_osds", 3);
+    wait_for_ceph(session, "osd stat", "num_up_osds", 3);
 
-    // The managers' own pool counts among the placement groups.
-    session.until("pve1", "timeout 20 ceph osd pool ls | grep -qx .mgr");
-    let folder = "60-ceph/06-pool";
-    session.sequence(folder, "create-too-many-pgs destroy-missing destroy create create-again");
-    session.sequence(folder, "create-bad-size set");
+    // The managers' own pool counts towards the number of placement groups.
+    session.wait_until("pve1", "timeout 20 ceph osd pool ls | grep -qx .mgr");
+    let directory = "60-ceph/06-pool";
+    session.sequence(directory, "create-too-many-pgs destroy-missing destroy create create-again");
+    session.sequence(directory, "create-bad-size set");
     session.sequence("60-ceph/08-mds", "fs-create-without-mds create create-again");
-    session.until("pve1", "timeout 20 ceph mds stat | grep -q standby");
+    session.wait_until("pve1", "timeout 20 ceph mds stat | grep -q standby");
     session.case("60-ceph/08-mds/fs-create");
 
     session.sequence("60-ceph/09-destroy", "osd-up osd-out-but-up osd osd-recreate mgr mon mon-again");
-    until(session, "quorum_status", "quorum", 2);
+    wait_for_ceph(session, "quorum_status", "quorum", 2);
     session.case("60-ceph/09-destroy/mon-recreate");
-    until(session, "quorum_status", "quorum", 3);
+    wait_for_ceph(session, "quorum_status", "quorum", 3);
 
     session.bench.kill("pve2");
     session.bench.kill("pve3");
-    session.until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
+    session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
     session.sequence("60-ceph/11-no-quorum", "api init mon-create osd-create pool-create status");
 }
 
-/// Until Ceph reports a number, or a list of that length, under this key.
-fn until(session: &Session<'_>, command: &str, key: &str, count: usize) {
-    let look = format!(
+/// Waits until Ceph reports `count`, or a list of that length, under this key.
+fn wait_for_ceph(session: &Session<'_>, command: &str, key: &str, count: usize) {
+    let script = format!(
         "import json, sys; found = json.load(sys.stdin)['{key}']; \
          print(found if isinstance(found, int) else len(found))"
     );
-    session.until(
+    session.wait_until(
         "pve1",
-        &format!("test \"$(timeout 20 ceph {command} -f json | python3 -c \"{look}\")\" = {count}"),
+        &format!("test \"$(timeout 20 ceph {command} -f json | python3 -c \"{script}\")\" = {count}"),
     );
 }

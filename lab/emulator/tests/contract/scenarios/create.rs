@@ -1,4 +1,4 @@
-//! Creating a cluster: what is refused, what is accepted though it should not be, and the state after it (golden
+//! Creating a cluster: requests that are refused, requests that are wrongly accepted, and the resulting state (golden
 //! 03 to 06).
 
 use crate::session::Session;
@@ -11,22 +11,22 @@ pub fn refusals(session: &mut Session<'_>) {
     session.all("03-create-errors/link0-bad-*");
     session.all("03-create-errors/api-create-*");
     session.sequence("03-create-errors", "extra-arg link8 unknown-option");
-    // Nothing of all that may have made a cluster.
-    session.must("pve1", "test ! -e /etc/pve/corosync.conf");
+    // None of these attempts should have created a cluster.
+    session.run_ok("pve1", "test ! -e /etc/pve/corosync.conf");
 }
 
-/// Links that PVE takes and corosync can't use.
+/// Links that PVE accepts but corosync cannot use.
 pub fn unusable(session: &mut Session<'_>) {
     let nodes = ["pve1", "pve3", "pve4"];
     session.fresh(&nodes);
-    // Recorded in the seconds after create in which nothing can be written yet.
-    session.delays(&nodes, true);
+    // These transcripts were recorded in the few seconds after creation during which /etc/pve is not yet writable.
+    session.set_delays(&nodes, true);
     for case in ["link0-not-local", "link1-dup-address", "link0-unresolvable"] {
         session.case(&format!("03-create-errors/{case}"));
         session.all(&format!("03-create-errors/{case}--after-write"));
         if case != "link0-unresolvable" {
             let node = if case == "link0-not-local" { "pve4" } else { "pve3" };
-            session.until_quorate(node, 1);
+            session.wait_for_quorum(node, 1);
         }
         session.all(&format!("03-create-errors/{case}--after-*"));
     }
@@ -35,13 +35,13 @@ pub fn unusable(session: &mut Session<'_>) {
 pub fn success(session: &mut Session<'_>) {
     session.fresh(&["pve1"]);
     session.case("04-create-success/pvecm-create");
-    session.until_quorate("pve1", 1);
+    session.wait_for_quorum("pve1", 1);
     session.all("04-create-success/task-log");
     session.all("05-single-node/*");
-    let folder = "06-create-again";
-    session.sequence(folder, "pvecm-create-same pvecm-create-other api-create updatecerts updatecerts-force");
-    session.sequence(folder, "cert-after-force expected-1 expected-3 status-after-expected-3 expected-back");
-    session.sequence(folder, "delnode-self delnode-unknown");
+    let directory = "06-create-again";
+    session.sequence(directory, "pvecm-create-same pvecm-create-other api-create updatecerts updatecerts-force");
+    session.sequence(directory, "cert-after-force expected-1 expected-3 status-after-expected-3 expected-back");
+    session.sequence(directory, "delnode-self delnode-unknown");
     session.fresh(&["pve1"]);
     session.case("04-create-success/pvecm-create-2nd-sample");
 }

@@ -1,6 +1,6 @@
-//! Virtual machines that run, pause, migrate, shut down, and are recovered by high availability (golden 70-vm).
+//! VMs: running, pausing, migrating, shutting down, and recovery by HA (golden 70-vm).
 
-use super::high_availability::manage;
+use super::high_availability::start_ha;
 use crate::session::{HA_STEPS, Session};
 
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
@@ -12,76 +12,76 @@ pub fn commands(session: &mut Session<'_>) {
     }
     start(session, "pve3", 201, "local");
     start(session, "pve1", 205, "shared");
-    session.must("pve1", "qm stop 205; echo 'template: 1' >>/etc/pve/qemu-server/205.conf");
-    session.must("pve3", "qm suspend 204");
+    session.run_ok("pve1", "qm stop 205; echo 'template: 1' >>/etc/pve/qemu-server/205.conf");
+    session.run_ok("pve3", "qm suspend 204");
     session.all("70-vm/list/*");
     session.all("70-vm/status/*");
 
-    session.must("pve2", "qm suspend 208");
+    session.run_ok("pve2", "qm suspend 208");
     session.sequence("70-vm/shutdown", "ok paused");
-    session.must("pve2", "qm migrate 206 pve3; echo 'lock: backup' >>/etc/pve/qemu-server/208.conf");
+    session.run_ok("pve2", "qm migrate 206 pve3; echo 'lock: backup' >>/etc/pve/qemu-server/208.conf");
     session
-        .must("pve3", r#"qm start 206; echo '{"slow_shutdown": {"206": 15}}' >/var/lib/pve-lab/faults.json"#);
+        .run_ok("pve3", r#"qm start 206; echo '{"slow_shutdown": {"206": 15}}' >/var/lib/pve-lab/faults.json"#);
     session.case("70-vm/shutdown/timeout");
 
     session.sequence("70-vm/migrate", "locked local-disk online");
-    session.must("pve2", "qm suspend 200");
+    session.run_ok("pve2", "qm suspend 200");
     session.sequence("70-vm/migrate", "paused paused-afterwards");
-    session.must("pve1", "qm migrate 200 pve3 --online");
+    session.run_ok("pve1", "qm migrate 200 pve3 --online");
     session.case("70-vm/migrate/paused-offline");
-    session.must("pve3", "qm resume 200; qm status 200 | grep -x 'status: running'");
-    // It has gone on shutting down.
-    session.until("pve3", "qm status 206 | grep -x 'status: stopped'");
+    session.run_ok("pve3", "qm resume 200; qm status 200 | grep -x 'status: running'");
+    // The VM has continued to shut down after the timeout.
+    session.wait_until("pve3", "qm status 206 | grep -x 'status: stopped'");
 }
 
-/// 203 has a snippet that only pve3 has: it migrates live, and starts nowhere else.
+/// VM 203 uses a snippet that exists only on pve3, so it can be live-migrated but cannot start on any other node.
 pub fn recovery(session: &mut Session<'_>) {
     cluster(session);
     for (node, id) in [("pve1", 206), ("pve1", 207), ("pve3", 202), ("pve3", 203)] {
         start(session, node, id, "shared");
     }
-    session.must(
+    session.run_ok(
         "pve3",
         "mkdir -p /var/lib/vz/snippets && touch /var/lib/vz/snippets/user.yml
         printf 'cicustom: user=local:snippets/user.yml\\nide2: shared:203/vm-203-cloudinit.raw,media=cdrom\\n' >>/etc/pve/qemu-server/203.conf
         ha-manager add vm:202 && ha-manager add vm:203 && ha-manager add vm:206 --state ignored",
     );
-    manage(session, "pve2");
-    session.until("pve1", "ha-manager status | grep -q '^master pve2'");
-    manage(session, "pve1");
-    manage(session, "pve3");
-    session.reaches("70-vm/ha/1-started");
+    start_ha(session, "pve2");
+    session.wait_until("pve1", "ha-manager status | grep -q '^master pve2'");
+    start_ha(session, "pve1");
+    start_ha(session, "pve3");
+    session.eventually("70-vm/ha/1-started");
     let on_all = |session: &Session<'_>, nodes: &[&str], command: &str| {
-        nodes.iter().for_each(|node| drop(session.must(node, command)))
+        nodes.iter().for_each(|node| drop(session.run_ok(node, command)))
     };
     on_all(session, &NODES, &format!(": >{HA_STEPS}"));
-    session.must("pve1", "ha-manager crm-command node-maintenance enable pve3");
-    session.passes("70-vm/ha/maintenance", &["pve3", "pve1", "pve2"]);
+    session.run_ok("pve1", "ha-manager crm-command node-maintenance enable pve3");
+    session.step_until("70-vm/ha/maintenance", &["pve3", "pve1", "pve2"]);
     on_all(session, &NODES, &format!("rm {HA_STEPS}"));
-    session.must("pve1", "ha-manager crm-command node-maintenance disable pve3");
-    session.until("pve1", "ha-manager status | grep -c '(pve3, started)' | grep -qx 2");
-    // Slow enough that the node is called dead before it is fenced.
-    let left = ["pve2", "pve1"];
-    on_all(session, &left, &format!(": >{HA_STEPS}; echo 0.5 >/var/lib/pve-lab/delays"));
+    session.run_ok("pve1", "ha-manager crm-command node-maintenance disable pve3");
+    session.wait_until("pve1", "ha-manager status | grep -c '(pve3, started)' | grep -qx 2");
+    // These delays are long enough for the node to be reported as dead before it is fenced.
+    let survivors = ["pve2", "pve1"];
+    on_all(session, &survivors, &format!(": >{HA_STEPS}; echo 0.5 >/var/lib/pve-lab/delays"));
     session.bench.kill("pve3");
-    session.passes("70-vm/ha/2-power-lost", &left);
-    session.passes("70-vm/ha/3-fence", &left);
-    session.delays(&left, false);
+    session.step_until("70-vm/ha/2-power-lost", &survivors);
+    session.step_until("70-vm/ha/3-fence", &survivors);
+    session.set_delays(&survivors, false);
     for state in ["4-recovered", "5-start-failed", "6-next-node", "7-error"] {
-        session.passes(&format!("70-vm/ha/{state}"), &left);
+        session.step_until(&format!("70-vm/ha/{state}"), &survivors);
     }
 }
 
 fn cluster(session: &mut Session<'_>) {
     session.cluster(&NODES);
-    session.delays(&NODES, false);
+    session.set_delays(&NODES, false);
     let settings = "printf '\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >>/etc/pve/storage.cfg
         pvesh set /cluster/options --migration secure,network=10.89.0.0/24";
-    session.must("pve1", &session.bench.here(settings));
+    session.run_ok("pve1", &session.bench.to_actual(settings));
 }
 
 fn start(session: &Session<'_>, node: &str, id: u32, storage: &str) {
     let config =
         format!("memory: 64\nname: vm{id}\nnet0: virtio\nscsi0: {storage}:{id}/vm-{id}-disk-0.raw,size=64M");
-    session.must(node, &format!("echo '{config}' >/etc/pve/qemu-server/{id}.conf && qm start {id}"));
+    session.run_ok(node, &format!("echo '{config}' >/etc/pve/qemu-server/{id}.conf && qm start {id}"));
 }

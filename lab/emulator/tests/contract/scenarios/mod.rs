@@ -1,4 +1,4 @@
-//! The scenarios: each makes the state in which transcripts were recorded and runs them there.
+//! The scenarios. Each one recreates the state in which some transcripts were recorded, and replays them.
 
 mod api;
 mod ceph;
@@ -14,17 +14,17 @@ mod two_links;
 
 use crate::session::Session;
 
-/// A name and what is done under it.
+/// A scenario's name and function.
 pub type Scenario = (&'static str, fn(&mut Session<'_>));
 
-/// All of them, the longest first so that they end together.
+/// All scenarios, longest first, so that parallel workers finish at about the same time.
 pub const ALL: &[Scenario] = &[
     ("ceph", ceph::cluster),
     ("vm-recovery", machines::recovery),
     ("without-quorum", members::without_quorum),
     ("join-refusals", join::refusals),
     ("removal", removal::removal),
-    ("removal-online", removal::of_online_node),
+    ("removal-online", removal::online_node),
     ("separation", removal::separation),
     ("same-name", removal::same_name),
     ("same-name-no-quorum", removal::same_name_without_quorum),
@@ -37,7 +37,7 @@ pub const ALL: &[Scenario] = &[
     ("join-ssh", join::over_ssh),
     ("two-links", two_links::two_links),
     ("two-links-errors", two_links::errors),
-    ("two-links-unlucky", two_links::unlucky_joins),
+    ("two-links-unlucky", two_links::failing_joins),
     ("api-join", api::join),
     ("api-create", api::create),
     ("admission", members::admission),

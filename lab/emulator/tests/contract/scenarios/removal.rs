@@ -1,24 +1,24 @@
-//! Removal of nodes, separation without reinstallation, and the same name again (golden 17 to 19).
+//! Removing nodes, separating a node without reinstalling it, and rejoining under the same name (golden 17 to 19).
 
 use crate::session::Session;
 
 const NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 
 pub fn removal(session: &mut Session<'_>) {
-    let folder = "17-delnode";
+    let directory = "17-delnode";
     session.cluster(&NODES);
     session.bench.kill("pve3");
-    session.until_quorate("pve1", 2);
-    // What 13 left on the recorded cluster.
-    session.must("pve1", "mkdir /etc/pve/nodes/pve8 /etc/pve/nodes/pve9");
-    session.sequence(folder, "before delnode-offline-success after delnode-again");
-    session.sequence(folder, "http-DELETE-no-csrf http-DELETE-self http-DELETE-unknown");
+    session.wait_for_quorum("pve1", 2);
+    // The transcripts in group 13 left these directories on the recorded cluster.
+    session.run_ok("pve1", "mkdir /etc/pve/nodes/pve8 /etc/pve/nodes/pve9");
+    session.sequence(directory, "before delnode-offline-success after delnode-again");
+    session.sequence(directory, "http-DELETE-no-csrf http-DELETE-self http-DELETE-unknown");
     session.bench.boot("pve3");
     session.all("17-delnode/removed-node-booted-*");
 }
 
-/// A node that is online is removed all the same, and left with what it had.
-pub fn of_online_node(session: &mut Session<'_>) {
+/// A node is removed even if it is online, and it keeps its existing state.
+pub fn online_node(session: &mut Session<'_>) {
     session.cluster(&NODES);
     session.sequence("17-delnode", "delnode-ONLINE-node delnode-ONLINE-node--pve2-view");
 }
@@ -26,8 +26,8 @@ pub fn of_online_node(session: &mut Session<'_>) {
 pub fn separation(session: &mut Session<'_>) {
     session.cluster(&NODES);
     session.bench.kill("pve3");
-    session.until_quorate("pve1", 2);
-    session.must("pve1", "pvecm delnode pve3");
+    session.wait_for_quorum("pve1", 2);
+    session.run_ok("pve1", "pvecm delnode pve3");
     session.bench.boot("pve3");
     session.all("18-separate-node/*");
 }
@@ -35,24 +35,24 @@ pub fn separation(session: &mut Session<'_>) {
 pub fn same_name(session: &mut Session<'_>) {
     session.cluster(&NODES);
     session.bench.kill("pve3");
-    session.until_quorate("pve1", 2);
-    session.reinstalled("pve3");
-    let folder = "19-rejoin-same-name";
+    session.wait_for_quorum("pve1", 2);
+    session.reinstall("pve3");
+    let directory = "19-rejoin-same-name";
     session.sequence(
-        folder,
+        directory,
         "quorate-fresh-node-same-name quorate-conf-after quorate-fresh-node-same-name-force",
     );
-    session.until_quorate("pve1", 3);
-    session.sequence(folder, "quorate-conf-after-force quorate-pve3-after-force");
+    session.wait_for_quorum("pve1", 3);
+    session.sequence(directory, "quorate-conf-after-force quorate-pve3-after-force");
 }
 
-/// The node that is recreated is the one that the cluster's quorum depends on.
+/// The cluster's quorum depends on the node that is reinstalled.
 pub fn same_name_without_quorum(session: &mut Session<'_>) {
     session.cluster(&["pve1", "pve3"]);
     session.bench.kill("pve3");
-    session.until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
-    session.reinstalled("pve3");
-    let folder = "19-rejoin-same-name";
-    session.sequence(folder, "fresh-node-same-name-still-in-cluster pve1-status fresh-node-same-name-force");
-    session.sequence(folder, "pve1-after-force pve3-after-force");
+    session.wait_until("pve1", "grep -q '\"quorate\": 0' /etc/pve/.members");
+    session.reinstall("pve3");
+    let directory = "19-rejoin-same-name";
+    session.sequence(directory, "fresh-node-same-name-still-in-cluster pve1-status fresh-node-same-name-force");
+    session.sequence(directory, "pve1-after-force pve3-after-force");
 }

@@ -1,4 +1,4 @@
-//! A node without a cluster: its commands, files and API (golden 01, 02, 70, 80 and 81).
+//! A standalone node: its commands, files and API (golden 01, 02, 70, 80 and 81).
 
 use crate::session::{NO_STATUS, Session};
 
@@ -14,25 +14,25 @@ pub fn network(session: &mut Session<'_>) {
 
 pub fn settings(session: &mut Session<'_>) {
     session.fresh(&["pve1"]);
-    session.must("pve1", &format!("rm {NO_STATUS}"));
+    session.run_ok("pve1", &format!("rm {NO_STATUS}"));
     session.all("80-api/*");
 }
 
 pub fn more(session: &mut Session<'_>) {
     session.fresh(&["pve1"]);
-    session.must("pve1", &format!("rm {NO_STATUS}"));
+    session.run_ok("pve1", &format!("rm {NO_STATUS}"));
     session.all("81-more/*");
 }
 
 pub fn api(session: &mut Session<'_>) {
     session.fresh(&["pve1"]);
-    let folder = "02-http-standalone";
-    session.sequence(folder, "user-admin-pve token-add-privsep0 token-add-privsep1");
-    session.sequence(folder, "ticket-good ticket-good-json");
+    let directory = "02-http-standalone";
+    session.sequence(directory, "user-admin-pve token-add-privsep0 token-add-privsep1");
+    session.sequence(directory, "ticket-good ticket-good-json");
     session.all("02-http-standalone/html*");
     session.all("02-http-standalone/ticket-*");
     session.all("02-http-standalone/token-privsep*");
     session.all("02-http-standalone/*-noauth");
     session.all("02-http-standalone/admin-at-pve-*");
-    session.sequence(folder, "bad-ticket token-bad-secret get-access-ticket user-admin-del token-remove");
+    session.sequence(directory, "bad-ticket token-bad-secret get-access-ticket user-admin-del token-remove");
 }
