@@ -123,17 +123,17 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "waves",
         what: "nine nodes in waves cost quorum at the second only, a wave that fails is undone",
-        run: waves::nine,
+        run: waves::nine_nodes,
     },
     Scenario {
         name: "first-wave",
         what: "the first node keeps quorum when all that were to join it fail, and the next run joins them",
-        run: waves::first_fails,
+        run: waves::first_batch_fails,
     },
     Scenario {
         name: "links-by-network",
         what: "each node takes its one address in the network of a link",
-        run: networks::chosen,
+        run: networks::links_by_network,
     },
     Scenario {
         name: "health",
@@ -143,7 +143,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "report",
         what: "report.yml writes the truth of a healthy, a sick and a hostile cluster, and one without quorum",
-        run: report::of_every_state,
+        run: report::every_cluster_state,
     },
     Scenario {
         name: "link-probe",
@@ -178,7 +178,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "join-power-lost",
         what: "a joiner that loses its power is named, and one more run joins it",
-        run: power::lost,
+        run: power::lost_during_join,
     },
     Scenario {
         name: "ticket",
@@ -189,7 +189,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "odd-passwords",
         what: "a password may hold anything, at a terminal too",
-        run: passwords::odd,
+        run: passwords::special_characters,
     },
     Scenario {
         name: "token",
@@ -214,17 +214,17 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "token-registry",
         what: "a token holds when a member is cut off, is down, has another time",
-        run: registry::holds,
+        run: registry::survives_faults,
     },
     Scenario {
         name: "man-in-the-middle",
         what: "who is not the member gets no secret; tickets that are over let nobody in",
-        run: middle::hears_nothing,
+        run: middle::leaks_no_secret,
     },
     Scenario {
         name: "audit-trail",
         what: "the trail holds over logrotate, and no trail is no join",
-        run: trail::holds,
+        run: trail::stays_verifiable,
     },
     Scenario {
         name: "operator",
@@ -269,7 +269,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "links-undone",
         what: "a link that does not connect is refused, or undone without the controller",
-        run: links::undone,
+        run: links::rolled_back,
     },
     Scenario {
         name: "with-guests",
@@ -284,7 +284,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "member-absent",
         what: "a node joins while a member is off, which comes back by site.yml or recover.yml",
-        run: votes::absent,
+        run: votes::member_offline,
     },
     Scenario {
         name: "update",
@@ -319,7 +319,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "secrets",
         what: "brokered joins and joins by password leave no secret in output, journal, processes or files",
-        run: secrets::nowhere,
+        run: secrets::never_leak,
     },
     Scenario {
         name: "examples",
@@ -329,7 +329,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "packages",
         what: "wheel, tarball, git URL and checkout each form a cluster by the README's lines, replace b4dcb61, and go without a trace",
-        run: packages::every_way,
+        run: packages::every_method,
     },
     Scenario {
         name: "runner",

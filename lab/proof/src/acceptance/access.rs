@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
 use crate::wait;
@@ -38,21 +38,21 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
 
     let (run, denied) = with_login_attempts(scene, &key, joiner, || scene.site("join", &["--limit", "pve1,pve2,pve3"]))?;
     run?;
-    scene.healthy(&nodes)?;
-    same("logins refused while pve2 was joining", &Vec::<String>::new(), &denied)?;
+    scene.await_healthy(&nodes)?;
+    ensure_eq("logins refused while pve2 was joining", &Vec::<String>::new(), &denied)?;
     ensure!(can_log_in(scene, &key, joiner), "the key does not work after the join");
     assert_key_is_local(scene, &key, &public, &nodes, joiner)?;
 
     // Make the join fail on the joining node by preventing corosync from starting there.
     let nodes = scene.fresh(3)?;
     scene.sh(joiner, &authorise)?;
-    let before = scene.untouched(&[joiner])?;
+    let before = scene.baseline(&[joiner])?;
     scene.sh(joiner, "chmod 0644 /usr/sbin/corosync")?;
     let (run, denied) = with_login_attempts(scene, &key, joiner, || scene.play("site.yml", "join-fails").run())?;
     let run = run?;
     ensure!(!run.is_success, "the join succeeded although corosync cannot start");
     ensure!(run.messages().contains("corosync"), "the error does not mention corosync: {}", run.messages());
-    same("logins refused during the failing join", &Vec::<String>::new(), &denied)?;
+    ensure_eq("logins refused during the failing join", &Vec::<String>::new(), &denied)?;
     scene.sh(joiner, "chmod 0755 /usr/sbin/corosync")?;
     ensure!(can_log_in(scene, &key, joiner), "the key does not work after the failed join");
     let quorum = scene.sh(member, "corosync-quorumtool -s | grep Quorate:")?;
@@ -67,11 +67,11 @@ pub fn keys_survive(scene: &Scene<'_>) -> Result<()> {
         "/etc/sddc-pve",
         "/root/.ssh/authorized_keys2",
     ];
-    scene.still_but(&before, &prepared)?;
+    scene.ensure_unchanged_except(&before, &prepared)?;
 
     let again = scene.site("join-after-failure", &[])?;
     ensure!(again.is_success, "the join still fails after the cause was removed");
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
 /// The controller dies in the middle of a join. The join continues, and the next run attaches to it.
@@ -100,9 +100,9 @@ pub fn controller_dies(scene: &Scene<'_>) -> Result<()> {
         "the join stopped when its controller died: {state}"
     );
     let again = scene.site("attaches", &[])?;
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     // Version 1 is the creation, and version 2 the single admission of both pve2 and pve3.
-    same("config_version", &2, &scene.config_version(nodes[0])?)?;
+    ensure_eq("config_version", &2, &scene.config_version(nodes[0])?)?;
     ensure!(again.output.contains("pve2"), "the output of the second run does not mention pve2");
     scene.lab.set_delay_factor(joiner, None)
 }
@@ -134,7 +134,7 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     scene.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;
     interrupt("killed", &format!("systemctl kill --signal=KILL {UNIT}"))?;
     scene.site("after-kill", &[])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
 /// The module itself receives a termination signal while its operation is running. It reports this in a single JSON
@@ -161,7 +161,7 @@ pub fn module_is_terminated(scene: &Scene<'_>) -> Result<()> {
         ensure!(again.is_success, "the next run failed: {}", again.messages());
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "the cluster is not quorate: {quorum}");
-        same("config_version", &1, &scene.config_version(node)?)?;
+        ensure_eq("config_version", &1, &scene.config_version(node)?)?;
         scene.lab.reset(&[node])?;
         scene.task("keep-the-binary", node, "pve_cluster_info", &no_args, &[])?;
     }
@@ -190,13 +190,13 @@ pub fn disk_is_full(scene: &Scene<'_>) -> Result<()> {
     ensure!(reasons == 1, "the error reports the cause {reasons} times instead of once: {}", run.messages());
     let left =
         scene.sh(joiner, "find /etc/corosync -type f; systemctl is-active corosync pve-cluster || true")?;
-    same("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &left)?;
-    scene.healthy(&nodes[..2])?;
+    ensure_eq("files and unit states after the failed join", &"inactive\nactive\n".to_owned(), &left)?;
+    scene.await_healthy(&nodes[..2])?;
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
     ensure!(!conf.contains("pve3"), "pve3 is still in corosync.conf: {conf}");
     scene.sh(joiner, "umount /etc/corosync")?;
     scene.site("room-again", &[])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
 /// Waits until an operation of the given kind is running on the node. Fails if `is_over` reports that the playbook
@@ -266,7 +266,7 @@ fn assert_key_is_local(scene: &Scene<'_>, key: &Path, public: &str, nodes: &[Nod
     let body = public.split_whitespace().nth(1).unwrap_or(public);
     for node in nodes {
         let found = scene.sh(*node, &format!("grep -c '{body}' /etc/pve/priv/authorized_keys || true"))?;
-        same("occurrences of the joining node's key in the cluster's authorized_keys", &"0", &found.trim())?;
+        ensure_eq("occurrences of the joining node's key in the cluster's authorized_keys", &"0", &found.trim())?;
         ensure!(*node == own || !can_log_in(scene, key, *node), "the joining node's key gives root access to {node}");
     }
     Ok(())

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Scenario;
 use super::networks::without_links;
-use super::scene::{PASSWORD, Scene, same};
+use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -56,18 +56,18 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
                 "{method}: {LOSS_WARNING:?} is missing from the output:\n{output}"
             );
         }
-        same("effective configuration of the daemons", &before, &effective()?)?;
+        ensure_eq("effective configuration of the daemons", &before, &effective()?)?;
         let served = "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q '^subject=CN *= *bought'";
-        scene.until(nodes[1], served)?;
+        scene.wait_until(nodes[1], served)?;
         let copies = "stat -c %a /var/lib/pve-cluster/backup; ls /var/lib/pve-cluster/backup | wc -l";
-        same("mode of the backup directory and number of backups", &"700\n1", &scene.sh(nodes[1], copies)?.trim())?;
+        ensure_eq("mode of the backup directory and number of backups", &"700\n1", &scene.sh(nodes[1], copies)?.trim())?;
     }
     for node in &nodes {
         scene.sh(*node, "sh /usr/lib/pve-lab/own-network; mkdir -p /run/network; ifup -a")?;
     }
     let bridge = json!({"pve_networks": [{"name": "vmbr1", "ports": ["nic1"]}]});
     preview_and_run(scene, &nodes, "network", &bridge.to_string())?;
-    same(
+    ensure_eq(
         "mode of /etc/network/interfaces",
         &"640",
         &scene.sh(nodes[0], "stat -c %a /etc/network/interfaces")?.trim(),
@@ -77,7 +77,7 @@ fn every_change_is_previewed(scene: &Scene<'_>) -> Result<()> {
         scene.sh(*node, "apt-get install --yes keepalived")?;
         scene.lab.write(*node, "/root/receiver.py", super::monitoring::RECEIVER)?;
         scene.sh(*node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-        scene.until(*node, "ss -ltn | grep -q :25")?;
+        scene.wait_until(*node, "ss -ltn | grep -q :25")?;
     }
     let settings = json!({
         "pve_migration_network": LINKS[1].subnet(), "pve_backup_storage": "local", "pve_api_address": LINKS[0].address(200),
@@ -149,7 +149,7 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
             private[0]
         ),
     )?;
-    scene.until(nodes[0], "grep -q '\"quorate\": 1' /etc/pve/.members")?;
+    scene.wait_until(nodes[0], "grep -q '\"quorate\": 1' /etc/pve/.members")?;
     let (first, second) = (&private[0], &private[1]);
     scene.sh(
         nodes[1],
@@ -162,15 +162,15 @@ fn stays_on_private_network(scene: &Scene<'_>) -> Result<()> {
     // The details of members that are excluded from this run must come from the remaining member.
     let limited =
         scene.play("site.yml", "limited").inventory(inventory).args(["--limit", "pve1"]).succeed()?;
-    same("changes in a run limited to one member", &Vec::<String>::new(), &limited.changed)?;
+    ensure_eq("changes in a run limited to one member", &Vec::<String>::new(), &limited.changed)?;
     for node in &nodes {
         let resolved = scene.sh(
             *node,
             "for name in pve1 pve2 pve3; do getent ahostsv4 $name | awk '{ print $1; exit }'; done",
         )?;
-        same("addresses that the node names resolve to", &private, &resolved.lines().map(str::to_owned).collect())?;
+        ensure_eq("addresses that the node names resolve to", &private, &resolved.lines().map(str::to_owned).collect())?;
         let links = scene.sh(*node, "awk '/ring0_addr/ { print $2 }' /etc/pve/corosync.conf")?;
-        same("addresses of link 0", &private, &links.lines().map(str::to_owned).collect())?;
+        ensure_eq("addresses of link 0", &private, &links.lines().map(str::to_owned).collect())?;
     }
     scene.lab.down(false)
 }

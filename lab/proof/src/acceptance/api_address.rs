@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use super::Scenario;
 use super::firewall::PVE_FIREWALL;
-use super::scene::{Scene, failed, refused, same};
+use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::wait;
 use xtask::command::Cmd;
@@ -37,31 +37,31 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     let networks = || -> Result<Vec<String>> {
         nodes.iter().map(|node| scene.sh(*node, "ip -4 address | grep inet; ip -4 route")).collect()
     };
-    let (initial_networks, before) = (networks()?, scene.untouched(&nodes)?);
-    refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
-    scene.still(&before)?;
+    let (initial_networks, before) = (networks()?, scene.baseline(&nodes)?);
+    ensure_refused(&play("taken", &LINKS[0].gateway()).run()?, &["[ERROR address-free]", "is in use"])?;
+    scene.ensure_unchanged(&before)?;
 
     let vrrp = |verb: &str| {
         let line = format!("iptables {verb} INPUT -p 112 -j DROP");
         nodes.iter().try_for_each(|node| scene.sh(*node, &line).map(drop))
     };
     vrrp("-I")?;
-    failed(&play("unheard", &address).run()?, &["do not hear each other"])?;
-    same("nodes that hold the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
+    ensure_failed(&play("unheard", &address).run()?, &["do not hear each other"])?;
+    ensure_eq("nodes that hold the address", &1, &networks()?.concat().matches(&format!("{address}/")).count())?;
     let state = "systemctl show --value -p ActiveState -p UnitFileState sddc-pve-api-address | xargs";
     let states: Vec<String> = nodes.iter().map(|node| scene.sh(*node, state)).collect::<Result<_>>()?;
-    same("keepalived", &"active enabled\ninactive disabled\ninactive disabled", &states.concat().trim())?;
+    ensure_eq("keepalived", &"active enabled\ninactive disabled\ninactive disabled", &states.concat().trim())?;
     vrrp("-D")?;
 
     enable_firewall(scene, &nodes)?;
     play("set-up", &address).succeed()?;
     for node in &nodes {
         let rules = scene.sh(*node, "iptables -w -S PVEFW-HOST-IN | grep -cE -- '-p (112|vrrp) '")?;
-        same("number of VRRP rules", &"3", &rules.trim())?;
+        ensure_eq("number of VRRP rules", &"3", &rules.trim())?;
     }
-    same("changes in the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &play("again", &address).succeed()?.changed)?;
     disable_firewall(scene, &nodes)?;
-    same("changes made by site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
+    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &scene.site("site", &[])?.changed)?;
     let ca_file = scene.dir().join("authority.pem");
     fs::write(&ca_file, scene.sh(nodes[0], "cat /etc/pve/pve-root-ca.pem")?)?;
     let holder = |except: &str| -> Result<Node> {
@@ -78,13 +78,13 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
         scene.sh(current, &format!("systemctl stop {unit}"))?;
         let next = holder(&current.name())?;
         scene.sh(current, &format!("! ip address | grep -F {address}/ && systemctl start {unit}"))?;
-        scene.healthy(&nodes)?;
+        scene.await_healthy(&nodes)?;
         current = next;
     }
     scene.lab.kill(current)?;
     holder(&current.name())?;
     scene.lab.start(current)?;
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
 
     // Simulate Proxmox VE renewing the node's certificate.
     let served = "openssl x509 -in /etc/pve/local/pveproxy-ssl.pem -noout -serial";
@@ -93,10 +93,10 @@ fn address_fails_over(scene: &Scene<'_>) -> Result<()> {
     scene.play("check.yml", "check").succeed()?;
 
     play("absent", "absent").succeed()?;
-    same("addresses and routes", &initial_networks, &networks()?)?;
+    ensure_eq("addresses and routes", &initial_networks, &networks()?)?;
     scene.sh(nodes[0], &format!("! grep sddc {CLUSTER_FW}"))?;
     for node in &nodes {
-        same(
+        ensure_eq(
             "leftover files",
             &"",
             &scene.sh(*node, "find /etc -name '*sddc-pve-api*' -o -name 'pveproxy-ssl.*'")?.trim(),
@@ -120,7 +120,7 @@ fn enable_firewall(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
                 "systemd-run --quiet --unit=run-pve-firewall sh -c \"while :; do {load}; sleep 5; done\""
             ),
         )?;
-        scene.until(*node, "iptables -w -S | grep -q PVEFW-HOST-IN")?;
+        scene.wait_until(*node, "iptables -w -S | grep -q PVEFW-HOST-IN")?;
     }
     Ok(())
 }

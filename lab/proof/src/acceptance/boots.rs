@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::interfaces::PRINT_NETWORK;
-use super::major::says;
+use super::major::ensure_outcome;
 use super::play::{Play, Run};
-use super::scene::{Scene, failed, same};
+use super::scene::{Scene, ensure_failed, ensure_eq};
 use crate::lab::{LINKS, Make, Server};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -79,10 +79,10 @@ impl<'a> RentedServer<'a> {
     /// expected kernel and its previous network configuration.
     fn assert_rolls_back(&self, label: &str, text: &str, is_on_proxmox_kernel: bool) -> Result<()> {
         let network = self.server.sh(PRINT_NETWORK)?;
-        failed(&self.play("provision.yml", label, &[])?, &[text])?;
+        ensure_failed(&self.play("provision.yml", label, &[])?, &[text])?;
         self.server.until_booted()?;
-        same("whether the Proxmox kernel is running", &is_on_proxmox_kernel, &(self.kernel()? == KERNEL))?;
-        same("network state", &network, &self.server.sh(PRINT_NETWORK)?)
+        ensure_eq("whether the Proxmox kernel is running", &is_on_proxmox_kernel, &(self.kernel()? == KERNEL))?;
+        ensure_eq("network state", &network, &self.server.sh(PRINT_NETWORK)?)
     }
 
     fn kernel(&self) -> Result<String> {
@@ -116,11 +116,11 @@ impl<'a> RentedServer<'a> {
 
     /// Verifies that the playbook succeeds and that the server is a working node after the next boot.
     fn assert_installs(&self, playbook: &str, port: &str) -> Result<()> {
-        says(&self.play(playbook, "installation", &[])?, true, &[])?;
+        ensure_outcome(&self.play(playbook, "installation", &[])?, true, &[])?;
         let network = self.server.sh(PRINT_NETWORK)?;
         self.reboot()?;
-        same("running kernel", &KERNEL, &self.kernel()?.as_str())?;
-        same("network state after a reboot", &network, &self.server.sh(PRINT_NETWORK)?)?;
+        ensure_eq("running kernel", &KERNEL, &self.kernel()?.as_str())?;
+        ensure_eq("network state after a reboot", &network, &self.server.sh(PRINT_NETWORK)?)?;
         let route = format!("default via {} dev vmbr0", LINKS[0].gateway());
         ensure!(network.contains(&route), "there is no default route via the bridge:\n{network}");
         self.run_commands(&[
@@ -162,8 +162,8 @@ fn cloud(scene: &Scene<'_>) -> Result<()> {
     rented.assert_rolls_back("cut-off", "after the packages were installed", true)?;
     rented.assert_installs("deploy.yml", "bond0")?;
     rented.run_commands(&[has_both_nics, "cd /srv/mirror/pve && rm -r dists && mv dists-later dists"])?;
-    says(&rented.play("update.yml", "update", &[])?, true, &[])?;
-    same("running kernel", &"6.17.4-1-pve", &rented.kernel()?.as_str())?;
+    ensure_outcome(&rented.play("update.yml", "update", &[])?, true, &[])?;
+    ensure_eq("running kernel", &"6.17.4-1-pve", &rented.kernel()?.as_str())?;
     rented.run_commands(&[
         has_both_nics,
         "dpkg-query --show grub-common | grep -q pmx2 && ! dpkg --status grub-pc && test -z \"$(dpkg --audit)\"",
@@ -173,7 +173,7 @@ fn cloud(scene: &Scene<'_>) -> Result<()> {
 fn uefi(scene: &Scene<'_>) -> Result<()> {
     let rented = RentedServer::boot(scene, Make::Netplan)?;
     rented.run_commands(&[BOOTED_BY_SECOND_LOADER])?;
-    failed(&rented.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
+    ensure_failed(&rented.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
     rented.run_commands(&["test $(hostname) = rented && mount /dev/vda2 /mnt && rm -r /mnt/EFI && umount /mnt"])?;
 
     // Without the FAT driver, /boot/efi cannot be mounted and systemd does not start any service.
@@ -209,23 +209,23 @@ fn bios(scene: &Scene<'_>) -> Result<()> {
 fn upgrade(scene: &Scene<'_>) -> Result<()> {
     let rented = RentedServer::boot(scene, Make::Bookworm)?;
     let network = rented.server.sh(PRINT_NETWORK)?;
-    says(&rented.play("site.yml", "site", &[])?, true, &[])?;
-    says(&rented.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;
+    ensure_outcome(&rented.play("site.yml", "site", &[])?, true, &[])?;
+    ensure_outcome(&rented.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;
 
     let accept = "pve_upgrade_accept=efi-loaders";
     let previous = rented.kernel()?;
-    says(
+    ensure_outcome(
         &rented.play("upgrade.yml", "old-loader", &[accept])?,
         false,
         &["old-efi-loader", "do not reboot", SECOND_LOADER],
     )?;
-    same("running kernel", &previous, &rented.kernel()?)?;
+    ensure_eq("running kernel", &previous, &rented.kernel()?)?;
     rented.run_commands(&["mount /dev/vda2 /mnt && cp /boot/efi/EFI/debian/grubx64.efi /mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt"])?;
 
-    says(&rented.play("upgrade.yml", "upgrade", &[accept])?, true, &[])?;
+    ensure_outcome(&rented.play("upgrade.yml", "upgrade", &[accept])?, true, &[])?;
     rented.server.until_booted()?;
-    same("running kernel", &KERNEL, &rented.kernel()?.as_str())?;
-    same("network state", &network, &rented.server.sh(PRINT_NETWORK)?)?;
+    ensure_eq("running kernel", &KERNEL, &rented.kernel()?.as_str())?;
+    ensure_eq("network state", &network, &rented.server.sh(PRINT_NETWORK)?)?;
     rented.run_commands(&[
         BOOTED_BY_SECOND_LOADER,
         "grep -q ^13 /etc/debian_version && dpkg-query --show pve-manager | grep -q 9.1.10",

@@ -9,7 +9,7 @@ use super::commands::typed;
 use super::form::await_members;
 use super::health::assert_single_cause;
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step::{self, Step};
 
@@ -76,12 +76,12 @@ pub(super) fn objects(scene: &Scene<'_>, node: Node, verb: &str) -> Result<Strin
 }
 
 pub(super) fn assert_ceph_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
-    same("ceph health", &"HEALTH_OK".to_owned(), &scene.sh(node, "ceph health")?.trim().to_owned())
+    ensure_eq("ceph health", &"HEALTH_OK".to_owned(), &scene.sh(node, "ceph health")?.trim().to_owned())
 }
 
 /// Waits until Ceph is healthy, which happens once the data has been replicated to a new disk.
 pub(super) fn await_ceph_healthy(scene: &Scene<'_>, node: Node) -> Result<()> {
-    scene.until(node, "ceph health | grep -q HEALTH_OK || { ceph health detail; false; }")
+    scene.wait_until(node, "ceph health | grep -q HEALTH_OK || { ceph health detail; false; }")
 }
 
 /// Verifies that ceph.yml refuses these OSDs with the given texts in its output, and changes nothing.
@@ -92,7 +92,7 @@ fn assert_refused(scene: &Scene<'_>, label: &str, osds: &Value, words: &[&str]) 
     for word in words {
         ensure!(run.output.contains(word), "{label}: {word:?} is missing from the output:\n{}", run.output);
     }
-    same("changes", &Vec::<String>::new(), &run.changed)
+    ensure_eq("changes", &Vec::<String>::new(), &run.changed)
 }
 
 /// Forms a cluster of `count` nodes that have disks.
@@ -132,16 +132,16 @@ fn set_up(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         &json!({ last.name(): [data_disk] }),
         &["ceph-disks", "data on it, without a known signature"],
     )?;
-    same("hash of the disk that holds data", &before, &hash()?)?;
+    ensure_eq("hash of the disk that holds data", &before, &hash()?)?;
 
     scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(nodes)]).succeed()?;
     assert_ceph_healthy(scene, nodes[1])?;
     let written = objects(scene, nodes[0], "write")?;
-    same("objects", &written, &objects(scene, nodes[2], "read")?)?;
+    ensure_eq("objects", &written, &objects(scene, nodes[2], "read")?)?;
     let storages = scene.sh(nodes[1], "cat /etc/pve/storage.cfg")?;
     ensure!(storages.contains("rbd: ceph-vm"), "no storage is defined for the pool:\n{storages}");
     let again = scene.play("ceph.yml", "again").args(["-e", &osd_variables(nodes)]).succeed()?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
 fn faults(scene: &Scene<'_>) -> Result<()> {
@@ -158,8 +158,8 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
             "{label}: the run did not fail with {word:?}:\n{}",
             run.output
         );
-        same("OSDs", &"3", &scene.sh(nodes[0], "ceph osd ls | wc -l")?.trim())?;
-        same(&format!("objects after {label}"), &written, &objects(&scene, nodes[0], "read")?)
+        ensure_eq("OSDs", &"3", &scene.sh(nodes[0], "ceph osd ls | wc -l")?.trim())?;
+        ensure_eq(&format!("objects after {label}"), &written, &objects(&scene, nodes[0], "read")?)
     };
     assert_fails("another-network", &["-e", "pve_ceph_network=10.99.0.0/24"], "ceph-networks")?;
 
@@ -176,11 +176,11 @@ fn faults(scene: &Scene<'_>) -> Result<()> {
     assert_single_cause(&check, "node-off", &[&nodes[2].name(), "ceph-monitors", "ceph-osds"])?;
     assert_fails("node-off", &[], nodes[2].name().as_str())?;
     scene.lab.start(nodes[2])?;
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     scene.play("ceph.yml", "back").args(["-e", &osd_variables(&nodes)]).succeed()?;
 
     failed_disk_is_replaced(&scene, &nodes)?;
-    same("objects after the replacement", &written, &objects(&scene, nodes[2], "read")?)?;
+    ensure_eq("objects after the replacement", &written, &objects(&scene, nodes[2], "read")?)?;
     scene.lab.down(false)
 }
 
@@ -191,24 +191,24 @@ fn failed_disk_is_replaced(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.set_disk_failed(node, 1, true)?;
     // An OSD on a failed disk only exits when it has to write.
     let written = objects(scene, here, "write")?;
-    scene.until(here, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
+    scene.wait_until(here, &format!("ceph osd tree down --format json | grep -q '\"name\":\"osd.{id}\"'"))?;
     let check = scene.play("check.yml", "died").run()?;
     ensure!(
         !check.is_success && check.output.contains("[ceph-osds"),
         "check.yml does not report the failed OSD:\n{}",
         check.output
     );
-    same("objects while a disk has failed", &written, &objects(scene, nodes[2], "read")?)?;
+    ensure_eq("objects while a disk has failed", &written, &objects(scene, nodes[2], "read")?)?;
 
     let mut variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     variables["pve_ceph_osds"][node.name()] = json!([disk(node, 2)]);
     variables["pve_ceph_replace"] = json!(id);
     scene.play("ceph.yml", "replace").args(["-e", &variables.to_string()]).succeed()?;
     // `ceph health` is not suitable here, because it also warns about the crashed daemon.
-    scene.until(here, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
+    scene.wait_until(here, "ceph pg stat | grep -Eq '^([0-9]+) pgs: \\1 active\\+clean;'")?;
     let lines = scene.sh(node, &format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2)))?;
     let paths: Vec<&str> = lines.lines().collect();
-    same("disk of the node's only OSD", &vec![paths[0]; 2], &paths)
+    ensure_eq("disk of the node's only OSD", &vec![paths[0]; 2], &paths)
 }
 
 /// Puts each kind of content on the same disk in turn, and verifies that ceph.yml refuses the disk and leaves it
@@ -223,7 +223,7 @@ fn used_disks_are_refused(scene: &Scene<'_>, node: Node) -> Result<()> {
         let hash = || scene.sh(node, &format!("sha256sum {disk}"));
         let before = hash()?;
         assert_refused(scene, &what.replace(' ', "-"), &json!({ node.name(): [disk] }), &["ceph-disks", word])?;
-        same(what, &before, &hash()?)?;
+        ensure_eq(what, &before, &hash()?)?;
     }
     scene.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, assert_ceph_healthy};
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
 /// Disks per node: one for the OSD, one for its database, and one to replace the first.
@@ -59,9 +59,9 @@ fn assert_separate_databases(scene: &Scene<'_>, node: Node, count: usize) -> Res
     let reported: Value = serde_json::from_str(&scene.sh(node, "ceph osd metadata --format json")?)?;
     let with_database =
         reported.as_array().into_iter().flatten().filter(|osd| osd["bluefs_dedicated_db"] == "1").count();
-    same("OSDs with a database on a separate disk", &count, &with_database)?;
+    ensure_eq("OSDs with a database on a separate disk", &count, &with_database)?;
     let in_class = scene.sh(node, "ceph osd crush class ls-osd fast | wc -l")?;
-    same("OSDs in the device class", &count.to_string().as_str(), &in_class.trim())
+    ensure_eq("OSDs in the device class", &count.to_string().as_str(), &in_class.trim())
 }
 
 fn filesystem(scene: &Scene<'_>) -> Result<()> {
@@ -79,16 +79,16 @@ fn filesystem(scene: &Scene<'_>) -> Result<()> {
         "no storage is defined for the file system:\n{storages}"
     );
     let written = files(&scene, nodes[0], "write")?;
-    same("files", &written, &files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
     let again = play("again", &first, &json!({}))?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
 
     let other = |node: Node| if node == nodes[2] { 3 } else { 1 };
     let id = scene.sh(nodes[2], "ls /var/lib/ceph/osd | sed s/ceph-//")?;
     play("replace", &other, &json!({ "pve_ceph_replace": id.trim() }))?;
     await_ceph_healthy(&scene, nodes[0])?;
     assert_separate_databases(&scene, nodes[0], 4)?;
-    same("files", &written, &files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
 
     // Find the node that runs the active metadata server.
     let reported: Value =
@@ -100,12 +100,12 @@ fn filesystem(scene: &Scene<'_>) -> Result<()> {
     await_ceph_healthy(&scene, nodes[0])?;
     let left = scene.sh(nodes[0], "ceph node ls --format json")?;
     ensure!(!left.contains(active), "Ceph still has daemons on {active}: {left}");
-    same("files", &written, &files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
 
     // Both disks of the drained node must be usable again.
     play("back", &other, &json!({}))?;
     await_ceph_healthy(&scene, nodes[0])?;
     assert_separate_databases(&scene, nodes[0], 4)?;
-    same("files", &written, &files(&scene, nodes[3], "read")?)?;
+    ensure_eq("files", &written, &files(&scene, nodes[3], "read")?)?;
     scene.lab.down(false)
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disks, disk, assert_ceph_healthy, run_and_kill, kill_during_osd_creation, objects, osd_variables};
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
 /// The steps that the first node runs before Ceph has an OSD.
@@ -27,7 +27,7 @@ fn fail_during_osd_creation(scene: &Scene<'_>, node: Node, variables: &str) -> R
     scene.sh(node, "chmod 755 /usr/bin/ceph-osd")?;
     let run = scene.play("ceph.yml", "failed-disk").args(["-e", variables]).run();
     scene.sh(node, "mv /usr/bin/ceph-osd.real /usr/bin/ceph-osd")?;
-    refused(&run?, &["a sector is bad"])
+    ensure_refused(&run?, &["a sector is bad"])
 }
 
 fn killed_at_each_step(scene: &Scene<'_>) -> Result<()> {
@@ -54,9 +54,9 @@ fn killed_at_each_step(scene: &Scene<'_>) -> Result<()> {
     scene.play("ceph.yml", "last").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(&scene, first)?;
     let storages = scene.sh(nodes[1], "grep '^rbd: ' /etc/pve/storage.cfg | sort")?;
-    same("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
-    same("objects", &written, &objects(&scene, nodes[2], "read")?)?;
+    ensure_eq("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
+    ensure_eq("objects", &written, &objects(&scene, nodes[2], "read")?)?;
     let again = scene.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
-    same("changes in the last run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &again.changed)?;
     scene.lab.down(false)
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::run_and_kill;
 use super::ceph::{await_ceph_healthy, form_with_disks, disk, objects, osd_variables};
-use super::scene::{AT_ONCE, Scene, refused, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -68,9 +68,9 @@ fn replace_and_drain(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[0], "systemctl stop load")?;
     let load: Value = serde_json::from_str(&scene.sh(nodes[0], "cat /root/load.json")?)?;
     println!("  the client wrote {} objects; the slowest write took {} s", load["count"], load["slowest"]);
-    same("placement group states with too few replicas", &json!([]), &load["faults"])?;
-    same("lost objects", &json!([]), &load["lost"])?;
-    same("objects", &written, &objects(&scene, nodes[3], "read")?)?;
+    ensure_eq("placement group states with too few replicas", &json!([]), &load["faults"])?;
+    ensure_eq("lost objects", &json!([]), &load["lost"])?;
+    ensure_eq("objects", &written, &objects(&scene, nodes[3], "read")?)?;
 
     scene.lab.down(false)
 }
@@ -89,7 +89,7 @@ fn replace(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let target = format!("readlink -f /var/lib/ceph/osd/ceph-*/block {}", disk(node, 2));
     let lines = scene.sh(node, &target)?;
     let paths: Vec<&str> = lines.lines().collect();
-    same("disk of the node's only OSD", &vec![paths[0]; 2], &paths)?;
+    ensure_eq("disk of the node's only OSD", &vec![paths[0]; 2], &paths)?;
     let left = scene.sh(node, "ceph osd ls; ceph config-key ls | grep sddc_pve/succeeded || true")?;
     ensure!(
         !left.split_whitespace().any(|id_left| id_left == id || id_left.contains("succeeded")),
@@ -98,7 +98,7 @@ fn replace(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     // Every OSD must be up and in.
     let used =
         scene.sh(node, "ceph osd tree up in --format json | tr , '\\n' | grep -c '\"type\":\"osd\"'")?;
-    same("OSDs", &"4", &used.trim())
+    ensure_eq("OSDs", &"4", &used.trim())
 }
 
 fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
@@ -109,10 +109,10 @@ fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         .play("ceph.yml", "too-few")
         .args(["-e", &merged(osds.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
         .run()?;
-    refused(&few, &["ceph-hosts"])?;
+    ensure_refused(&few, &["ceph-hosts"])?;
     let run =
         scene.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last}")]).run()?;
-    refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
+    ensure_refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
     let variables = merged(osds.clone(), &json!({ "pve_ceph_drain": last.name() }));
     run_and_kill(scene, last, 1, "drain-killed", &variables)?;
@@ -123,9 +123,9 @@ fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 
     scene.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last}")]).succeed()?;
     scene.lab.reset(&[last])?;
-    scene.site("again", &AT_ONCE)?;
+    scene.site("again", &QUICK_ARGS)?;
     scene.play("ceph.yml", "again").args(["-e", &osds.to_string()]).succeed()?;
-    same("OSDs", &"4", &scene.sh(last, "ceph osd ls | wc -l")?.trim())?;
+    ensure_eq("OSDs", &"4", &scene.sh(last, "ceph osd ls | wc -l")?.trim())?;
 
     // A single OSD can be drained by specifying its name.
     let id = scene.sh(last, &format!("ceph osd ls-tree {last}"))?;
@@ -134,7 +134,7 @@ fn drain(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     }
     let variables = merged(osds, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
     scene.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
-    same("OSDs", &"3", &scene.sh(last, "ceph osd ls | wc -l")?.trim())
+    ensure_eq("OSDs", &"3", &scene.sh(last, "ceph osd ls | wc -l")?.trim())
 }
 
 fn destroy_ceph(scene: &Scene<'_>) -> Result<()> {
@@ -142,9 +142,9 @@ fn destroy_ceph(scene: &Scene<'_>) -> Result<()> {
     scene.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
     let run =
         scene.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
-    refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
+    ensure_refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
     let wrong = scene.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
-    refused(&wrong, &["ceph-fsid"])?;
+    ensure_refused(&wrong, &["ceph-fsid"])?;
     let destroy = |label: &str| {
         let fsid = scene.sh(nodes[0], "ceph fsid")?;
         scene.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()

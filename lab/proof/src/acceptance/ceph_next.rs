@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, objects, osd_variables};
 use super::commands::NODE_PACKAGES;
-use super::major::{killed_in_ceph, says};
+use super::major::{kill_at_ceph_step, ensure_outcome};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
 use super::play::Run;
 use super::qdevice::inventory;
-use super::scene::{AT_ONCE, Scene, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use super::update::publish;
 use crate::lab::Node;
 
@@ -122,16 +122,16 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
     scene.sh(first, "ceph fs set files allow_standby_replay true")?;
     set_package_source(&scene, &nodes, "reef")?;
 
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let refusal = [
         "nothing was changed",
         "pve1, pve2, pve3: [ERROR ceph-packages] apt fails with the source of tentacle",
     ];
-    says(&upgrade(&scene, "no-source", &[])?, false, &refusal)?;
+    ensure_outcome(&upgrade(&scene, "no-source", &[])?, false, &refusal)?;
     fill_mirror(&scene, first)?;
     let plan = ["Ceph: from reef (18) to tentacle (20)", "no way back: pve1, pve2, pve3"];
-    says(&upgrade(&scene, "check", &["--check"])?, true, &plan)?;
-    scene.still_but(&before, &["/etc/pve"])?;
+    ensure_outcome(&upgrade(&scene, "check", &["--check"])?, true, &plan)?;
+    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
 
     scene.lab.write(client, "/root/client.py", CLIENT_SCRIPT)?;
     scene.sh(client, "systemd-run --quiet --unit client python3 /root/client.py write")?;
@@ -145,11 +145,11 @@ fn upgrade_under_load(scene: &Scene<'_>) -> Result<()> {
         ),
     )?;
     for step in PHASES {
-        killed_in_ceph(&scene, &nodes, step, &TARGET_RELEASE)?;
+        kill_at_ceph_step(&scene, &nodes, step, &TARGET_RELEASE)?;
     }
-    says(&upgrade(&scene, "rest", &[])?, true, &["Running VMs keep the old library", "keys insecure"])?;
+    ensure_outcome(&upgrade(&scene, "rest", &[])?, true, &["Running VMs keep the old library", "keys insecure"])?;
     scene.sh(client, "systemctl is-active client && touch /root/stop")?;
-    scene.until(client, "! systemctl is-active client")?;
+    scene.wait_until(client, "! systemctl is-active client")?;
     print!("  {}", scene.sh(client, "python3 /root/client.py read")?);
 
     assert_runs_ceph_20(&scene, first)?;
@@ -171,9 +171,9 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         play.args(more.iter().copied()).run()
     };
     let check = scene.play("check.yml", "old-keys").run()?;
-    says(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
+    ensure_outcome(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
     ensure!(!check.output.contains("AUTH_INSECURE"), "the old keys are reported in more than one finding:\n{}", check.output);
-    says(&keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
+    ensure_outcome(&keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
 
     let version =
         "sed -i '/^Package: pve-manager$/,/^$/s/^Version: .*/Version: 9.2.20/' /var/lib/dpkg/status";
@@ -184,19 +184,19 @@ fn replace_old_keys(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     // Destroying an encrypted OSD leaves a key like this behind.
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
     scene.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
-    says(&keys("clients", &[])?, false, &["the daemons go first"])?;
-    says(&keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
-    says(&keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
-    scene.until(
+    ensure_outcome(&keys("clients", &[])?, false, &["the daemons go first"])?;
+    ensure_outcome(&keys("daemons", &["--check"])?, true, &["would replace the keys of Ceph's daemons"])?;
+    ensure_outcome(&keys("daemons", &[])?, true, &["Next: pve_ceph_keys=clients,"])?;
+    scene.wait_until(
         first,
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
-    same("changes in the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
-    says(&keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
-    says(&keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &keys("daemons", &[])?.changed)?;
+    ensure_outcome(&keys("clients-refreshed", &[])?, false, &["client.admin has no new key yet"])?;
+    ensure_outcome(&keys("clients", &[])?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
     scene.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key was revoked without confirmation");
-    says(&keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
+    ensure_outcome(&keys("clients-refreshed", &[])?, true, &["All keys are new"])?;
     ensure!(!has_old_key(), "the old key still works");
     scene.sh(client, "python3 /root/client.py compare")?;
     // The rotating service keys expire within hours. The wait for health also verifies that no noout flag is left.
@@ -220,7 +220,7 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
         let play = scene.play(&format!("{name}.yml"), label).inventory(site.clone());
         play.args(["-e", &variables.to_string()]).succeed()
     };
-    scene.play("site.yml", "form").inventory(site.clone()).args(AT_ONCE).succeed()?;
+    scene.play("site.yml", "form").inventory(site.clone()).args(QUICK_ARGS).succeed()?;
     let ceph = |label: &str, count: usize| {
         let disks = |node: &Node| (node.name(), json!([disk(*node, 1), disk(*node, 2)]));
         let osds: Value = nodes[..count].iter().map(disks).collect();
@@ -230,7 +230,7 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
         play("ceph", label, variables)
     };
     let undersized = ceph("two-nodes", 2)?;
-    says(
+    ensure_outcome(
         &undersized,
         true,
         &["Ceph can't become healthy: 3 nodes must have OSDs for the copies of .mgr, and 2 have"],
@@ -240,12 +240,12 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
         "the run waited for replicas that cannot be placed:\n{}",
         undersized.output
     );
-    scene.until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
+    scene.wait_until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
     let written = objects(&scene, nodes[0], "write")?;
     ceph("three-nodes", 3)?;
     await_ceph_healthy(&scene, nodes[0])?;
     assert_runs_ceph_20(&scene, nodes[0])?;
-    same("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
     let check = play("check", "check", json!({}))?;
     ensure!(!check.output.contains("ceph-"), "check.yml reports findings for a healthy Ceph:\n{}", check.output);
     let page = scene.dir().join("report.html");
@@ -267,13 +267,13 @@ fn routine_playbooks(scene: &Scene<'_>) -> Result<()> {
     }
     play("update", "update", json!({}))?;
     await_ceph_healthy(&scene, nodes[0])?;
-    same("objects", &written, &objects(&scene, nodes[2], "read")?)?;
+    ensure_eq("objects", &written, &objects(&scene, nodes[2], "read")?)?;
     scene.lab.down(false)
 }
 
 fn assert_runs_ceph_20(scene: &Scene<'_>, node: Node) -> Result<()> {
     let versions = scene.sh(node, "ceph versions | grep -o 'ceph version [0-9]*' | sort -u")?;
-    same("running Ceph releases", &"ceph version 20", &versions.trim())
+    ensure_eq("running Ceph releases", &"ceph version 20", &versions.trim())
 }
 
 /// Verifies that Prometheus has every Ceph metric that the rules use, and that no Ceph alert is active.
@@ -283,10 +283,10 @@ fn assert_metrics(scene: &Scene<'_>, host: Node) -> Result<()> {
     let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_:".contains(letter));
     let names: BTreeSet<&str> = words.filter(|word| word.starts_with("ceph_")).collect();
     let api = "curl --silent http://127.0.0.1:9090/api/v1";
-    scene.until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
+    scene.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
     let known = scene.sh(host, &format!("{api}/label/__name__/values"))?;
     let missing = Vec::from_iter(names.into_iter().filter(|name| !known.contains(&format!("\"{name}\""))));
     // The first is a label rather than a metric, and the second only appears after Ceph's first warning.
-    same("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
-    scene.until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
+    ensure_eq("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
+    scene.wait_until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
 }

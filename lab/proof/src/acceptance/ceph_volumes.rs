@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::disk;
 use super::commands::typed_by;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::{Machine, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -49,9 +49,9 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     let wanted = json!({ "pve_ceph_osds": { node.name(): [shared, with_database] }, "pve_ceph_pools": [] });
     play("ceph.yml", "ceph", &wanted)?;
     let expected = ["/dev/vdb block true", "/dev/vdb block true", "/dev/vdc block true", "/dev/vdd db true"];
-    same("OSD volumes", &expected.map(str::to_owned).to_vec(), &osd_volumes(&machine)?)?;
+    ensure_eq("OSD volumes", &expected.map(str::to_owned).to_vec(), &osd_volumes(&machine)?)?;
     let again = play("ceph.yml", "again", &wanted)?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
 
     typed_by(scene, "volumes", |line| machine.sh(line))?;
 
@@ -59,8 +59,8 @@ fn volumes(scene: &Scene<'_>) -> Result<()> {
     play("ceph.yml", "end", &json!({ "pve_ceph_destroy": id.trim() }))?;
     let left =
         machine.sh("lvs --noheadings; pvs --noheadings; dmsetup ls --target crypt | sed '/^No devices/d'")?;
-    same("volumes", &"", &left.trim())?;
+    ensure_eq("volumes", &"", &left.trim())?;
     let left =
         machine.sh("for disk in vdb vdc vdd; do head -c 200M /dev/$disk | tr -d '\\0' | wc -c; done")?;
-    same("non-zero bytes left on the disks", &"0\n0\n0\n", &left.as_str())
+    ensure_eq("non-zero bytes left on the disks", &"0\n0\n0\n", &left.as_str())
 }

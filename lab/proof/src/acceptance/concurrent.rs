@@ -8,8 +8,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::rivals::{Rival, at_once, inventory, one_cluster, settles};
-use super::scene::{AT_ONCE, Scene, same};
+use super::rivals::{Rival, run_concurrently, inventory, await_single_cluster, ensure_converges};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{OFTEN, proven, start};
 
@@ -45,10 +45,10 @@ fn site_twice(scene: &Scene<'_>) -> Result<()> {
         start(&scene.lab, &nodes, OFTEN)?;
         let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs =
-            at_once(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
+            run_concurrently(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
-        one_cluster(scene, &nodes)?;
-        settles(scene, &format!("{offset}"), &nodes)?;
+        await_single_cluster(scene, &nodes)?;
+        ensure_converges(scene, &format!("{offset}"), &nodes)?;
         proven(&scene.lab, &nodes)?;
         let created =
             runs.iter().flat_map(|run| &run.changed).filter(|line| line.ends_with("Create the cluster"));
@@ -67,13 +67,13 @@ fn competing_creators(scene: &Scene<'_>) -> Result<()> {
         let other = inventory(scene, "turned", &rotated)?;
         start(&scene.lab, &nodes, OFTEN)?;
         let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
-        let runs = at_once(
+        let runs = run_concurrently(
             scene,
-            &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").over(other).after(offset)],
+            &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").with_inventory(other).after(offset)],
         )?;
-        one_cluster(scene, &nodes)?;
+        await_single_cluster(scene, &nodes)?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
-        settles(scene, &format!("{offset}"), &nodes)?;
+        ensure_converges(scene, &format!("{offset}"), &nodes)?;
         proven(&scene.lab, &nodes)?;
     }
     Ok(())
@@ -94,10 +94,10 @@ fn created_twice(scene: &Scene<'_>) -> Result<()> {
         LINKS.iter().map(|link| json!({ "number": link.0, "address": nodes[0].address(*link) })).collect();
     let args = json!({ "cluster_name": CLUSTER, "links": links, "audit": "best_effort" });
     let create = |label| Rival::task(scene, label, nodes[0], "pve_cluster_create", &args);
-    let runs = at_once(scene, &[create("create-first")?, create("create-second")?])?;
+    let runs = run_concurrently(scene, &[create("create-first")?, create("create-second")?])?;
     ensure!(runs.iter().any(|run| run.is_success), "neither controller created the cluster");
-    same("members", &nodes[..1].to_vec(), &one_cluster(scene, &nodes)?)?;
-    same("cluster creations in the node's audit log", &1, &count_successful(scene, nodes[0], "create")?)
+    ensure_eq("members", &nodes[..1].to_vec(), &await_single_cluster(scene, &nodes)?)?;
+    ensure_eq("cluster creations in the node's audit log", &1, &count_successful(scene, nodes[0], "create")?)
 }
 
 /// Two controllers join the same node to a single-node cluster.
@@ -114,11 +114,11 @@ fn joined_twice(scene: &Scene<'_>) -> Result<()> {
         ensure!(created.is_success, "cannot create the cluster: {}", created.messages());
         let (first, second) = (format!("join-first-{offset}"), format!("join-second-{offset}"));
         let runs =
-            at_once(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
+            run_concurrently(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
-        one_cluster(scene, &nodes)?;
-        settles(scene, &format!("join-{offset}"), &nodes)?;
-        same("joins in the node's audit log", &1, &count_successful(scene, nodes[1], "join")?)?;
+        await_single_cluster(scene, &nodes)?;
+        ensure_converges(scene, &format!("join-{offset}"), &nodes)?;
+        ensure_eq("joins in the node's audit log", &1, &count_successful(scene, nodes[1], "join")?)?;
     }
     Ok(())
 }
@@ -128,21 +128,21 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
     for (join, removal) in [(0.0, 3.0), (4.0, 0.0)] {
         let nodes = scene.fresh(4)?;
         let three = inventory(scene, "three", &nodes[..3])?;
-        let formed = scene.play("site.yml", "form").inventory(three).args(AT_ONCE);
+        let formed = scene.play("site.yml", "form").inventory(three).args(QUICK_ARGS);
         formed.succeed()?;
         start(&scene.lab, &nodes, OFTEN)?;
         let label = format!("{join}-{removal}");
         let (first, second) = (format!("join-{label}"), format!("remove-{label}"));
-        at_once(
+        run_concurrently(
             scene,
             &[
                 Rival::new(&first, "site.yml").after(join),
                 Rival::new(&second, "remove.yml").var("pve_remove=pve3").after(removal),
             ],
         )?;
-        one_cluster(scene, &nodes)?;
+        await_single_cluster(scene, &nodes)?;
         proven(&scene.lab, &nodes[..2])?;
-        settles(scene, &format!("removed-{label}"), &nodes)?;
+        ensure_converges(scene, &format!("removed-{label}"), &nodes)?;
     }
     Ok(())
 }
@@ -152,18 +152,18 @@ fn joined_and_reset(scene: &Scene<'_>) -> Result<()> {
     for (join, reset) in [(0.0, 4.0), (2.0, 0.0)] {
         let nodes = scene.fresh(4)?;
         let three = inventory(scene, "three", &nodes[..3])?;
-        scene.play("site.yml", "form").inventory(three).args(AT_ONCE).succeed()?;
+        scene.play("site.yml", "form").inventory(three).args(QUICK_ARGS).succeed()?;
         let label = format!("{join}-{reset}");
         let (first, second) = (format!("join-{label}"), format!("reset-{label}"));
-        at_once(
+        run_concurrently(
             scene,
             &[
                 Rival::new(&first, "site.yml").after(join),
                 Rival::new(&second, "reset.yml").var("pve_reset_confirm=sddc-cluster").after(reset),
             ],
         )?;
-        one_cluster(scene, &nodes)?;
-        settles(scene, &format!("reset-{label}"), &nodes)?;
+        await_single_cluster(scene, &nodes)?;
+        ensure_converges(scene, &format!("reset-{label}"), &nodes)?;
     }
     Ok(())
 }

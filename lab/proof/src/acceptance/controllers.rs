@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::container::{Container, PYTHON};
 use super::delivery;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use xtask::command::Cmd;
 use xtask::tree::{self, Tree};
 use xtask::venv;
@@ -20,13 +20,13 @@ use xtask::venv;
 /// still maintained. Newer versions need a newer Python, which the Debian release of the node image provides.
 pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
     for version in &venv::TESTED[1..] {
-        let in_container = scene.by(Container::with_core(scene.project, version)?)?;
+        let in_container = scene.in_container(Container::with_core(scene.project, version)?)?;
         let nodes = in_container.fresh(3)?;
         delivery::with_pipelining(&in_container).with_context(|| format!("ansible-core {version}"))?;
         in_container.site(&format!("site-{version}"), &[]).with_context(|| format!("ansible-core {version}"))?;
-        in_container.healthy(&nodes)?;
+        in_container.await_healthy(&nodes)?;
         let again = in_container.site(&format!("again-{version}"), &[])?;
-        same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+        ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
         println!("  ansible-core {version} on Debian 13, Python {PYTHON}");
     }
     Ok(())
@@ -70,8 +70,8 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
         fs::read_to_string(file.with_context(|| format!("there is no file {name} below {}", artifacts.display()))?)
             .with_context(|| name.to_owned())
     };
-    same("status of the run", &"successful", &read("status")?.trim())?;
-    same("exit code of the run", &"0", &read("rc")?.trim())?;
+    ensure_eq("status of the run", &"successful", &read("status")?.trim())?;
+    ensure_eq("exit code of the run", &"0", &read("rc")?.trim())?;
     ensure!(read("stdout")?.contains(" is healthy."), "the job's output has no summary");
     let mut our_tasks = 0;
     for event in files.iter().filter(|path| path.parent().is_some_and(|dir| dir.ends_with("job_events"))) {
@@ -83,7 +83,7 @@ pub fn runner(scene: &Scene<'_>) -> Result<()> {
         }
     }
     ensure!(our_tasks >= nodes.len(), "the events contain only {our_tasks} tasks that use our modules");
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
 fn is_our_module(action: &str) -> bool {

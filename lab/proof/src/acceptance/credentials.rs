@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use super::scene::{PASSWORD, Scene, refused, same};
+use super::scene::{PASSWORD, Scene, ensure_refused, ensure_eq};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
@@ -37,10 +37,10 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
         let logs = "journalctl --no-pager | grep -c 'PVE:root@pam:[0-9A-F]*::'; \
             grep -rls 'PVE:root@pam:' /var/log/pve-cluster-audit.jsonl /var/lib/sddc-pve /run/sddc-pve /var/log/pve";
         let hits = scene.sh(*node, &format!("{logs}; true"))?;
-        same("tickets in the logs", &"0", &hits.trim())?;
+        ensure_eq("tickets in the logs", &"0", &hits.trim())?;
     }
     let again = scene.site("again", &args)?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     assert_no_credentials(scene, &nodes)?;
 
     scene.lab.reset(&nodes[2..])?;
@@ -48,7 +48,7 @@ pub fn ticket(scene: &Scene<'_>) -> Result<()> {
     let password = json!({ "cluster_name": CLUSTER, "method": "api", "peer": nodes[0].address(LINKS[0]),
         "password": PASSWORD, "fingerprint": scene.sh(nodes[0], pin)?.trim(), "links": links(nodes[2]) });
     let run = scene.task("password", nodes[2], "pve_cluster_join", &password, &[])?;
-    refused(&run, &["password", "brokered"])
+    ensure_refused(&run, &["password", "brokered"])
 }
 
 /// site.yml joins with tokens. Then another node joins with only a token, without a controller.
@@ -60,7 +60,7 @@ pub fn token(scene: &Scene<'_>) -> Result<()> {
     let is_token = |(at, _): (usize, &str)| !run.output[at..].starts_with("proxmox.com");
     ensure!(!run.output.match_indices("proxmox.").any(is_token), "the output at -vvvv contains a token");
     let again = scene.site("again", &args)?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     assert_no_credentials(scene, &nodes)?;
 
     scene.lab.up(4)?;
@@ -85,14 +85,14 @@ pub fn token(scene: &Scene<'_>) -> Result<()> {
     );
     let output = scene.sh(newcomer, &line)?;
     let output: Value = serde_json::from_str(&output).with_context(|| output.clone())?;
-    same(
+    ensure_eq(
         "members after a join without a controller",
         &json!(["pve1", "pve2", "pve3", "pve4"]),
         &output["members"],
     )?;
-    scene.healthy(&all)?;
+    scene.await_healthy(&all)?;
     let again: Value = serde_json::from_str(&scene.sh(newcomer, &line)?)?;
-    same("`changed` in the second run", &json!(false), &again["changed"])?;
+    ensure_eq("`changed` in the second run", &json!(false), &again["changed"])?;
     assert_no_credentials(scene, &all)
 }
 
@@ -105,7 +105,7 @@ pub fn token_attacks(scene: &Scene<'_>) -> Result<()> {
     run_task(scene, "create", member, "pve_cluster_create", &create)?;
     let first = issue(scene, member, "first", json!({ "node": "pve2" }))?;
     run_task(scene, "join", other, "pve_cluster_join", &join_args(&first, other))?;
-    scene.healthy(&nodes[..2])?;
+    scene.await_healthy(&nodes[..2])?;
     let expiring = issue(scene, member, "expiring", json!({ "ttl": 60 }))?;
     let issued = Instant::now();
 
@@ -178,19 +178,19 @@ fn race(
         if !responses.lines().all(|line| line.contains("quorum")) {
             break;
         }
-        scene.healthy(&[member, other])?;
+        scene.await_healthy(&[member, other])?;
         responses = send_all()?;
     }
     let won = responses.lines().filter(|line| line.contains("\"ok\":true")).count();
-    same("successful requests out of twenty", &1, &won).with_context(|| responses.clone())?;
+    ensure_eq("successful requests out of twenty", &1, &won).with_context(|| responses.clone())?;
     // Either member may have served the successful request, and its change reaches the other member's pmxcfs a moment
     // later.
     let list = "sed -n 's/ *name: \\([rt][a-z0-9]*\\)$/\\1/p' /etc/pve/corosync.conf";
-    scene.until(member, &format!("{list} | grep -q ."))?;
+    scene.wait_until(member, &format!("{list} | grep -q ."))?;
     let listed = scene.sh(member, list)?;
-    same("admitted nodes", &1, &listed.lines().count()).with_context(|| listed.clone())?;
+    ensure_eq("admitted nodes", &1, &listed.lines().count()).with_context(|| listed.clone())?;
     scene.sh(member, &format!("pvecm delnode {}", listed.trim()))?;
-    scene.until(member, "corosync-quorumtool -s | grep 'Expected votes: *2'")
+    scene.wait_until(member, "corosync-quorumtool -s | grep 'Expected votes: *2'")
 }
 
 /// Verifies that the token's key cannot be used for a shell, another command, a file transfer or a tunnel.
@@ -252,10 +252,10 @@ fn changed_host_key_is_refused(scene: &Scene<'_>, member: Node, other: Node, joi
 }
 
 pub(super) fn assert_join_refused(scene: &Scene<'_>, label: &str, joiner: Node, text: &str, words: &[&str]) -> Result<()> {
-    let before = scene.untouched(&[joiner])?;
+    let before = scene.baseline(&[joiner])?;
     let run = scene.task(label, joiner, "pve_cluster_join", &join_args(text, joiner), &[])?;
-    refused(&run, words).with_context(|| label.to_owned())?;
-    scene.still(&before).with_context(|| label.to_owned())
+    ensure_refused(&run, words).with_context(|| label.to_owned())?;
+    scene.ensure_unchanged(&before).with_context(|| label.to_owned())
 }
 
 pub(super) fn join_args(text: &str, joiner: Node) -> Value {

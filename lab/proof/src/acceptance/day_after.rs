@@ -11,7 +11,7 @@ use super::Scenario;
 use super::ha::CT;
 use super::monitoring::RECEIVER;
 use super::play::Play;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::venv;
@@ -74,7 +74,7 @@ fn example(scene: &Scene<'_>, home: &Path) -> Result<()> {
     };
     let first = play("example")?;
     ensure!(first.output.contains("guests: lxc/101"), "the guest is not listed:\n{}", first.output);
-    same("changes in the second run", &Vec::<String>::new(), &play("example-again")?.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &play("example-again")?.changed)
 }
 
 fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
@@ -104,13 +104,13 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
         play.args(more.iter().copied()).succeed()
     };
     let first = read()?;
-    same("mode of the token file", &0o600, &(fs::metadata(&file)?.permissions().mode() & 0o777))?;
+    ensure_eq("mode of the token file", &0o600, &(fs::metadata(&file)?.permissions().mode() & 0o777))?;
     for (method, path, expected) in [
         ("GET", "/cluster/status", "200"),
         ("POST", "/access/users", "403"),
         ("PUT", "/cluster/options", "403"),
     ] {
-        same(path, &expected, &status(&first, method, path)?.trim())?;
+        ensure_eq(path, &expected, &status(&first, method, path)?.trim())?;
     }
 
     let rotated = play("rotate", &["-e", "pve_access_rotate=ansible", "-vvv", "--diff"])?;
@@ -119,30 +119,30 @@ fn api_tokens(scene: &Scene<'_>, node: Node, home: &Path) -> Result<()> {
     let logged =
         scene.sh(Node::first(1)[0], "journalctl; cat /var/log/pve-cluster-audit.jsonl")? + &rotated.output;
     ensure!(!logged.contains(&first) && !logged.contains(&second), "a secret was logged");
-    same("HTTP status with the old secret", &"401", &status(&first, "GET", "/version")?.trim())?;
-    same("HTTP status with the new secret", &"200", &status(&second, "GET", "/version")?.trim())?;
+    ensure_eq("HTTP status with the old secret", &"401", &status(&first, "GET", "/version")?.trim())?;
+    ensure_eq("HTTP status with the new secret", &"200", &status(&second, "GET", "/version")?.trim())?;
     // Status 400 means that the request was authorised and only lacks parameters.
-    same("HTTP status for a purpose that the rotation did not specify", &"400", &status(&second, "POST", "/storage")?.trim())?;
+    ensure_eq("HTTP status for a purpose that the rotation did not specify", &"400", &status(&second, "POST", "/storage")?.trim())?;
 
     let vault = ["-e", "pve_access_vault_password=open"];
     play("vault", &vault)?;
     fs::write(home.join("password"), "open")?;
     let view = venv::program(scene.project, "ansible-vault").args(["view", "--vault-password-file"]);
-    same(
+    ensure_eq(
         "secret in the vault",
         &second.as_str(),
         &view.arg(home.join("password")).arg(&file).read()?.trim(),
     )?;
-    same("changes in the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &play("vault-again", &vault)?.changed)?;
 
     let encrypted = fs::read(&file)?;
     let refusal = play("no-vault", &["-e", "pve_access_rotate=ansible"]).err().context("the rotation without a vault password was not refused")?;
     ensure!(format!("{refusal:#}").contains("would be replaced by plain text"), "{refusal:#}");
-    same("content of the encrypted file", &encrypted, &fs::read(&file)?)?;
-    same("HTTP status after the refused rotation", &"200", &status(&second, "GET", "/version")?.trim())?;
+    ensure_eq("content of the encrypted file", &encrypted, &fs::read(&file)?)?;
+    ensure_eq("HTTP status after the refused rotation", &"200", &status(&second, "GET", "/version")?.trim())?;
 
     play("revoke", &["-e", "pve_access_revoke=ansible"])?;
-    same("HTTP status with the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
+    ensure_eq("HTTP status with the revoked secret", &"401", &status(&second, "GET", "/version")?.trim())?;
     ensure!(!file.exists(), "the file of the revoked token still exists");
     scene.sh(node, "! grep ansible /etc/pve/user.cfg /etc/pve/priv/token.cfg").map(drop)
 }
@@ -157,12 +157,12 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let start_receiver = |node: Node| {
         scene.lab.write(node, "/root/receiver.py", RECEIVER)?;
         scene.sh(node, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-        scene.until(node, "ss -ltn | grep -q :25")
+        scene.wait_until(node, "ss -ltn | grep -q :25")
     };
     start_receiver(nodes[0])?;
-    let before = scene.untouched(nodes)?;
-    refused(&play("datacenter.yml", "no-mail-server").run()?, &["[ERROR mail-server] pve2 can't reach"])?;
-    scene.still(&before)?;
+    let before = scene.baseline(nodes)?;
+    ensure_refused(&play("datacenter.yml", "no-mail-server").run()?, &["[ERROR mail-server] pve2 can't reach"])?;
+    scene.ensure_unchanged(&before)?;
 
     start_receiver(nodes[1])?;
     let deployed = play("deploy.yml", "deploy").succeed()?;
@@ -172,10 +172,10 @@ fn settings(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         deployed.output
     );
     let again = play("datacenter.yml", "again").args(["-vvv"]).succeed()?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     ensure!(!again.output.contains(PASSWORD), "the output contains the mail server password");
     for node in nodes {
-        same("test messages", &"1", &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim())?;
+        ensure_eq("test messages", &"1", &scene.sh(*node, "grep -c '^To: admin@example.org' /root/mail")?.trim())?;
     }
     let stored = scene.sh(nodes[1], "cd /etc/pve; cat datacenter.cfg jobs.cfg priv/notifications.cfg")?;
     for line in [&format!("network={}", LINKS[1].subnet()), "prune-backups keep-last=3", PASSWORD] {
@@ -189,7 +189,7 @@ fn backups(scene: &Scene<'_>, node: Node) -> Result<()> {
         let name = format!("vzdump-lxc-101-$(date -d '{date}' +%Y_%m_%d-%H_%M_%S).tar.zst");
         scene.sh(node, &format!("mkdir -p /mnt/backup/dump && touch /mnt/backup/dump/{name}"))?;
         let output = scene.play("check.yml", "check").succeed()?.output;
-        same(&format!("whether a backup dated \"{date}\" causes a warning"), &is_reported, &output.contains("backups-recent"))?;
+        ensure_eq(&format!("whether a backup dated \"{date}\" causes a warning"), &is_reported, &output.contains("backups-recent"))?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::Scenario;
 use super::interfaces::{PRINT_NETWORK, assert_no_trial};
 use super::play::{Play, Run};
 use super::qdevice::inventory;
-use super::scene::{Scene, failed, refused, same};
+use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -65,13 +65,13 @@ fn rented_servers(scene: &Scene<'_>) -> Result<()> {
 
     let run = servers.play("deploy.yml", "deploy", &[])?;
     ensure!(run.is_success, "deploy.yml failed: {}", run.messages());
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     assert_no_trial(scene, nodes)?;
     reboot(scene, nodes)?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     for node in nodes {
         let expected = format!("6.17.2-1-pve\n{node}.example.com\n{}\n", node.address(LINKS[0]));
-        same(
+        ensure_eq(
             "kernel, host name and address",
             &expected,
             &scene.sh(
@@ -103,7 +103,7 @@ fn rented_servers(scene: &Scene<'_>) -> Result<()> {
     ensure!(!later.contains("Inst grub"), "a newer kernel would install another boot loader:\n{later}");
     let again = servers.play("deploy.yml", "again", &[])?;
     ensure!(again.is_success, "the second run failed: {}", again.messages());
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     scene.lab.down(false)
 }
 
@@ -139,7 +139,7 @@ fn configure_like_providers(scene: &Scene<'_>, nodes: &[Node], provider: Node) -
 }
 
 fn refusals(servers: &Servers<'_>) -> Result<()> {
-    let before = servers.scene.untouched(servers.nodes)?;
+    let before = servers.scene.baseline(servers.nodes)?;
     let wrong = json!({"pve_debian_ignore": [], "pve_convert": [], "pve_mirror_key_checksum": "0".repeat(64), "pve_networks": [{"name": "vmbr0", "ports": ["eno1"]}]});
     let run = servers.play("provision.yml", "refused", &["-e", &wrong.to_string()])?;
     let reasons = [
@@ -148,7 +148,7 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
         "cannot get the key with its checksum",
         "no network card eno1",
     ];
-    refused(&run, &reasons)?;
+    ensure_refused(&run, &reasons)?;
     let run = servers.play("deploy.yml", "check", &["--check", "--diff"])?;
     ensure!(run.is_success, "the run with --check failed: {}", run.messages());
     for shown in [
@@ -159,7 +159,7 @@ fn refusals(servers: &Servers<'_>) -> Result<()> {
     ] {
         ensure!(run.output.contains(shown), "--check does not show {shown:?}");
     }
-    servers.scene.still(&before)
+    servers.scene.ensure_unchanged(&before)
 }
 
 /// Makes the second server unreachable three times: with the new kernel, through a package script, and with the new
@@ -172,8 +172,8 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
     };
     let state = scene.sh(node, PRINT_NETWORK)?;
     fault("grep -q pve /run/osrelease")?;
-    failed(&play("kernel-cuts-off")?, &["nobody got in", "went back to Debian's kernel"])?;
-    same("kernel", &"6.12.48+deb13-amd64\n", &scene.sh(node, PRINT_KERNEL)?.as_str())?;
+    ensure_failed(&play("kernel-cuts-off")?, &["nobody got in", "went back to Debian's kernel"])?;
+    ensure_eq("kernel", &"6.12.48+deb13-amd64\n", &scene.sh(node, PRINT_KERNEL)?.as_str())?;
 
     fault("test -L /etc/systemd/system/systemd-networkd.service")?;
     scene.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
@@ -181,16 +181,16 @@ fn rolls_back(servers: &Servers<'_>) -> Result<()> {
                   systemctl kill --signal=KILL sddc-pve-operation; fi";
     scene.lab.write(node, "/root/strike", hook)?;
     scene.sh(node, "chmod +x /root/strike")?;
-    failed(&play("killed")?, &["ended in the middle"])?;
+    ensure_failed(&play("killed")?, &["ended in the middle"])?;
     scene.lab.write(node, "/etc/dpkg/dpkg.cfg.d/strike", "status-logger=/root/strike")?;
     let hook = format!(
         "#!/bin/sh\nif grep -q 'proxmox-ve.*half-configured'; then rm /etc/dpkg/dpkg.cfg.d/strike; {BLOCK_SSH}; fi; cat >/dev/null"
     );
     scene.lab.write(node, "/root/strike", &hook)?;
     scene.sh(node, "chmod +x /root/strike")?;
-    failed(&play("package-cuts-off")?, &["after the packages were installed", "went back to the network"])?;
-    same("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
-    failed(&play("network-cuts-off")?, &["went back to the network that it had before"])?;
-    same("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
+    ensure_failed(&play("package-cuts-off")?, &["after the packages were installed", "went back to the network"])?;
+    ensure_eq("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
+    ensure_failed(&play("network-cuts-off")?, &["went back to the network that it had before"])?;
+    ensure_eq("network state", &state, &scene.sh(node, PRINT_NETWORK)?)?;
     scene.sh(node, "systemctl is-active systemd-networkd && rm /var/lib/pve-lab/at-boot").map(drop)
 }

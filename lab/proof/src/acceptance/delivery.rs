@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value, json};
 
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
 /// Shell script that creates three users: one with passwordless sudo, one whose sudo requires a password, and one
@@ -83,14 +83,14 @@ pub fn every_cache_state(scene: &Scene<'_>) -> Result<()> {
     for (name, corruption) in corruptions {
         scene.sh(node, &format!("c=$(echo {CACHE}); {corruption}"))?;
         let result = run_one(scene, name, &info_task)?;
-        same(name, &normalise(&expected), &normalise(&result)).context("the result differs")?;
+        ensure_eq(name, &normalise(&expected), &normalise(&result)).context("the result differs")?;
         if name == "of-another-user" {
             let own = scene.sh(node, &format!("ls -d {CACHE}-0/pve"))?;
             ensure!(!own.is_empty(), "root did not create its own copy next to the one that bob owns");
             scene.sh(node, &format!("rm -rf {CACHE}"))?;
         } else {
             let now = scene.sh(node, &format!("sha256sum <$(echo {CACHE})/pve"))?;
-            same(name, &intact_hash, &now).context("the cached binary was not repaired")?;
+            ensure_eq(name, &intact_hash, &now).context("the cached binary was not repaired")?;
         }
     }
     cache_locations(scene, node, &expected)?;
@@ -104,7 +104,7 @@ fn cache_locations(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()
         |place: &str| json!({ "sddc.pve.pve_cluster_info": {}, "vars": { "ansible_remote_tmp": place } });
     scene.sh(node, "mount -o remount,noexec /tmp")?;
     let result = run_one(scene, "noexec-elsewhere", &json!({ "sddc.pve.pve_cluster_info": {} }))?;
-    same("noexec /tmp", &normalise(expected), &normalise(&result))?;
+    ensure_eq("noexec /tmp", &normalise(expected), &normalise(&result))?;
     let result = run_one(scene, "noexec", &at("/tmp/ansible"))?;
     assert_fails_with(&result, &["does not start", "noexec", "ansible_remote_tmp"])?;
     scene.sh(node, "mount -o remount,exec /tmp")?;
@@ -119,7 +119,7 @@ fn cache_locations(scene: &Scene<'_>, node: Node, expected: &Value) -> Result<()
     run_one(scene, "full-warm", &at("/small/ansible"))?;
     scene.sh(node, "dd if=/dev/zero of=/small/fill bs=64k status=none; true")?;
     let result = run_one(scene, "full-kept", &at("/small/ansible"))?;
-    same("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
+    ensure_eq("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
     scene.sh(node, "umount /small && rmdir /small").map(drop)
 }
 
@@ -138,7 +138,7 @@ fn concurrent_uploads(scene: &Scene<'_>, node: Node) -> Result<()> {
         ensure!(result?["failed"] == false, "one of the two concurrent playbooks failed");
     }
     let files = scene.sh(node, &format!("ls {CACHE}"))?;
-    same("files in the cache after two concurrent playbooks", &"pve", &files.trim())
+    ensure_eq("files in the cache after two concurrent playbooks", &"pve", &files.trim())
 }
 
 /// Tests a host whose architecture has no binary in the collection.
@@ -226,10 +226,10 @@ fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
     let node = |row: &str| rows[row]["info"]["node"].as_str().unwrap_or_default().to_owned();
     for row in ["root", "no_log", "async", "once", "environment", "other_tmp", "text"] {
         ensure!(rows[row]["failed"] == false, "{row} failed: {}", rows[row]);
-        same(row, &"pve1".to_owned(), &node(row))?;
+        ensure_eq(row, &"pve1".to_owned(), &node(row))?;
     }
-    same("delegated", &"pve2".to_owned(), &node("delegated"))?;
-    same(
+    ensure_eq("delegated", &"pve2".to_owned(), &node("delegated"))?;
+    ensure_eq(
         "run_once result on the other node",
         &"pve1",
         &rows["once_elsewhere"]["info"]["node"].as_str().unwrap_or_default(),
@@ -239,13 +239,13 @@ fn assert_results(rows: &Map<String, Value>, run: &Run) -> Result<()> {
     ensure!(!rows["diff"]["diff"].is_null(), "the result contains no diff: {}", rows["diff"]);
     let user = |row: &str| rows[row]["checks"][0]["finding"].as_str().unwrap_or_default().to_owned();
     for row in ["as_root", "sudo", "sudo_password"] {
-        same(row, &"runs as root".to_owned(), &user(row))?;
+        ensure_eq(row, &"runs as root".to_owned(), &user(row))?;
     }
     for row in ["become_other", "sudo_other"] {
         ensure!(user(row).starts_with("runs as user id 1"), "{row}: {}", rows[row]);
     }
     let loops = rows["loop"]["results"].as_array().map_or(0, Vec::len);
-    same("number of loop results", &2, &loops)?;
+    ensure_eq("number of loop results", &2, &loops)?;
     assert_fails_with(&rows["unknown"], &["Unsupported parameters", "tiemout", "timeout"])?;
     assert_fails_with(&rows["secret"], &["nodeid", "unable to convert to int"])?;
     for secret in [SECRET, SUDO_PASSWORD] {
@@ -288,7 +288,7 @@ fn play(
     }));
     let hosts = if rows.len() > 1 { "pve1,pve2" } else { "pve1" };
     let plays = json!([{ "hosts": hosts, "gather_facts": false, "tasks": tasks }]);
-    let run = scene.tasks_with(label, plays, &["-vv"], environment)?;
+    let run = scene.tasks_with_env(label, plays, &["-vv"], environment)?;
     ensure!(run.is_success, "the playbook {label} failed: {}", run.messages());
     let text = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     match serde_json::from_str(&text)? {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::{assert_ceph_healthy, osd_variables};
 use super::qdevice::inventory;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use super::{ha, monitoring};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -43,12 +43,12 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     ensure!(preview.output.contains("cluster: none yet"), "the run in check mode does not print a summary");
     let run = play("deploy", &[])?;
     println!("  deployed the whole site in {:.0} s", run.elapsed.as_secs_f64());
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     assert_ceph_healthy(&scene, nodes[1])?;
-    scene.until(nodes[1], "ha-manager status | grep 'ct:101 (pve1, started)'")?;
+    scene.wait_until(nodes[1], "ha-manager status | grep 'ct:101 (pve1, started)'")?;
     let query = "curl --silent http://127.0.0.1:9090/api/v1/query?query=ceph_osd_up";
     let count = format!("{query} | grep -o '\"ceph_daemon\":\"osd' | wc -l");
-    scene.until(host, &format!("[ $({count}) = 3 ] || {{ {query}; false; }}"))?;
-    same("changes in the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
+    scene.wait_until(host, &format!("[ $({count}) = 3 ] || {{ {query}; false; }}"))?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
     scene.lab.down(false)
 }

@@ -11,7 +11,7 @@ use super::Scenario;
 use super::commands::NODE_PACKAGES;
 use super::ha::{CT, MAIL, STORAGE};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
 use xtask::newcomer::{Newcomer, inventories, readme_commands};
@@ -411,7 +411,7 @@ fn daily_operations(scene: &Scene<'_>) -> Result<()> {
     reader.run_lines(DAILY)?;
     reader.run_lines(CHANGES)?;
     let left = scene.sh(reader.nodes[0], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
-    same("corosync.conf after the reset", &String::new(), &left)
+    ensure_eq("corosync.conf after the reset", &String::new(), &left)
 }
 
 /// Returns the text of the user documentation, except for the tutorial, which has its own scenario.

@@ -44,7 +44,7 @@ const EXPECTED_REFUSALS: [(&str, &str); 2] = [
 /// Runs the examples of every module, through the collection and from a role's `library/`.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let mut modules = BTreeMap::new();
     for (module, text) in examples(scene)? {
         let tasks = tasks(scene, &text, &nodes).with_context(|| format!("examples of {module}"))?;
@@ -72,7 +72,7 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         refused.len(),
         refused.join("\n")
     );
-    scene.still_but(&before, &["/root/.ansible", "/var/log", "/run"])
+    scene.ensure_unchanged_except(&before, &["/root/.ansible", "/var/log", "/run"])
 }
 
 /// Returns the reason if the example was legitimately refused, and an error if the example itself is wrong.

@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 const UNIT: &str = "/etc/systemd/system/sddc-pve-firewall.service";
@@ -48,17 +48,17 @@ fn assert_prepares(scene: &Scene<'_>, node: Node, label: &str) -> Result<()> {
     assert_reachable(scene, node, label)?;
     let again = prepare(scene, &format!("{label}-again"), &[])?;
     ensure!(again.is_success, "{label}: the second run failed: {}", again.messages());
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
 /// Verifies that check mode predicts a change without making one.
 fn assert_check_mode(scene: &Scene<'_>, node: Node) -> Result<()> {
     let rules = || scene.sh(node, "iptables -w -S; ip6tables -w -S");
-    let before = (scene.untouched(&[node])?, rules()?);
+    let before = (scene.baseline(&[node])?, rules()?);
     let run = prepare(scene, "check", &["--check", "--diff"])?;
     ensure!(run.is_success && !run.changed.is_empty(), "check mode failed or did not predict a change: {}", run.messages());
-    scene.still(&before.0)?;
-    same("rules after check mode", &before.1, &rules()?)
+    scene.ensure_unchanged(&before.0)?;
+    ensure_eq("rules after check mode", &before.1, &rules()?)
 }
 
 fn assert_reachable(scene: &Scene<'_>, node: Node, when: &str) -> Result<()> {
@@ -132,7 +132,7 @@ fn trial_ignores_slow_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = std::thread::scope(|threads| {
         let run = threads.spawn(|| scene.tasks("slow", play, &[]));
         // If the trial is not confirmed, the previous rules are restored and this condition never holds.
-        let confirmed = scene.until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL} ]"));
+        let confirmed = scene.wait_until(node, &format!("! cmp -s {UNIT} /root/former && [ ! -e {TRIAL} ]"));
         scene.sh(nodes[1], "touch /srv/slow/done")?;
         confirmed.map_err(|error| {
             anyhow!("{node} does not confirm its rules while another node is installing a package: {error:#}")
@@ -162,9 +162,9 @@ pub fn lockout_is_rolled_back(scene: &Scene<'_>) -> Result<()> {
     for word in ["loads its former rules again within two minutes", "TCP port 22 from"] {
         ensure!(run.messages().contains(word), "the error does not contain {word:?}: {}", run.messages());
     }
-    let remaining = scene.due_in(node, "sddc-pve-undo-firewall")?;
+    let remaining = scene.seconds_until_due(node, "sddc-pve-undo-firewall")?;
     ensure!(remaining <= 120, "the previous rules will be restored in {remaining} s, but the limit is two minutes");
-    scene.until(node, &format!("[ ! -e {TRIAL} ]"))?;
+    scene.wait_until(node, &format!("[ ! -e {TRIAL} ]"))?;
     assert_reachable(scene, node, "after the rollback")
 }
 
@@ -188,5 +188,5 @@ fn enable_pve_firewall(scene: &Scene<'_>, node: Node, rules: &str) -> Result<()>
              systemd-run --quiet --unit=run-pve-firewall sh -c \"while sleep 1; do {filter}; done\""
         ),
     )?;
-    scene.until(node, "iptables -w -S | grep -q PVEFW-HOST-IN")
+    scene.wait_until(node, "iptables -w -S | grep -q PVEFW-HOST-IN")
 }

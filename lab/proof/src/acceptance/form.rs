@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::scene::{AT_ONCE, Scene, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, second_opinion};
 
@@ -19,27 +19,27 @@ pub fn fresh(scene: &Scene<'_>) -> Result<()> {
     let first = scene.play("site.yml", "first").env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "true").succeed()?;
     let tasks = first.output.matches("\nTASK [").count();
     ensure!(tasks <= MAX_TASKS, "the first run prints {tasks} tasks, but the limit is {MAX_TASKS}");
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     let versions: Vec<u64> = nodes.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
-    same("config_version on each node", &vec![2; 3], &versions)?;
+    ensure_eq("config_version on each node", &vec![2; 3], &versions)?;
     let count_changed = |task: &str| first.changed.iter().filter(|line| line.ends_with(task)).count();
-    same("creations", &1, &count_changed("Create the cluster"))?;
-    same("admissions", &1, &count_changed("Admit the nodes to the cluster"))?;
-    same("joins", &2, &count_changed("Join the cluster"))?;
+    ensure_eq("creations", &1, &count_changed("Create the cluster"))?;
+    ensure_eq("admissions", &1, &count_changed("Admit the nodes to the cluster"))?;
+    ensure_eq("joins", &2, &count_changed("Join the cluster"))?;
 
     let again = scene.site("again", &[])?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     println!("  first run {:.1} s, second run {:.1} s", first.elapsed.as_secs_f64(), again.elapsed.as_secs_f64());
 
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let run = scene.site("check-formed", &["--check", "--diff"])?;
-    same("changes predicted on a formed cluster", &Vec::<String>::new(), &run.changed)?;
-    scene.still(&before)
+    ensure_eq("changes predicted on a formed cluster", &Vec::<String>::new(), &run.changed)?;
+    scene.ensure_unchanged(&before)
 }
 
 /// Check mode on fresh nodes shows the plan and changes nothing.
 fn check_mode(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let before = scene.untouched(nodes)?;
+    let before = scene.baseline(nodes)?;
     let our_files = |node: &Node| {
         scene.sh(
             *node,
@@ -48,19 +48,19 @@ fn check_mode(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     };
     let left_before: Vec<String> = nodes.iter().map(our_files).collect::<Result<_>>()?;
     let run = scene.site("check", &["--check", "--diff"])?;
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
     let left_after: Vec<String> = nodes.iter().map(our_files).collect::<Result<_>>()?;
-    same("files in our directories", &left_before, &left_after)?;
+    ensure_eq("files in our directories", &left_before, &left_after)?;
     let ring0 = format!("ring0_addr: {}", nodes[1].address(LINKS[0]));
     let ring1 = format!("ring1_addr: {}", nodes[2].address(LINKS[1]));
     let waves = ["wave 1: pve2, pve3 ", "of 3 votes, quorum 2, survives 1 failure"];
     for word in [["create", "join", "config_version", &ring0, &ring1].as_slice(), &waves].concat() {
         ensure!(run.output.contains(word), "the output of check mode does not contain {word:?}");
     }
-    same("diffs of the host keys", &1, &run.output.matches("+++ after: /etc/ssh/ssh_known_hosts2").count())?;
+    ensure_eq("diffs of the host keys", &1, &run.output.matches("+++ after: /etc/ssh/ssh_known_hosts2").count())?;
     let count_predicted = |task: &str| run.changed.iter().filter(|line| line.ends_with(task)).count();
-    same("predicted creations", &1, &count_predicted("Create the cluster"))?;
-    same("predicted joins", &2, &count_predicted("Join the cluster"))?;
+    ensure_eq("predicted creations", &1, &count_predicted("Create the cluster"))?;
+    ensure_eq("predicted joins", &2, &count_predicted("Join the cluster"))?;
     Ok(())
 }
 
@@ -71,30 +71,30 @@ pub fn fourth(scene: &Scene<'_>) -> Result<()> {
     let version = scene.config_version(members[0])?;
     scene.lab.up(4)?;
     let all = Node::first(4);
-    let before = scene.untouched(&all)?;
+    let before = scene.baseline(&all)?;
     let preview = scene.site("fourth-check", &["--check", "--diff"])?;
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
     let joins = preview.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
-    same("predicted joins", &1, &joins)?;
+    ensure_eq("predicted joins", &1, &joins)?;
     quorum_watch::start(&scene.lab, &members, quorum_watch::OFTEN)?;
     let run = scene.site("fourth", &[])?;
-    scene.healthy(&all)?;
-    same("config_version", &(version + 1), &scene.config_version(members[0])?)?;
+    scene.await_healthy(&all)?;
+    ensure_eq("config_version", &(version + 1), &scene.config_version(members[0])?)?;
     quorum_watch::proven(&scene.lab, &members).context("while pve4 was joining")?;
     // On every node, node_prepare adds the new node's name and host keys and allows its corosync traffic. These are not
     // changes to the cluster.
     let is_member_change = |line: &&String| !line.starts_with("pve4:") && !line.contains("node_prepare");
     let member_changes: Vec<&str> = run.changed.iter().filter(is_member_change).map(String::as_str).collect();
     let admission = "pve1: sddc.pve.cluster : Admit the nodes to the cluster";
-    same("changes on the existing members", &vec![admission], &member_changes)?;
+    ensure_eq("changes on the existing members", &vec![admission], &member_changes)?;
     let again = scene.site("fourth-again", &[])?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
 /// A reset either completes or changes nothing, and the nodes can form a new cluster immediately afterwards.
 pub fn reset(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| scene.play("reset.yml", label).args(args.iter().copied()).run();
     let confirm = ["-e", "pve_reset_confirm=sddc-cluster"];
     let guest = "/etc/pve/nodes/pve2/qemu-server/107.conf";
@@ -110,14 +110,14 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
     for (label, args, word) in refusals {
         let run = play(label, args)?;
         ensure!(!run.is_success && run.output.contains(word), "{label}: the run was not refused with {word:?}");
-        scene.still(&before)?;
+        scene.ensure_unchanged(&before)?;
     }
     let limited = [confirm[0], confirm[1], "--limit", "pve3"];
     play("limit-check", &[&limited[..], &["--check", "--diff"]].concat())?;
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
     let run = play("limit", &limited)?;
     ensure!(run.is_success, "the reset of pve3 failed: {}", run.messages());
-    scene.healthy(&nodes[..2])?;
+    scene.await_healthy(&nodes[..2])?;
     for node in &nodes[..2] {
         let left = scene.sh(
             *node,
@@ -127,17 +127,17 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
     }
     ensure!(scene.sh(nodes[2], second_opinion::OF_A_CLUSTER)?.is_empty(), "pve3 still has cluster files");
     let again = play("limit-again", &limited)?;
-    same("changes in the second limited reset", &Vec::<String>::new(), &again.changed)?;
-    scene.site("joins-again", &AT_ONCE)?;
-    scene.healthy(&nodes)?;
-    let before = scene.untouched(&nodes)?;
+    ensure_eq("changes in the second limited reset", &Vec::<String>::new(), &again.changed)?;
+    scene.site("joins-again", &QUICK_ARGS)?;
+    scene.await_healthy(&nodes)?;
+    let before = scene.baseline(&nodes)?;
 
     scene.sh(nodes[1], &format!("echo 'memory: 512' >{guest}"))?;
     let run = play("guest", &confirm)?;
     ensure!(!run.is_success && run.output.contains("107"), "the reset of a node with a guest was not refused");
     scene.sh(nodes[1], &format!("rm {guest}"))?;
     play("check", &[confirm[0], confirm[1], "--check", "--diff"])?;
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
 
     let run = play("reset", &confirm)?;
     ensure!(run.is_success, "the reset failed: {}", run.messages());
@@ -155,14 +155,14 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
             .map(str::to_owned)
             .filter(|line| line.starts_with('/') || line.contains("pve"))
             .collect();
-        same("leftovers after the reset", &vec![node.name(), format!("root@{node}")], &left)?;
+        ensure_eq("leftovers after the reset", &vec![node.name(), format!("root@{node}")], &left)?;
         let output = scene.lab.exec(*node, &["pvecm", "status"])?;
-        same("exit status of pvecm status", &Some(2), &output.status.code())?;
+        ensure_eq("exit status of pvecm status", &Some(2), &output.status.code())?;
     }
     let again = play("reset-again", &confirm)?;
-    same("changes in the second reset", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second reset", &Vec::<String>::new(), &again.changed)?;
     scene.site("form-again", &[])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
 /// A run on part of the inventory, or with a host down, never creates a separate cluster.
@@ -197,11 +197,11 @@ pub fn no_second_cluster(scene: &Scene<'_>) -> Result<()> {
     let version = scene.config_version(nodes[0])?;
     let run = scene.play("site.yml", "member-down").run()?;
     ensure!(!run.is_success, "pve4 joined while pve3 was down");
-    same("config_version", &version, &scene.config_version(nodes[0])?)?;
+    ensure_eq("config_version", &version, &scene.config_version(nodes[0])?)?;
     let found = scene.sh(Node::first(4)[3], "ls /etc/corosync/corosync.conf 2>/dev/null; true")?;
     ensure!(found.is_empty(), "pve4 has {found}");
     scene.lab.start(nodes[2])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
 struct Lab<'n>(&'n [Node]);
@@ -219,9 +219,9 @@ pub fn await_members(scene: &Scene<'_>, node: Node, count: usize) -> Result<()> 
     let condition = format!(
         "said=$(corosync-quorumtool -s); echo \"$said\"; echo \"$said\" | grep -q '^Nodes: *{count}$'"
     );
-    scene.until(node, &condition)?;
+    scene.wait_until(node, &condition)?;
     // pmxcfs is notified a moment later. The file modes in /etc/pve then show whether there is quorum.
     let modes = "corosync-quorumtool -s | grep -q '^Quorate: *Yes' && mode=755 || mode=555; \
                  ! pgrep -x pmxcfs || [ $(stat -c %a /etc/pve/nodes) = $mode ]";
-    scene.until(node, modes)
+    scene.wait_until(node, modes)
 }

@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::scene::{Scene, failed, refused, same};
+use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
 const STORAGES: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent images,snippets\n\ndir: shared\n\tpath /srv\n\tshared 1\n\n\
@@ -41,7 +41,7 @@ fn snippets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "cicustom: user=local:snippets/user.yml\\nide2: shared:200/vm-200-cloudinit.qcow2,media=cdrom\\n";
     start_vm(scene, nodes[0], 200, config)?;
     let ha = |label| scene.play("ha.yml", label).args(["-e", r#"{"pve_ha_resources": ["vm:200"]}"#]);
-    refused(&ha("no-snippet").run()?, &["vm:200 can't start on pve2, pve3 without local:snippets/user.yml"])?;
+    ensure_refused(&ha("no-snippet").run()?, &["vm:200 can't start on pve2, pve3 without local:snippets/user.yml"])?;
     nodes.iter().try_for_each(install_snippet)?;
     ha("with-snippet").succeed()?;
     scene.sh(nodes[1], &format!("rm {FILE}"))?;
@@ -74,7 +74,7 @@ fn local_disk(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, "mkdir -p /tank && mount -t tmpfs tank /tank")?;
     start_vm(scene, node, 201, "scsi0: tank:201/vm-201-disk-0.raw,size=1M\\n")?;
     start_vm(scene, node, 202, "scsi0: local:202/vm-202-disk-0.raw,size=9000T\\n")?;
-    failed(
+    ensure_failed(
         &play("no-room", COPY).run()?,
         &["pve1 lacks storage tank (it is not active there)", "can spare"],
     )?;
@@ -82,9 +82,9 @@ fn local_disk(scene: &Scene<'_>, node: Node) -> Result<()> {
 
     scene.lab.write(node, "/root/backup.sh", BACKUP_SCRIPT)?;
     scene.sh(node, "systemd-run --quiet --unit=backup sh /root/backup.sh")?;
-    scene.until(node, "grep -q vzdump /var/log/pve/tasks/active")?;
+    scene.wait_until(node, "grep -q vzdump /var/log/pve/tasks/active")?;
     let waiting = play("backup-runs", COPY).args(["-e", "pve_maintenance_timeout=45"]).run()?;
-    failed(&waiting, &["[tasks-running]"])?;
+    ensure_failed(&waiting, &["[tasks-running]"])?;
     let progress = "\npve3 waits for the backup of guest 100 (INFO: 40% of 8 GiB)\n";
     ensure!(waiting.output.contains(progress), "no progress is shown:\n{}", waiting.output);
     scene.sh(node, "systemctl stop backup")?;
@@ -92,6 +92,6 @@ fn local_disk(scene: &Scene<'_>, node: Node) -> Result<()> {
     ensure!(run.output.contains("VM 202 migrates to"), "the plan is not shown:\n{}", run.output);
 
     play("back", "pve_maintenance_state=absent").succeed()?;
-    same("status of VM 202 on its original node", &"status: running", &scene.sh(node, "qm status 202")?.trim())?;
+    ensure_eq("status of VM 202 on its original node", &"status: running", &scene.sh(node, "qm status 202")?.trim())?;
     scene.lab.down(false)
 }

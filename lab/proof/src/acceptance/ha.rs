@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::commands::typed;
-use super::scene::{AT_ONCE, Scene, refused, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
 /// Shell command that defines a local and a shared storage.
@@ -62,7 +62,7 @@ const FAULTS: [Fault; 6] = [
         expected_text: "link 1",
         inject: |scene, node| {
             scene.lab.unplug(node, Some("1".parse()?))?;
-            scene.until(node, "corosync-cfgtool -s | grep -q disconnected")
+            scene.wait_until(node, "corosync-cfgtool -s | grep -q disconnected")
         },
         repair: |scene, node| scene.lab.plug_in(node, Some("1".parse()?)),
         ..NO_FAULT
@@ -78,7 +78,7 @@ fn ha_variables(more: Option<&str>) -> String {
 }
 
 fn await_ha(scene: &Scene<'_>, node: Node, condition: &str) -> Result<()> {
-    scene.until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
+    scene.wait_until(node, &format!("{condition} || {{ ha-manager status; false; }}"))
 }
 
 fn set_up(scene: &Scene<'_>) -> Result<()> {
@@ -90,29 +90,29 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     let play = |label: &str, more: Option<&str>, args: &[&str]| {
         scene.play("ha.yml", label).args(["-e", &ha_variables(more)]).args(args.iter().copied())
     };
-    let before = scene.untouched(&two)?;
-    refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"])?;
+    let before = scene.baseline(&two)?;
+    ensure_refused(&play("two-votes", None, &[]).run()?, &["[ERROR ha-votes]", "quorum device"])?;
     // Every health check of a cluster writes to this path.
-    scene.still_but(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
+    scene.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
 
     let nodes = Node::first(3);
     scene.lab.add(&nodes[2..])?;
-    scene.site("third", &AT_ONCE)?;
+    scene.site("third", &QUICK_ARGS)?;
     scene.sh(nodes[2], MAIL)?;
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     for fault in &FAULTS {
         let before =
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
         (fault.inject)(scene, nodes[2])?;
         let run = play(fault.id, fault.resource, fault.args).run();
         (fault.repair)(scene, nodes[2])?;
-        refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.expected_text])?;
+        ensure_refused(&run?, &[&format!("[ERROR {}]", fault.id), fault.expected_text])?;
         let after =
             scene.sh(nodes[0], "find /etc/pve/ha /etc/pve/datacenter.cfg -type f -exec sha256sum {} +")?;
-        same(&format!("configuration after {}", fault.id), &before, &after)?;
+        ensure_eq(&format!("configuration after {}", fault.id), &before, &after)?;
         println!("  refused: {}", fault.id);
     }
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
 
     let preview = play("check", None, &["--check", "--diff"]).succeed()?;
     ensure!(preview.output.contains("/etc/pve/ha/rules.cfg"), "no diff is shown:\n{}", preview.output);
@@ -121,7 +121,7 @@ fn set_up(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[1], "grep -q 'affinity negative' /etc/pve/ha/rules.cfg && grep -q shutdown_policy=migrate /etc/pve/datacenter.cfg")?;
     await_ha(scene, nodes[0], "ha-manager status | grep -q 'ct:101 (pve1, started)'")?;
     let again = play("again", None, &[]).succeed()?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     scene.play("check.yml", "healthy").succeed()?;
     node_lost(scene, &nodes)?;
 
@@ -148,7 +148,7 @@ fn node_lost(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         run.output
     );
     scene.lab.start(nodes[1])?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     let resets = scene.sh(nodes[0], "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
-    same("resets of pve1, which kept quorum", &String::new(), &resets)
+    ensure_eq("resets of pve1, which kept quorum", &String::new(), &resets)
 }

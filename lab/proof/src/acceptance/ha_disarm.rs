@@ -11,11 +11,11 @@ use serde_json::json;
 use super::Scenario;
 use super::killed::{Victim, kill_victim};
 use super::play::{Play, Run};
-use super::scene::{AT_ONCE, Scene, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step;
 
-const ALLOW_DISARM: [&str; 4] = ["-e", "pve_ha_disarm=true", AT_ONCE[0], AT_ONCE[1]];
+const ALLOW_DISARM: [&str; 4] = ["-e", "pve_ha_disarm=true", QUICK_ARGS[0], QUICK_ARGS[1]];
 const CONFIRM: [&str; 2] = ["-e", r#"{"pve_reset_confirm":"sddc-cluster","pve_reset_guests":[101]}"#];
 const REJOIN: [&str; 2] = ["-e", "pve_rejoin=pve3"];
 const GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg; \
@@ -49,7 +49,7 @@ fn frozen(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     let (first, dead) = (nodes[0], nodes[2]);
     scene.sh(dead, GUEST)?;
-    scene.until(first, "ha-manager status | grep 'ct:101 (pve3, started)'")?;
+    scene.wait_until(first, "ha-manager status | grep 'ct:101 (pve3, started)'")?;
     let run = scene.task(
         "disarm",
         first,
@@ -61,13 +61,13 @@ fn frozen(scene: &Scene<'_>) -> Result<()> {
     scene.lab.kill(dead)?;
     super::form::await_members(scene, first, 2)?;
     scene.sh(first, "ha-manager crm-command arm-ha")?;
-    scene.until(first, "ha-manager status | grep 'fencing armed'")?;
+    scene.wait_until(first, "ha-manager status | grep 'fencing armed'")?;
     let check = scene.play("check.yml", "check").args(["-e", "pve_validate_timeout=1"]).run()?;
-    super::scene::refused(&check, &["ct:101 on pve3", "--state ignored"])?;
+    super::scene::ensure_refused(&check, &["ct:101 on pve3", "--state ignored"])?;
     scene.sh(first, "ha-manager set ct:101 --state ignored")?;
-    scene.until(first, "! grep ct:101 /etc/pve/ha/manager_status")?;
+    scene.wait_until(first, "! grep ct:101 /etc/pve/ha/manager_status")?;
     scene.sh(first, "ha-manager set ct:101 --state started")?;
-    scene.until(first, "ha-manager status | grep 'ct:101 (pve[12], started)'")?;
+    scene.wait_until(first, "ha-manager status | grep 'ct:101 (pve[12], started)'")?;
     scene.lab.down(false)
 }
 
@@ -84,7 +84,7 @@ fn all(scene: &Scene<'_>) -> Result<()> {
 /// Forms a single-node cluster with a guest that HA manages.
 fn form_single_node(scene: &Scene<'_>) -> Result<Node> {
     let node = scene.fresh(1)?[0];
-    scene.site("form", &AT_ONCE)?;
+    scene.site("form", &QUICK_ARGS)?;
     scene.sh(node, GUEST)?;
     await_armed(scene, node)?;
     Ok(node)
@@ -94,7 +94,7 @@ fn form_single_node(scene: &Scene<'_>) -> Result<Node> {
 fn assert_no_watchdog_resets(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let resets = scene.sh(*node, "cat /var/lib/pve-lab/resets 2>/dev/null || true")?;
-        same(&format!("watchdog resets of {node}"), &String::new(), &resets)?;
+        ensure_eq(&format!("watchdog resets of {node}"), &String::new(), &resets)?;
     }
     scene.lab.down(false)
 }
@@ -126,7 +126,7 @@ fn join(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     run_and_kill(scene, scene.play("site.yml", "join-killed").args(ALLOW_DISARM), nodes[1], "join", JOIN_STEP)?;
     await_armed(scene, nodes[0])?;
     scene.site("join-again", &ALLOW_DISARM)?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     await_armed(scene, nodes[0])
 }
 
@@ -140,10 +140,10 @@ fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(!run.is_success, "the reset succeeded although it was killed");
     // The other node has left, so HA cannot be armed for lack of quorum until the reset is complete.
     play("reset-again").args(ALLOW_DISARM).succeed()?;
-    nodes.iter().try_for_each(|node| same("leftover files for arming HA", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?))?;
+    nodes.iter().try_for_each(|node| ensure_eq("leftover files for arming HA", &String::new(), &scene.sh(*node, LIST_LEFTOVERS)?))?;
     without_controller(scene, nodes)?;
     scene.site("formed", &ALLOW_DISARM)?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     await_armed(scene, nodes[0])
 }
 
@@ -160,7 +160,7 @@ fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)
     })?;
     stop_at_step::await_ended(&scene.lab, nodes[1])?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     scene.sh(
         nodes[0],
         "ha-manager status | grep 'fencing disarmed' && systemctl is-active sddc-pve-arm-ha.timer",
@@ -183,7 +183,7 @@ fn rejoin(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         scene.lab.set_delay_factor(leaving, None)?;
         for (from, to) in [(first, leaving), (leaving, first)] {
             scene.sh(from, &format!("ha-manager crm-command relocate ct:101 {to}"))?;
-            scene.until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
+            scene.wait_until(from, &format!("ha-manager status | grep 'ct:101 ({to}, started)'"))?;
         }
         scene.sh(first, &format!("ha-manager status | grep 'lrm {leaving} (active, watchdog active'"))
     };
@@ -194,17 +194,17 @@ fn rejoin(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(!run.is_success, "the rejoin succeeded although it was killed");
     await_armed(scene, first)?;
     play("rejoin-again").args(ALLOW_DISARM).succeed()?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     await_armed(scene, first)?;
     activate_watchdog()?;
     play("rejoin").args(ALLOW_DISARM).succeed()?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     await_armed(scene, first)
 }
 
 /// Verifies that a run was refused with the cause and the remedy. site.yml prints them in the lines above the failure.
 fn assert_refused_for_ha(run: &Run) -> Result<()> {
-    super::scene::refused(run, &["high availability is active", "pve_ha_disarm=true"])
+    super::scene::ensure_refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }
 
 /// Runs a playbook and kills its operation on the node at the given step. One step is enough, because the playbook arms
@@ -231,8 +231,8 @@ fn await_armed(scene: &Scene<'_>, node: Node) -> Result<()> {
         "ha-manager status >/tmp/status; cat /tmp/status; {LIST_LEFTOVERS}; grep -q 'fencing armed' /tmp/status && \
          grep -q 'ct:101 (pve1, started)' /tmp/status && test -z \"$({LIST_LEFTOVERS})\""
     );
-    let (due_in, start) = (scene.due_in(node, "sddc-pve-arm-ha")?, Instant::now());
-    scene.until(node, &line)?;
+    let (due_in, start) = (scene.seconds_until_due(node, "sddc-pve-arm-ha")?, Instant::now());
+    scene.wait_until(node, &line)?;
     // The playbook's timer is only a last resort, and would hide that the playbook itself failed to arm HA.
     let is_by_timer = due_in > SHORT_TIMER && start.elapsed().as_secs() >= due_in.unsigned_abs();
     ensure!(!is_by_timer, "HA was only armed by the timer on {node}");

@@ -129,7 +129,7 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
         (fault.inject)(scene, target)?;
         match fault.id {
             "node-off" => await_members(scene, nodes[0], 2)?,
-            "links-connected" => scene.until(nodes[0], "corosync-cfgtool -s | grep -q disconnected")?,
+            "links-connected" => scene.wait_until(nodes[0], "corosync-cfgtool -s | grep -q disconnected")?,
             _ => {}
         }
         let run = scene.play("check.yml", fault.id).env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "1").run();
@@ -149,7 +149,7 @@ pub fn faults_are_reported(scene: &Scene<'_>) -> Result<()> {
         let run = scene.play("check.yml", &format!("unusable-{number}")).run();
         scene.sh(target, &format!("{HARDEN}; {repair}"))?;
         assert_single_cause(&run?, id, &[&target.name(), words]).with_context(|| inject)?;
-        scene.healthy(&nodes)?;
+        scene.await_healthy(&nodes)?;
     }
     await_healthy("usable")
 }

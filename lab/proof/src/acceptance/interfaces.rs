@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::play::Run;
-use super::scene::{Scene, failed, refused, same};
+use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -40,14 +40,14 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
         "name": "vmbr2", "ports": [], "mtu": 9000,
         "addresses": ["192.0.2.{{ inventory_hostname[3:] }}/25", "192.0.2.13{{ inventory_hostname[3:] }}/25", "fd00:42::{{ inventory_hostname[3:] }}/64"],
     }]);
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let preview = succeeded(play("check", &bridge, &["--check", "--diff"])?)?;
     ensure!(
         preview.output.contains("+\tbridge-ports nic1"),
         "the preview does not show the changes to the file:\n{}",
         preview.output
     );
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
     succeeded(play("add", &bridge, &[])?)?;
     let state = scene.sh(member, PRINT_NETWORK)?;
     for line in [
@@ -57,34 +57,34 @@ fn on_members(scene: &Scene<'_>) -> Result<()> {
     ] {
         ensure!(state.contains(&line), "{line:?} is missing from the network state:\n{state}");
     }
-    scene.healthy(&nodes)?;
-    same(
+    scene.await_healthy(&nodes)?;
+    ensure_eq(
         "changes in the second run",
         &Vec::<String>::new(),
         &succeeded(play("again", &bridge, &[])?)?.changed,
     )?;
 
     let elsewhere = json!([{"name": "vmbr0", "address": "192.0.2.200/32"}]);
-    refused(&play("own-address", &elsewhere, &[])?, &["would lose", "this connection uses"])?;
+    ensure_refused(&play("own-address", &elsewhere, &[])?, &["would lose", "this connection uses"])?;
     let (text, state) = (scene.sh(member, PRINT_INTERFACES)?, scene.sh(member, PRINT_NETWORK)?);
     for (label, bridge, reason) in
         [("cut-off", "vmbr0", "no new connection got in"), ("link-lost", "vmbr1", "link 1 to node 2 is down")]
     {
         let run = play(label, &json!([{"name": bridge, "ports": []}]), &[])?;
-        failed(&run, &["previous network configuration was restored", reason])?;
-        same("nodes on which the change was attempted", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
-        same("content of /etc/network/interfaces", &text, &scene.sh(member, PRINT_INTERFACES)?)?;
-        same("network state", &state, &scene.sh(member, PRINT_NETWORK)?)?;
-        scene.healthy(&nodes)?;
+        ensure_failed(&run, &["previous network configuration was restored", reason])?;
+        ensure_eq("nodes on which the change was attempted", &vec!["pve1"], &run.failed.keys().map(String::as_str).collect())?;
+        ensure_eq("content of /etc/network/interfaces", &text, &scene.sh(member, PRINT_INTERFACES)?)?;
+        ensure_eq("network state", &state, &scene.sh(member, PRINT_NETWORK)?)?;
+        scene.await_healthy(&nodes)?;
     }
 
     let own = format!("{}{{{{ inventory_hostname[3:] }}}}/24", LINKS[1].address(1));
     let plain = json!([{"name": "vmbr1", "state": "absent"}, {"name": "vmbr2", "state": "absent"},
         {"name": "nic1", "address": own, "routes": []}]);
     succeeded(play("remove", &plain, &[])?)?;
-    same("network state", &initial, &scene.sh(member, PRINT_NETWORK)?)?;
+    ensure_eq("network state", &initial, &scene.sh(member, PRINT_NETWORK)?)?;
     assert_no_trial(scene, &nodes)?;
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     hand_written_file(scene, member, &|label, networks| succeeded(play(label, networks, &["--limit", &member.name()])?))?;
     scene.lab.down(false)
 }
@@ -114,9 +114,9 @@ fn hand_written_file(scene: &Scene<'_>, node: Node, play: &dyn Fn(&str, &Value) 
         let now = scene.sh(node, now)?;
         let (added, rest): (Vec<&str>, Vec<&str>) =
             now.lines().partition(|line| line.contains("203.0.113.0/24"));
-        same(what, &(1, before.lines().collect()), &(added.len(), rest))?;
+        ensure_eq(what, &(1, before.lines().collect()), &(added.len(), rest))?;
     }
-    same("backup of the previous file", &text, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
+    ensure_eq("backup of the previous file", &text, &scene.sh(node, "cat /etc/network/interfaces.before-sddc-pve")?)
 }
 
 fn succeeded(run: Run) -> Result<Run> {
@@ -127,5 +127,5 @@ fn succeeded(run: Run) -> Result<Run> {
 pub(super) fn assert_no_trial(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let left = "find /etc/systemd/system /etc/network /etc/default /var/lib/sddc-pve -name '*sddc-pve-undo*' -o -name '*.new' \
                 -o -name 'zz-sddc*' -o -name '*-trial.json'";
-    nodes.iter().try_for_each(|node| same("leftovers of trials", &String::new(), &scene.sh(*node, left)?))
+    nodes.iter().try_for_each(|node| ensure_eq("leftovers of trials", &String::new(), &scene.sh(*node, left)?))
 }

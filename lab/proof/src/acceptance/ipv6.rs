@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 
-use super::link_probe::{named, plays};
-use super::scene::{PASSWORD, Scene, same};
+use super::link_probe::{ensure_outcome, plays};
+use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::{BadNetworks, LINKS, Node};
 
 /// Probes fresh nodes with and without injected faults, and forms a cluster. The last node then joins again through the
@@ -25,7 +25,7 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
     play("site.yml", "form").succeed()?;
     assert_uses_ipv6(scene, &nodes)?;
     let again = play("site.yml", "again").succeed()?;
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     play("check.yml", "check-yml").succeed()?;
     let reported = play("recover.yml", "recover").succeed()?;
     ensure!(!reported.output.contains("by hand"), "recover.yml reports a problem on a healthy cluster: {}", reported.output);
@@ -34,7 +34,7 @@ pub fn cluster(scene: &Scene<'_>) -> Result<()> {
     let secrets = scene.dir().join("secrets.yml");
     fs::write(&secrets, format!("pve_join_password: \"{PASSWORD}\"\n"))?;
     play("remove.yml", "remove").args(["-e", "pve_remove=pve3"]).succeed()?;
-    scene.healthy(&nodes[..2])?;
+    scene.await_healthy(&nodes[..2])?;
     let secrets_arg = format!("@{}", secrets.display());
     play("site.yml", "join-api").args(["-e", "pve_join_method=api", "-e", &secrets_arg]).succeed()?;
     assert_uses_ipv6(scene, &nodes)
@@ -64,38 +64,38 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let probe = |label: &str| scene.tasks(label, plays(nodes, 60), &args);
     let good = probe("good")?;
-    named(&good, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
+    ensure_outcome(&good, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
     let bad = BadNetworks::new(&scene.lab)?;
     let [from, to] = [nodes[1], nodes[2]].map(|node| node.address_v6(LINKS[1]));
     bad.drop_matching(&format!("ip6 saddr {from} ip6 daddr {to} udp dport 5406"))?;
     let run = probe("one-way")?;
     drop(bad);
     let words = format!("nothing from pve2 reaches pve3 ({to}, UDP 5406), though the other way passes");
-    named(&run, true, &["[ERROR links-pass] link 1: ", &words])?;
+    ensure_outcome(&run, true, &["[ERROR links-pass] link 1: ", &words])?;
     println!("  one-way block: {words}");
 
     let mut bad = BadNetworks::new(&scene.lab)?;
     bad.narrow(nodes[2], LINKS[1], 1400)?;
     let run = probe("mtu")?;
     drop(bad);
-    named(&run, true, &["[ERROR path-mtu] link 1: ", "on the way to pve3", "interface sends 1500"])?;
+    ensure_outcome(&run, true, &["[ERROR path-mtu] link 1: ", "on the way to pve3", "interface sends 1500"])?;
     println!("  MTU 1400: reported");
     Ok(())
 }
 
 /// Verifies that the cluster is healthy and that corosync uses only IPv6 addresses.
 fn assert_uses_ipv6(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     for node in nodes {
         let output = scene.sh(*node, "corosync-cfgtool -n | grep LINK:")?;
         let (own, all) = (node.address_v6(LINKS[0]), output.lines().count());
         ensure!(output.contains(&format!("({own}%")), "{node} does not use the address {own}: {output}");
-        same(
+        ensure_eq(
             "links over IPv6",
             &(2 * (nodes.len() - 1)),
             &output.lines().filter(|line| line.contains("fd00:")).count(),
         )?;
-        same("links", &(2 * (nodes.len() - 1)), &all)?;
+        ensure_eq("links", &(2 * (nodes.len() - 1)), &all)?;
     }
     Ok(())
 }

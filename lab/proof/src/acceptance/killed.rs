@@ -16,9 +16,9 @@ use serde_json::json;
 
 use super::Scenario;
 use super::credentials::{issue, join_args, links, run_task, assert_no_credentials};
-use super::passwords::{LEFT, shadow};
+use super::passwords::{LEFTOVERS, shadow};
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::stop_at_step::{self, UNIT};
 use crate::wait;
@@ -102,14 +102,14 @@ fn restore_nodes(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(joiner, RESTORE_STATE)?;
     remove_from_node_list(scene, member, joiner)?;
     scene.sh(member, &format!("rm -rf /etc/pve/nodes/{joiner}"))?;
-    scene.until(member, "corosync-quorumtool -s | grep 'Expected votes: *1$' && corosync-quorumtool -s | grep 'Quorate: *Yes'")
+    scene.wait_until(member, "corosync-quorumtool -s | grep 'Expected votes: *1$' && corosync-quorumtool -s | grep 'Quorate: *Yes'")
 }
 
 /// Removes the joining node as an administrator would when one member is left without quorum. This is retried until
 /// corosync has noticed that the node is gone and pmxcfs has noticed the new vote count.
 fn remove_from_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
     let is_listed = format!("grep -q 'name: {joiner}$' /etc/pve/corosync.conf");
-    scene.until(member, &format!("! {is_listed} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
+    scene.wait_until(member, &format!("! {is_listed} || {{ pvecm expected 1 && pvecm delnode {joiner}; }}"))
 }
 
 fn with_token<'s>(scene: &'s Scene<'_>, nodes: &[Node], timeout: u64) -> Result<Join<'s>> {
@@ -177,7 +177,7 @@ fn interrupt_join(
         reached?.with_context(|| format!("the join finished before that step: {}", run.messages()))?;
         if victim == Victim::Operation && run.is_success {
             // site.yml recovers the join immediately, whereas the module alone leaves that to the next run.
-            scene.healthy(nodes).context("the join reported success although its process was killed")?;
+            scene.await_healthy(nodes).context("the join reported success although its process was killed")?;
         }
         stop_at_step::await_ended(&scene.lab, joiner)
     })
@@ -242,7 +242,7 @@ fn assert_join_completes(
     } else {
         ensure!(again.is_success, "the next run did not complete the join: {}", again.messages());
     }
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     assert_no_credentials(scene, nodes)?;
     let running = "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true";
     let output = scene.sh(nodes[1], running)?;
@@ -285,7 +285,7 @@ fn assert_password_restored(scene: &Scene<'_>, member: Node, before: &str) -> Re
         scene.sh(member, &format!("systemctl start {restore}.service"))?;
     }
     wait::until_ok("the password is restored by the join or by its timer", || {
-        same("root's entry in /etc/shadow", &before.to_owned(), &shadow(scene, member)?)?;
-        same("leftovers of the temporary password", &String::new(), &scene.sh(member, LEFT)?)
+        ensure_eq("root's entry in /etc/shadow", &before.to_owned(), &shadow(scene, member)?)?;
+        ensure_eq("leftovers of the temporary password", &String::new(), &scene.sh(member, LEFTOVERS)?)
     })
 }

@@ -1,5 +1,6 @@
-//! Nodes that leave: every refusal, a node without power, a removal that is killed, a removed node that comes back, and one
-//! that leaves and joins again. What is left is looked for with grep and ls.
+//! Scenarios in which a node leaves the cluster. They cover every refusal, a powered-off node, a removal that is
+//! killed, a removed node that boots again, and a node that leaves and rejoins. Leftovers are searched for with grep
+//! and ls.
 
 use std::thread;
 
@@ -7,130 +8,132 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::form::await_members;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, stop_at_step};
 
 const CLUSTER: &str = "sddc-cluster";
-const OWN_KEYS: &str = "/root/.ssh/authorized_keys2";
+const LOCAL_KEYS: &str = "/root/.ssh/authorized_keys2";
 const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes pve1:2,pve4\n";
 
-/// Four become three.
+/// Removes one node from a cluster of four.
 pub fn remove(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(4)?;
-    let (first, gone, staying) = (nodes[0], nodes[3], &nodes[..3]);
+    let (first, leaver, remaining) = (nodes[0], nodes[3], &nodes[..3]);
     scene.sh(first, &format!("mkdir -p /etc/pve/ha; printf '{RULES}' >/etc/pve/ha/rules.cfg"))?;
-    online(scene, &nodes)?;
-    scene.lab.kill(gone)?;
+    refusals_while_online(scene, &nodes)?;
+    scene.lab.kill(leaver)?;
     await_members(scene, first, 3)?;
-    offline(scene, &nodes)?;
+    refusals_while_offline(scene, &nodes)?;
 
-    ensure!(!traces(scene, first, gone)?.is_empty(), "there is nothing that could be left");
-    // A second line for the node's key, in a file of one member.
+    ensure!(!leftovers(scene, first, leaver)?.is_empty(), "the search finds no reference to the node even before its removal");
+    // Add a second entry for the node's key to a local file on one member.
     let copy = format!(
-        "sed -n 's/^\\(.*\\) root@{gone}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{OWN_KEYS}"
+        "sed -n 's/^\\(.*\\) root@{leaver}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{LOCAL_KEYS}"
     );
-    scene.sh(nodes[1], &format!("{copy}; grep -q ' sync$' {OWN_KEYS}"))?;
-    quorum_watch::start(&scene.lab, staying, quorum_watch::OFTEN)?;
-    struck(scene, first)?;
+    scene.sh(nodes[1], &format!("{copy}; grep -q ' sync$' {LOCAL_KEYS}"))?;
+    quorum_watch::start(&scene.lab, remaining, quorum_watch::OFTEN)?;
+    kill_removal(scene, first)?;
     let version = scene.config_version(first)?;
     let run = scene.play("remove.yml", "remove").args(["-e", "pve_remove=pve4"]).run()?;
-    // It waits 30 s for the lock, which counts as abandoned after 120 s: it succeeds because that of the killed one was given back.
+    // The run waits 30 s for the lock, and a lock only counts as abandoned after 120 s. Success therefore shows that
+    // the lock of the killed operation was released.
     ensure!(run.is_success, "the removal failed: {}", run.messages());
     println!("  removed after kill -9 in {:.1} s, config version was {version}", run.elapsed.as_secs_f64());
-    removed(scene, staying, gone)?;
-    quorum_watch::proven(&scene.lab, staying)?;
-    scene.sh(nodes[1], &format!("! grep ' sync$' {OWN_KEYS}"))?;
-    kept(scene, first)?;
+    ensure_removed(scene, remaining, leaver)?;
+    quorum_watch::proven(&scene.lab, remaining)?;
+    scene.sh(nodes[1], &format!("! grep ' sync$' {LOCAL_KEYS}"))?;
+    ensure_archived(scene, first)?;
     let again = scene.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
 
-    // With its old configuration it finds nobody; over its own connection it is made fit to join.
-    scene.lab.start(gone)?;
+    // With its old configuration the node finds no peers. The playbook then connects to it directly and resets it so
+    // that it can join again.
+    scene.lab.start(leaver)?;
     await_members(scene, first, 3)?;
     let run = scene.play("remove.yml", "came-back").args(["-e", "pve_remove=pve4"]).succeed()?;
-    same(
-        "what changed",
+    ensure_eq(
+        "changed tasks",
         &vec!["pve4: sddc.pve.leave : Separate the node over its own connection".to_owned()],
         &run.changed,
     )?;
     scene.site("join-again", &[])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
-/// A node leaves and joins again, same name and addresses, while the others stay quorate.
+/// A node leaves and rejoins with the same name and addresses, while the other members stay quorate.
 pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     let (first, leaver) = (nodes[0], nodes[2]);
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| {
         scene.play("rejoin.yml", label).args(["-e", "pve_rejoin=pve3"]).args(args.iter().copied()).run()
     };
     let predicted = play("check", &["--check", "--diff"])?;
-    ensure!(predicted.is_success, "the check run failed: {}", predicted.messages());
+    ensure!(predicted.is_success, "the run in check mode failed: {}", predicted.messages());
     ensure!(
         predicted.changed.iter().any(|line| line.starts_with("pve3") && line.ends_with("its own connection")),
-        "the check run predicts nothing: {:?}",
+        "check mode does not predict the separation of pve3: {:?}",
         predicted.changed
     );
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
     let guest = "/etc/pve/nodes/pve3/qemu-server/103.conf";
     scene.sh(leaver, &format!("echo 'memory: 512' >{guest}"))?;
-    refused(&play("guest", &[])?, &["[guests]", "103"])?;
+    ensure_refused(&play("guest", &[])?, &["[guests]", "103"])?;
     scene.sh(leaver, &format!("rm {guest}"))?;
 
-    let authority = |node: Node| scene.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
-    let (identity, version) = (authority(first)?, scene.config_version(first)?);
+    let ca_checksum = |node: Node| scene.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
+    let (identity, version) = (ca_checksum(first)?, scene.config_version(first)?);
     quorum_watch::start(&scene.lab, &nodes[..2], quorum_watch::OFTEN)?;
     let run = play("rejoin", &[])?;
-    ensure!(run.is_success, "it did not join again: {}", run.messages());
-    println!("  left and joined again in {:.1} s", run.elapsed.as_secs_f64());
-    scene.healthy(&nodes)?;
+    ensure!(run.is_success, "the node did not rejoin: {}", run.messages());
+    println!("  left and rejoined in {:.1} s", run.elapsed.as_secs_f64());
+    scene.await_healthy(&nodes)?;
     quorum_watch::proven(&scene.lab, &nodes[..2])?;
-    same("the authority that the node has", &identity, &authority(leaver)?)?;
-    same("config_version", &(version + 2), &scene.config_version(leaver)?)?;
+    ensure_eq("CA certificate on the rejoined node", &identity, &ca_checksum(leaver)?)?;
+    ensure_eq("config_version", &(version + 2), &scene.config_version(leaver)?)?;
     let again = scene.site("again", &[])?;
-    same("changes of site.yml", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &again.changed)
 }
 
-fn absent(scene: &Scene<'_>, label: &str, on: Node, more: Value) -> Result<super::play::Run> {
+fn remove_member(scene: &Scene<'_>, label: &str, on: Node, extra_args: Value) -> Result<super::play::Run> {
     let mut args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve4" }] });
-    if let (Some(args), Value::Object(more)) = (args.as_object_mut(), more) {
-        args.extend(more);
+    if let (Some(args), Value::Object(extra_args)) = (args.as_object_mut(), extra_args) {
+        args.extend(extra_args);
     }
     scene.task(label, on, "pve_cluster_member", &args, &[])
 }
 
-/// What is refused while the node is up.
-fn online(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Tests the refusals that apply while the node is running.
+fn refusals_while_online(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
-    let before = scene.untouched(nodes)?;
-    refused(&absent(scene, "online", first, json!({}))?, &["[node-online]"])?;
-    refused(&absent(scene, "own-node", nodes[3], json!({}))?, &["[own-node]"])?;
-    scene.still(&before)?;
-    // With one member less, quorum hangs on the one that is to go; with two less there is none.
+    let before = scene.baseline(nodes)?;
+    ensure_refused(&remove_member(scene, "online", first, json!({}))?, &["[node-online]"])?;
+    ensure_refused(&remove_member(scene, "own-node", nodes[3], json!({}))?, &["[own-node]"])?;
+    scene.ensure_unchanged(&before)?;
+    // With one member down, quorum depends on the node that is to be removed. With two down, there is no quorum.
     scene.lab.kill(nodes[2])?;
     await_members(scene, first, 3)?;
     let run = scene.play("remove.yml", "forecast").args(["-e", "pve_remove=pve4"]).run()?;
-    refused(&run, &["[quorum-forecast]"])?;
+    ensure_refused(&run, &["[quorum-forecast]"])?;
     scene.lab.kill(nodes[3])?;
     await_members(scene, first, 2)?;
-    refused(&absent(scene, "no-quorum", first, json!({}))?, &["[no-quorum]", "-e pve_gone="])?;
+    ensure_refused(&remove_member(scene, "no-quorum", first, json!({}))?, &["[no-quorum]", "-e pve_gone="])?;
     for node in &nodes[2..] {
         scene.lab.start(*node)?;
     }
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     scene.sh(nodes[3], "systemctl stop corosync pve-cluster")?;
     await_members(scene, first, 3)?;
-    refused(&absent(scene, "answers", first, json!({}))?, &["[node-answers]", "port 22"])?;
+    ensure_refused(&remove_member(scene, "answers", first, json!({}))?, &["[node-answers]", "port 22"])?;
     scene.sh(nodes[3], "systemctl start corosync pve-cluster")?;
-    scene.healthy(nodes)
+    scene.await_healthy(nodes)
 }
 
-/// What is refused though it is off.
-fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Tests the refusals that apply even though the node is powered off.
+fn refusals_while_offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let first = nodes[0];
     let manager =
         r#"{"node_status":{"pve4":"unknown"},"service_status":{"vm:100":{"node":"pve4","state":"fence"}}}"#;
@@ -170,17 +173,17 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         ),
         ("pending-admission", "pve5", "{}", pending, "pvecm delnode pve5; rm -r /etc/pve/nodes/pve5".into()),
     ];
-    // The manager of high availability would put right what is forged here.
-    let managers = |verb: &str| {
+    // The HA manager would correct the state that is faked here.
+    let control_ha_managers = |verb: &str| {
         nodes[..3]
             .iter()
             .try_for_each(|node| scene.sh(*node, &format!("systemctl {verb} pve-ha-crm")).map(drop))
     };
-    managers("stop")?;
-    for (id, word, args, make, undo) in cases {
-        scene.sh(first, &make).context(id)?;
-        let run = absent(scene, id, first, serde_json::from_str(args)?)?;
-        refused(&run, &[&format!("[{id}]"), word])?;
+    control_ha_managers("stop")?;
+    for (id, word, args, set_up, clean_up) in cases {
+        scene.sh(first, &set_up).context(id)?;
+        let run = remove_member(scene, id, first, serde_json::from_str(args)?)?;
+        ensure_refused(&run, &[&format!("[{id}]"), word])?;
         if id == "replication" {
             let run = scene.task(
                 "replication-ignored",
@@ -189,75 +192,77 @@ fn offline(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
                 &json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve4" }], "ignore": [id] }),
                 &["--check", "--diff"],
             )?;
-            ensure!(run.is_success, "replication can't be ignored: {}", run.messages());
+            ensure!(run.is_success, "the replication check cannot be ignored: {}", run.messages());
         }
-        scene.sh(first, &undo).context(id)?;
+        scene.sh(first, &clean_up).context(id)?;
     }
-    managers("start")
+    control_ha_managers("start")
 }
 
-/// The removal's process is killed while pvecm is at work.
-fn struck(scene: &Scene<'_>, member: Node) -> Result<()> {
+/// Kills the removal while pvecm is running.
+fn kill_removal(scene: &Scene<'_>, member: Node) -> Result<()> {
     thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("remove.yml", "struck").args(["-e", "pve_remove=pve4"]).run());
         stop_at_step::kill_at(&scene.lab, member, "remove pve4 from the cluster")?;
-        let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-        ensure!(!run.is_success, "the removal succeeded though its process was killed");
+        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        ensure!(!run.is_success, "the removal succeeded although its process was killed");
         let held = scene.sh(member, "ls /etc/pve/priv/lock")?;
         ensure!(held.contains("sddc-pve-nodelist"), "the killed operation holds no lock: {held}");
         Ok(())
     })
 }
 
-/// Files that name a node or an address of it, but pmxcfs's own, the record of revoked keys, the names that node_prepare keeps, and logs.
-fn traces(scene: &Scene<'_>, on: Node, of: Node) -> Result<String> {
-    let words: String = [LINKS[0], LINKS[1]]
+/// Lists the files that mention a node or one of its addresses. Excludes pmxcfs's own files, the record of revoked
+/// keys, the host names that node_prepare maintains, and logs.
+fn leftovers(scene: &Scene<'_>, on: Node, of: Node) -> Result<String> {
+    let patterns: String = [LINKS[0], LINKS[1]]
         .iter()
         .map(|link| format!(" -e {}", of.address(*link).replace('.', "\\.")))
         .collect();
     scene.sh(
         on,
         &format!(
-            "ls -d /etc/pve/nodes/{of} 2>/dev/null; grep -rlsw -e {of}{words} /etc/pve /etc/corosync /root/.ssh /etc/ssh \
+            "ls -d /etc/pve/nodes/{of} 2>/dev/null; grep -rlsw -e {of}{patterns} /etc/pve /etc/corosync /root/.ssh /etc/ssh \
              | grep -v -e '/etc/pve/\\.' -e /revoked-keys || true"
         ),
     )
 }
 
-/// Nothing is left of it on any member, and they are one cluster.
-fn removed(scene: &Scene<'_>, staying: &[Node], gone: Node) -> Result<()> {
-    scene.healthy(staying)?;
-    let versions: Vec<u64> = staying.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
+/// Verifies that no member has leftovers of the removed node, and that the members form one cluster.
+fn ensure_removed(scene: &Scene<'_>, remaining: &[Node], leaver: Node) -> Result<()> {
+    scene.await_healthy(remaining)?;
+    let versions: Vec<u64> = remaining.iter().map(|node| scene.config_version(*node)).collect::<Result<_>>()?;
     ensure!(versions.iter().all(|version| *version == versions[0]), "config versions differ: {versions:?}");
-    for node in staying {
-        let left = traces(scene, *node, gone)?;
-        ensure!(left.is_empty(), "{node} still has\n{left}");
+    for node in remaining {
+        let files = leftovers(scene, *node, leaver)?;
+        ensure!(files.is_empty(), "{node} still has these leftovers:\n{files}");
         let keys = scene.sh(*node, "cat /root/.ssh/authorized_keys")?;
-        for other in staying {
-            ensure!(keys.contains(&format!("root@{other}")), "the key of {other} is gone on {node}");
+        for other in remaining {
+            ensure!(keys.contains(&format!("root@{other}")), "the key of {other} is missing on {node}");
         }
-        let unended = scene
+        let unfinished = scene
             .sh(*node, "cat /var/lib/sddc-pve/operations/*.json | grep -c '\"state\":\"running\"' || true")?;
-        ensure!(unended.trim() == "0", "an operation is left unended on {node}");
+        ensure!(unfinished.trim() == "0", "an unfinished operation remains on {node}");
         let votes = scene.sh(*node, "corosync-quorumtool -s | grep 'Expected votes'")?;
         ensure!(votes.trim().ends_with('3'), "{node}: {votes}");
     }
-    let rules = scene.sh(staying[0], "cat /etc/pve/ha/rules.cfg")?;
-    same("HA rules", &RULES.replace("pve1:2,pve4", "pve1:2"), &rules)
+    let rules = scene.sh(remaining[0], "cat /etc/pve/ha/rules.cfg")?;
+    ensure_eq("HA rules", &RULES.replace("pve1:2,pve4", "pve1:2"), &rules)
 }
 
-/// The copy has all that went, for root only; the trail has both attempts.
-fn kept(scene: &Scene<'_>, member: Node) -> Result<()> {
-    let copies = scene
+/// Verifies that the removed files were archived, readable by root only, and that the audit log records both refused
+/// and successful attempts.
+fn ensure_archived(scene: &Scene<'_>, member: Node) -> Result<()> {
+    let archives = scene
         .sh(member, "cd /var/lib/sddc-pve/removed && stat -c '%a %U %n' *.tar.gz && tar tzf *.tar.gz")?;
-    ensure!(copies.starts_with("600 root "), "the copy is open: {copies}");
+    ensure!(archives.starts_with("600 root "), "the archive is not restricted to root: {archives}");
     for file in ["etc/pve/nodes/pve4/pve-ssl.key", "etc/pve/nodes/pve4/pve-ssl.pem"] {
-        ensure!(copies.contains(file), "{file} is not in the copy: {copies}");
+        ensure!(archives.contains(file), "{file} is missing from the archive: {archives}");
     }
     let audit = scene.sh(member, "grep '\"operation\":\"remove\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
         audit.contains("\"refused\"") && audit.contains("\"succeeded\""),
-        "the trail does not report: {audit}"
+        "the audit log lacks a refused or a successful removal: {audit}"
     );
     Ok(())
 }

@@ -1,29 +1,32 @@
-//! The probe of corosync's links: on networks that are bad in one way each, it names which, where and in which
-//! direction, before anything has changed; its responder serves nobody but the probe, and ends.
+//! Scenarios for the corosync link probe. On networks with one fault each, the probe must report the fault, its
+//! location and its direction before anything is changed. Its responder must reply only to the probe, and must exit on
+//! its own.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::play::Run;
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::{BadNetworks, LINKS, Node};
 
 const UNIT: &str = "sddc-pve-link-probe.service";
-/// The key of the probes that are made here by hand, to be looked for where it must not be.
+/// The key for the probes that this scenario runs directly. The scenario searches for it in places where it must not
+/// appear.
 const KEY: &str = "acceptance-key-0123456789-abcdefghij";
 
-/// The networks' faults, the responder's manners, the role, and a corosync that runs.
+/// Tests network faults, the behaviour of the responder, the role, and probing while corosync is running.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    good(scene, &nodes)?;
+    healthy_network(scene, &nodes)?;
     faults(scene, &nodes)?;
     responder(scene, &nodes)?;
     dead_host(scene, &nodes)?;
     role(scene, &nodes)?;
-    beside_corosync(scene, &nodes)
+    alongside_corosync(scene, &nodes)
 }
 
-/// The four tasks of a probe, as plays; options of the measuring, and of the judging.
+/// Builds a play with the four tasks of a probe: listen, measure, stop and evaluate. `count` is passed to the measuring
+/// task.
 pub(super) fn plays(hosts: &[Node], count: u32) -> Value {
     let names: Vec<String> = hosts.iter().map(Node::to_string).collect();
     let all = |register: &str, field: &str| {
@@ -49,58 +52,58 @@ fn probe(scene: &Scene<'_>, label: &str, nodes: &[Node], count: u32) -> Result<R
     scene.tasks(label, plays(nodes, count), &[])
 }
 
-/// All that a run says, in one line, so that a warning that is wrapped is found too.
+/// Returns the whole output of a run as one line, so that a wrapped warning can be matched too.
 fn output(run: &Run) -> String {
     format!("{} {}", run.messages(), run.output).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-pub(super) fn named(run: &Run, is_refused: bool, words: &[&str]) -> Result<()> {
+pub(super) fn ensure_outcome(run: &Run, is_refused: bool, fragments: &[&str]) -> Result<()> {
     let output = output(run);
-    ensure!(run.is_success != is_refused, "refused: {}, expected: {is_refused}: {output}", !run.is_success);
-    for word in words {
-        ensure!(output.contains(word), "it does not say {word:?}: {output}");
+    ensure!(run.is_success != is_refused, "the run was refused: {}, expected: {is_refused}: {output}", !run.is_success);
+    for fragment in fragments {
+        ensure!(output.contains(fragment), "the output does not contain {fragment:?}: {output}");
     }
     Ok(())
 }
 
-fn good(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn healthy_network(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let run = probe(scene, "good", nodes, 20)?;
-    named(&run, false, &["12 paths between 3 nodes are fit for corosync", "GRADE", "2/2", "1500"])?;
-    ensure!(!output(&run).contains("[ERROR"), "a good network is complained of: {}", run.output);
-    nothing_listens(scene, nodes)
+    ensure_outcome(&run, false, &["12 paths between 3 nodes are fit for corosync", "GRADE", "2/2", "1500"])?;
+    ensure!(!output(&run).contains("[ERROR"), "an error is reported for a healthy network: {}", run.output);
+    ensure_no_listeners(scene, nodes)
 }
 
-/// Each fault on fresh nodes, of which nothing changes.
+/// Injects one fault at a time on fresh nodes, and verifies that the probe reports it without changing the nodes.
 fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let [one, two, three] = [nodes[0], nodes[1], nodes[2]];
     let at = |node: Node, link: usize| node.address(LINKS[link]);
-    let before = scene.untouched(nodes)?;
-    let spoil = || BadNetworks::new(&scene.lab);
-    let reported = |run: &Run, is_refused: bool, what: &str, words: &[&str]| -> Result<()> {
-        named(run, is_refused, words).with_context(|| what.to_owned())?;
-        scene.still_but(&before, &["/root/.ansible"]).with_context(|| what.to_owned())?;
-        println!("  {what}: {}", words.join(" … "));
+    let before = scene.baseline(nodes)?;
+    let faulty_networks = || BadNetworks::new(&scene.lab);
+    let ensure_reported = |run: &Run, is_refused: bool, what: &str, fragments: &[&str]| -> Result<()> {
+        ensure_outcome(run, is_refused, fragments).with_context(|| what.to_owned())?;
+        scene.ensure_unchanged_except(&before, &["/root/.ansible"]).with_context(|| what.to_owned())?;
+        println!("  {what}: {}", fragments.join(" … "));
         Ok(())
     };
 
-    let mut bad = spoil()?;
+    let mut bad = faulty_networks()?;
     bad.delay(one, two, 15, 0)?;
     let run = probe(scene, "delay", nodes, 20)?;
     drop(bad);
-    reported(
+    ensure_reported(
         &run,
         true,
         "delay",
         &["[ERROR link-latency] link 0: pve1 - pve2 ", "ms at best", "below 5 ms"],
     )?;
 
-    let mut bad = spoil()?;
+    let mut bad = faulty_networks()?;
     bad.delay(one, two, 1, 40)?;
     let run = probe(scene, "jitter", nodes, 50)?;
     drop(bad);
-    reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 differ by"])?;
+    ensure_reported(&run, false, "jitter", &["[link-jitter] link 0: pve1 - pve2 differ by"])?;
 
-    let bad = spoil()?;
+    let bad = faulty_networks()?;
     bad.drop_matching(&format!(
         "ip saddr {} ip daddr {} udp dport 5405 numgen random mod 100 < 40",
         at(one, 0),
@@ -108,9 +111,9 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ))?;
     let run = probe(scene, "loss", nodes, 100)?;
     drop(bad);
-    reported(&run, true, "loss", &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"])?;
+    ensure_reported(&run, true, "loss", &["[ERROR link-loss] link 0: ", "% of what pve1 sends to pve3 is lost"])?;
 
-    let bad = spoil()?;
+    let bad = faulty_networks()?;
     bad.drop_matching(&format!("ip daddr {} udp dport 5405", at(three, 0)))?;
     let run = probe(scene, "blocked-port", nodes, 20)?;
     drop(bad);
@@ -118,14 +121,14 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "nothing from pve1, pve2 reaches pve3 ({}, UDP 5405), though the other way passes",
         at(three, 0)
     );
-    reported(
+    ensure_reported(
         &run,
         true,
         "blocked port",
         &["[ERROR links-pass] link 0: ", &blocked, "let UDP 5405 to 5412 in"],
     )?;
 
-    let bad = spoil()?;
+    let bad = faulty_networks()?;
     bad.drop_matching(&format!("ip saddr {} ip daddr {}", at(two, 1), at(one, 1)))?;
     let run = probe(scene, "one-way", nodes, 20)?;
     drop(bad);
@@ -133,62 +136,63 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "link 1: nothing from pve2 reaches pve1 ({}, UDP 5406), though the other way passes",
         at(one, 1)
     );
-    reported(&run, true, "one-way block", &[&blocked, "1 of 6 checks failed"])?;
-    ensure!(!output(&run).contains("nothing from pve1"), "the way that passes is named, too: {}", run.output);
+    ensure_reported(&run, true, "one-way block", &[&blocked, "1 of 6 checks failed"])?;
+    ensure!(!output(&run).contains("nothing from pve1"), "the working direction is also reported as blocked: {}", run.output);
 
-    let mut bad = spoil()?;
+    let mut bad = faulty_networks()?;
     bad.narrow(three, LINKS[1], 1400)?;
     let run = probe(scene, "mtu", nodes, 20)?;
     drop(bad);
-    // 1400, or 1404 where the kernel leaves room for the tag of a VLAN.
+    // The limit is 1400, or 1404 if the kernel allows for a VLAN tag.
     let narrow = [
         "[ERROR path-mtu] link 1: packets of more than 140",
         "bytes from pve1, pve2 are lost on the way to pve3",
     ];
-    reported(&run, true, "MTU 1400", &[narrow[0], narrow[1], "interface sends 1500"])?;
+    ensure_reported(&run, true, "MTU 1400", &[narrow[0], narrow[1], "interface sends 1500"])?;
 
     scene.lab.unplug(three, Some(LINKS[1]))?;
-    // Who was there a moment ago is remembered for some seconds.
+    // The neighbour cache would keep the entries of the disconnected node for several seconds.
     for node in nodes {
         scene.sh(*node, "ip neighbour flush dev nic1")?;
     }
     let run = probe(scene, "cut", nodes, 20);
     scene.lab.plug_in(three, Some(LINKS[1]))?;
     let cut = format!("the address of {three}: it is up, so its cable, VLAN or address is not right");
-    reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut])
+    ensure_reported(&run?, true, "cable cut", &["[ERROR links-pass] link 1: no host answers", &cut])
 }
 
-/// A node that dies after it began to listen is distinguished from one whose port is blocked.
+/// Verifies that a node that dies after starting to listen is distinguished from one whose port is blocked.
 fn dead_host(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (living, dead) = (&nodes[..2], nodes[2]);
     let mut listen = plays(nodes, 20);
-    listen[0]["tasks"].as_array_mut().context("no tasks")?.truncate(1);
+    listen[0]["tasks"].as_array_mut().context("the play has no tasks")?.truncate(1);
     let run = scene.tasks("dead-listen", listen, &[])?;
-    ensure!(run.is_success, "the nodes do not listen: {}", run.messages());
+    ensure!(run.is_success, "the responders did not start: {}", run.messages());
     scene.lab.kill(dead)?;
     let listeners: Vec<Value> = nodes.iter().map(|node| listener(*node)).collect();
     let measure = json!({ "state": "probed", "listeners": listeners, "key": KEY });
     let mut plays = plays(living, 20);
-    plays[0]["tasks"][0] = json!({ "name": "nothing", "ansible.builtin.debug": { "msg": "they listen" } });
+    plays[0]["tasks"][0] = json!({ "name": "nothing", "ansible.builtin.debug": { "msg": "the responders are already listening" } });
     plays[0]["tasks"][1]["sddc.pve.pve_link_probe"] = measure;
     let run = scene.tasks("dead", plays, &[]);
     scene.lab.start(dead)?;
     let reported = "took no part";
-    named(&run?, true, &["[ERROR links-pass]", reported, "pve3", "down or cut off"])?;
+    ensure_outcome(&run?, true, &["[ERROR links-pass]", reported, "pve3", "down or cut off"])?;
     println!("  dead host: {reported} … down or cut off");
     Ok(())
 }
 
-/// Where a node listens, as the module reports it.
+/// Returns a node's listening addresses in the format that the module reports.
 fn listener(node: Node) -> Value {
-    let ears: Vec<Value> = LINKS
+    let endpoints: Vec<Value> = LINKS
         .iter()
         .map(|link| json!({ "number": link.0, "address": node.address(*link), "port": 5405 + u16::from(link.0) }))
         .collect();
-    json!({ "node": node.name(), "links": ears })
+    json!({ "node": node.name(), "links": endpoints })
 }
 
-/// Takes one genuine question that is meant for another node, then sends it there, twice, and changed.
+/// A script that captures one genuine request meant for another node. It sends that node forged and modified requests,
+/// then the original, and then replays the original twice.
 const REPLAY: &str = r#"
 import socket, sys
 own, peer = sys.argv[1:]
@@ -212,25 +216,25 @@ print("good", answer(ask), "of", len(ask))
 print("replayed", answer(ask), answer(ask))
 "#;
 
-/// The responder keeps its key to itself, answers nobody else and nothing twice, and ends by itself.
+/// Verifies that the responder does not leak its key, ignores forged and replayed requests, and exits on its own.
 fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (one, two) = (nodes[0], nodes[1]);
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": one.address(LINKS[0]) }],
         "key": KEY, "lifetime": 40 });
     let run = scene.task("listen", one, "pve_link_probe", &listen, &["-vvv"])?;
-    ensure!(run.is_success, "it does not listen: {}", run.messages());
-    ensure!(!run.output.contains(KEY), "the key stands in what is shown: {}", run.output);
+    ensure!(run.is_success, "the responder did not start: {}", run.messages());
+    ensure!(!run.output.contains(KEY), "the key appears in the output: {}", run.output);
     let sockets = scene.sh(one, "ss --no-header -ulpne 'sport >= 5405 and sport <= 5412'")?;
-    same("sockets of the responder", &1, &sockets.lines().count())?;
-    ensure!(sockets.contains(&format!("{}:5405", one.address(LINKS[0]))), "it listens elsewhere: {sockets}");
-    // The key stands in a file outside of what is searched, so that the search itself does not show it.
+    ensure_eq("number of responder sockets", &1, &sockets.lines().count())?;
+    ensure!(sockets.contains(&format!("{}:5405", one.address(LINKS[0]))), "the responder listens on the wrong address: {sockets}");
+    // The key is read from a file outside the searched directories, so that the search itself does not leak it.
     scene.lab.write(one, "/dev/shm/key", KEY)?;
     let search = format!(
         "grep -rlsFf /dev/shm/key /run /var/log /var/lib/sddc-pve /tmp /root/.ansible; grep -lsFf /dev/shm/key \
          /proc/[0-9]*/cmdline /proc/[0-9]*/environ; systemctl show {UNIT} | grep -Ff /dev/shm/key; journalctl --no-pager | \
          grep -cFf /dev/shm/key; rm /dev/shm/key"
     );
-    same("places that hold the key, and lines of the journal", &"0\n".to_owned(), &scene.sh(one, &search)?)?;
+    ensure_eq("files and journal lines that contain the key", &"0\n".to_owned(), &scene.sh(one, &search)?)?;
 
     scene.lab.write(two, "/dev/shm/replay.py", REPLAY)?;
     let script = format!(
@@ -244,97 +248,98 @@ fn responder(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let measure =
         json!({ "state": "probed", "node": "pve2", "listeners": listeners, "key": KEY, "count": 1 });
     let run = scene.task("trap", two, "pve_link_probe", &measure, &[])?;
-    ensure!(run.is_success, "the question was not asked: {}", run.messages());
-    scene.until(two, "grep -q replayed /dev/shm/replayed")?;
+    ensure!(run.is_success, "the probe request was not sent: {}", run.messages());
+    scene.wait_until(two, "grep -q replayed /dev/shm/replayed")?;
     let reported = scene.sh(two, "cat /dev/shm/replayed")?;
     let lines: Vec<&str> = reported.lines().collect();
-    let [forged, good, replayed] = lines[..] else { anyhow::bail!("the replay did not end: {reported}") };
-    same("answers to forged questions", &"forged None None None", &forged)?;
-    same("answers to the same question again", &"replayed None None", &replayed)?;
+    let [forged, good, replayed] = lines[..] else { anyhow::bail!("the replay script did not finish: {reported}") };
+    ensure_eq("replies to forged requests", &"forged None None None", &forged)?;
+    ensure_eq("replies to a replayed request", &"replayed None None", &replayed)?;
     let words: Vec<&str> = good.split(' ').collect();
     let lengths = [words[1], words[3]].map(str::parse::<usize>);
-    let [Ok(answer), Ok(ask)] = lengths else { anyhow::bail!("the question was not answered: {reported}") };
-    ensure!(answer <= ask, "an answer of {answer} bytes to a question of {ask}");
+    let [Ok(reply_size), Ok(request_size)] = lengths else { anyhow::bail!("the genuine request got no reply: {reported}") };
+    ensure!(reply_size <= request_size, "the reply ({reply_size} bytes) is larger than the request ({request_size} bytes)");
     println!("  responder: {forged}; {good}; {replayed}");
 
-    scene.until(one, &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"))?;
-    nothing_listens(scene, &[one])
+    scene.wait_until(one, &format!("systemctl show --property=LoadState {UNIT} | grep -x LoadState=not-found"))?;
+    ensure_no_listeners(scene, &[one])
 }
 
-fn nothing_listens(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn ensure_no_listeners(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let sockets = scene.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
-        ensure!(sockets.is_empty(), "{node} still listens: {sockets}");
+        ensure!(sockets.is_empty(), "{node} is still listening: {sockets}");
     }
     Ok(())
 }
 
-/// site.yml refuses before it changes a cluster's worth, and forms one on good networks, with one host at a time too.
+/// Verifies that site.yml refuses a faulty network before it changes any cluster configuration, and that it forms a
+/// cluster on a healthy network, even with a single fork.
 fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let bad = BadNetworks::new(&scene.lab)?;
     let three = nodes[2].address(LINKS[1]);
     bad.drop_matching(&format!("ip daddr {three} udp dport 5406"))?;
     let run = scene.play("site.yml", "site-blocked").run()?;
-    let ignored = scene.play("site.yml", "site-check").args(["--check"]).run()?;
+    let check_run = scene.play("site.yml", "site-check").args(["--check"]).run()?;
     drop(bad);
-    named(
+    ensure_outcome(
         &run,
         true,
         &["[ERROR links-pass] link 1: nothing from pve1, pve2 reaches pve3", "configuration was not changed"],
     )?;
-    ensure!(ignored.is_success && !ignored.output.contains("JITTER"), "check mode probes");
+    ensure!(check_run.is_success && !check_run.output.contains("JITTER"), "check mode failed or ran the probe");
     for node in nodes {
         let conf = "ls /etc/pve/corosync.conf /etc/corosync/corosync.conf 2>/dev/null; true";
-        same("corosync's configuration", &String::new(), &scene.sh(*node, conf)?)?;
+        ensure_eq("corosync configuration files", &String::new(), &scene.sh(*node, conf)?)?;
     }
-    nothing_listens(scene, nodes)?;
+    ensure_no_listeners(scene, nodes)?;
     println!("  site.yml: refused before anything was changed");
 
-    // A responder that a controller left behind is no obstacle, neither to the checks nor to corosync.
+    // A responder left behind by a controller must not interfere with the checks or with corosync.
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": nodes[0].address(LINKS[0]) }], "key": KEY });
     scene.task("left", nodes[0], "pve_link_probe", &listen, &[])?;
     let run = scene.site("site-one-fork", &["--forks", "1"])?;
-    ensure!(run.output.contains("GRADE"), "the table is not shown");
-    scene.healthy(nodes)?;
+    ensure!(run.output.contains("GRADE"), "the table of measurements is missing from the output");
+    scene.await_healthy(nodes)?;
     ensure!(
         !run.changed
             .iter()
             .any(|line| line.ends_with("Claim the nodes") || line.ends_with("Check the prepared nodes")),
-        "a responder counts as a change: {:?}",
+        "a responder is reported as a change: {:?}",
         run.changed
     );
     let again = scene.site("site-again", &[])?;
-    ensure!(!again.output.contains("JITTER"), "a cluster that stays as it is is probed");
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)
+    ensure!(!again.output.contains("JITTER"), "the links were probed although the cluster needs no change");
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
-/// A corosync that runs keeps its ports, its ring and its links; the probe says that it measured beside it.
-fn beside_corosync(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let look = "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412' | sort; corosync-cfgtool -s; corosync-quorumtool -s | \
+/// Verifies that a running corosync keeps its ports, ring and links, and that the probe reports measuring alongside it.
+fn alongside_corosync(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    let state_command = "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412' | sort; corosync-cfgtool -s; corosync-quorumtool -s | \
                 grep -v ^Date; systemctl show --property=MainPID,ActiveEnterTimestampMonotonic corosync";
-    let views = || nodes.iter().map(|node| scene.sh(*node, look)).collect::<Result<Vec<_>>>();
+    let views = || nodes.iter().map(|node| scene.sh(*node, state_command)).collect::<Result<Vec<_>>>();
     let before = views()?;
     ensure!(
         before.iter().all(|view| view.contains("corosync\"") && view.contains("connected")),
         "{before:?}"
     );
     let run = probe(scene, "beside", nodes, 100)?;
-    let words = [
+    let fragments = [
         "12 paths between 3 nodes are fit",
         "pve1 runs corosync, which says that link 1 connects 2 of 2 nodes",
     ];
-    named(&run, false, &words)?;
-    same("corosync after the probe", &before, &views()?)?;
-    scene.healthy(nodes)?;
+    ensure_outcome(&run, false, &fragments)?;
+    ensure_eq("corosync state after the probe", &before, &views()?)?;
+    scene.await_healthy(nodes)?;
     let listen = json!({ "state": "listening", "links": [{ "number": 0, "address": nodes[0].address(LINKS[0]) }], "key": KEY });
     scene.task("beside-listen", nodes[0], "pve_link_probe", &listen, &[])?;
     let sockets = scene.sh(nodes[0], "ss --no-header -ulpn 'sport = 5412'")?;
     ensure!(
         sockets.contains(&format!("{}:5412", nodes[0].address(LINKS[0]))),
-        "it does not listen beside: {sockets}"
+        "the responder does not listen on the alternative port: {sockets}"
     );
     scene.task("beside-stop", nodes[0], "pve_link_probe", &json!({ "state": "absent" }), &[])?;
-    same("corosync in the end", &before, &views()?)?;
-    println!("  beside corosync: UDP 5412, its sockets, ring and links as before");
+    ensure_eq("corosync state at the end", &before, &views()?)?;
+    println!("  alongside corosync: probed on UDP 5412; corosync's sockets, ring and links are unchanged");
     Ok(())
 }

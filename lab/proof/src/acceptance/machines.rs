@@ -1,21 +1,23 @@
-//! provision.yml on two virtual machines, whose bonds and VLANs are real. The kernel and corosync report.
+//! Runs provision.yml on two virtual machines, which have real bonds and VLANs. The results are read from the kernel
+//! and from corosync.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
 use super::interfaces::PRINT_NETWORK;
-use super::scene::{Scene, failed, same};
+use super::scene::{Scene, ensure_failed, ensure_eq};
 use crate::lab::{LINKS, Node, Rack};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "machines",
-    what: "bonds carry corosync while each cable fails; a wrong VLAN on the management bridge undoes itself",
+    what: "bonds keep corosync connected while each cable fails in turn; a wrong VLAN on the management bridge is \
+         rolled back",
     run: two_machines,
 }];
 
-/// Changes when a link of corosync has gone down, or the membership has changed.
-const LOSSES: &str =
+/// A command whose output changes whenever a corosync link goes down or the membership changes.
+const LINK_STATE: &str =
     "corosync-cmapctl -m stats | grep down_count; corosync-quorumtool -s | grep 'Ring ID\\|Quorate'";
 
 fn two_machines(scene: &Scene<'_>) -> Result<()> {
@@ -24,7 +26,7 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
     let (inventory, nodes) = (rack.inventory()?, Rack::nodes());
     let one = nodes[0];
     let variables = json!({
-        // Emulated processors are slow.
+        // Emulated CPUs are slow.
         "pve_network_undo_after": 180,
         "pve_networks": [
             {"name": "bond0", "slaves": ["ens3", "ens4"], "primary": "ens3"},
@@ -33,9 +35,9 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
             {"name": "bond1.40", "address": "{{ pve_link1 }}/24", "mtu": 9000},
         ],
     });
-    let play = |playbook: &str, label: &str, more: &Value| {
+    let play = |playbook: &str, label: &str, extra_vars: &Value| {
         let play = scene.play(playbook, label).inventory(inventory.clone());
-        play.args(["-e", &variables.to_string(), "-e", &more.to_string()])
+        play.args(["-e", &variables.to_string(), "-e", &extra_vars.to_string()])
     };
     play("provision.yml", "provision", &json!({})).succeed()?;
     for node in &nodes {
@@ -48,11 +50,11 @@ fn two_machines(scene: &Scene<'_>) -> Result<()> {
     let state = rack.sh(one, PRINT_NETWORK)?;
     let wrong = json!({"pve_network_undo_after": 60, "pve_networks": [{"name": "vmbr0.20", "address": "{{ ansible_host }}/24"}]});
     let run = play("network.yml", "wrong-vlan", &wrong).run()?;
-    failed(&run, &["previous network configuration was restored", "no new connection got in"])?;
-    same("the network", &state, &rack.sh(one, PRINT_NETWORK)?)
+    ensure_failed(&run, &["previous network configuration was restored", "no new connection got in"])?;
+    ensure_eq("network state after the rollback", &state, &rack.sh(one, PRINT_NETWORK)?)
 }
 
-/// With a link on each bond, and the time-outs that Proxmox VE leaves it.
+/// Starts corosync with one link on each bond and the default timeouts of Proxmox VE.
 fn start_corosync(rack: &Rack) -> Result<()> {
     let nodes = Rack::nodes();
     let entry = |node: &Node| {
@@ -69,31 +71,31 @@ fn start_corosync(rack: &Rack) -> Result<()> {
     for node in &nodes {
         rack.sh(*node, &format!("echo '{conf}' >/etc/corosync/corosync.conf; systemctl restart corosync"))?;
     }
-    let is_whole =
+    let is_connected =
         "corosync-quorumtool -s | grep -q Quorate:.*Yes && ! corosync-cfgtool -s | grep -q disconnected";
-    rack.until(nodes[0], is_whole)
+    rack.until(nodes[0], is_connected)
 }
 
-/// A direct cable loses its carrier at both ends.
+/// Unplugs each cable in turn and verifies that corosync is unaffected. A direct cable loses its carrier at both ends.
 fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
     let nodes = Rack::nodes();
     let (one, two) = (nodes[0], nodes[1]);
-    let before = rack.sh(one, LOSSES)?;
-    ensure!(before.contains("link1.down_count"), "corosync counts no losses: {before}");
-    for (card, link, ends) in
+    let before = rack.sh(one, LINK_STATE)?;
+    ensure!(before.contains("link1.down_count"), "corosync reports no link-down counters: {before}");
+    for (nic, link, ends) in
         [("ens3", 0, &nodes[..1]), ("ens4", 0, &nodes[..1]), ("ens5", 1, &nodes[..]), ("ens6", 1, &nodes[..])]
     {
         for (is_plugged, status) in [(false, "down"), (true, "up")] {
-            ends.iter().try_for_each(|node| rack.plug(*node, card, is_plugged))?;
-            rack.until(one, &format!("grep -qx {status} /sys/class/net/{card}/bonding_slave/mii_status"))?;
-            // Longer than corosync waits for its token.
+            ends.iter().try_for_each(|node| rack.plug(*node, nic, is_plugged))?;
+            rack.until(one, &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"))?;
+            // This takes longer than corosync's token timeout.
             rack.sh(one, &format!("ping -q -c 8 {}", two.address(LINKS[link])))?;
-            same(&format!("corosync after {card} went {status}"), &before, &rack.sh(one, LOSSES)?)?;
+            ensure_eq(&format!("corosync state after {nic} went {status}"), &before, &rack.sh(one, LINK_STATE)?)?;
         }
     }
-    // The proof can fail: without both of its cables, the link goes down.
-    ["ens5", "ens6"].iter().try_for_each(|card| rack.plug(one, card, false))?;
+    // Show that this test can fail: with both of its cables unplugged, the link does go down.
+    ["ens5", "ens6"].iter().try_for_each(|nic| rack.plug(one, nic, false))?;
     rack.until(one, "corosync-cfgtool -s | grep -q disconnected")?;
-    ["ens5", "ens6"].iter().try_for_each(|card| rack.plug(one, card, true))?;
+    ["ens5", "ens6"].iter().try_for_each(|nic| rack.plug(one, nic, true))?;
     rack.until(one, "! corosync-cfgtool -s | grep -q disconnected")
 }

@@ -1,5 +1,6 @@
-//! upgrade.yml: three nodes with guests, high availability and Ceph go from Proxmox VE 8.4 and Reef to 9 and Squid, and are killed on
-//! the way. `lab/proof/releases` makes the nodes 8.4 with stand-in packages; apt, dpkg, ucf, corosync and Ceph's daemons are real.
+//! Tests upgrade.yml. Three nodes with guests, HA and Ceph are upgraded from Proxmox VE 8.4 and Reef to Proxmox VE 9
+//! and Squid, and the upgrade is killed repeatedly along the way. `lab/proof/releases` turns the nodes into 8.4 with
+//! stand-in packages; apt, dpkg, ucf, corosync and the Ceph daemons are real.
 
 use std::thread;
 
@@ -8,15 +9,16 @@ use anyhow::{Result, anyhow, ensure};
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, objects, osd_variables};
 use super::play::Run;
-use super::scene::{Scene, same};
-use super::update::{guests, undisturbed};
+use super::scene::{Scene, ensure_eq};
+use super::update::{start_guests, ensure_available_during};
 use crate::lab::Node;
 use crate::stop_at_step;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "major",
-    what: "8.4 becomes 9 without a loss of quorum, a guest or an object, though it is killed at each step; mixed releases work",
-    run: whole,
+    what: "8.4 is upgraded to 9 without losing quorum, a guest or an object, even when killed at each step; mixed \
+         releases work",
+    run: full_upgrade,
 }];
 
 const FILES: [(&str, &str); 4] = [
@@ -28,23 +30,23 @@ const FILES: [(&str, &str); 4] = [
 const VERSION: &str = "dpkg-query --showformat='${Version}' --show pve-manager";
 const SOURCES: &str = "cat /etc/apt/sources.list /etc/apt/sources.list.d/*";
 
-/// A cluster of 8.4 with guests and objects, and the hash of the objects.
+/// Builds an 8.4 cluster with guests and Ceph objects. Also returns the hash of the objects.
 fn old_cluster<'a>(scene: &Scene<'a>) -> Result<(Scene<'a>, Vec<Node>, String)> {
     let (scene, nodes) = form_with_disk_count(scene, 3, 1)?;
-    guests(&scene, &nodes)?;
+    start_guests(&scene, &nodes)?;
     scene
         .play("ceph.yml", "ceph")
         .args(["-e", "pve_ceph_filesystem=files", "-e", &osd_variables(&nodes)])
         .succeed()?;
     scene.sh(nodes[0], "ceph fs set files allow_standby_replay true")?;
-    let written = objects(&scene, nodes[0], "write")?;
+    let objects_hash = objects(&scene, nodes[0], "write")?;
     for node in &nodes {
         for (name, text) in FILES {
             scene.lab.write(*node, &format!("/root/{name}"), text)?;
         }
         scene.sh(*node, "bash /root/pve8.sh")?;
     }
-    Ok((scene, nodes, written))
+    Ok((scene, nodes, objects_hash))
 }
 
 fn upgrade(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
@@ -55,42 +57,42 @@ fn upgrade(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<Run> {
         .run()
 }
 
-pub(super) fn says(run: &Run, is_success: bool, words: &[&str]) -> Result<()> {
-    ensure!(run.is_success == is_success, "success is {}:\n{}", run.is_success, run.output);
+pub(super) fn ensure_outcome(run: &Run, is_success: bool, fragments: &[&str]) -> Result<()> {
+    ensure!(run.is_success == is_success, "unexpected outcome (success: {}):\n{}", run.is_success, run.output);
     // Ansible wraps long lines.
     let output = run.output.split_whitespace().collect::<Vec<_>>().join(" ");
-    words.iter().try_for_each(|word| {
-        ensure!(output.contains(word), "{word:?} is not reported:\n{}", run.output);
+    fragments.iter().try_for_each(|fragment| {
+        ensure!(output.contains(fragment), "the output does not contain {fragment:?}:\n{}", run.output);
         Ok(())
     })
 }
 
-fn whole(scene: &Scene<'_>) -> Result<()> {
-    let (scene, nodes, written) = old_cluster(scene)?;
-    all_findings_at_once(&scene, &nodes)?;
-    undisturbed(&scene, &nodes, || {
-        // A run first finishes what the one before left, and is struck at the next step.
+fn full_upgrade(scene: &Scene<'_>) -> Result<()> {
+    let (scene, nodes, objects_hash) = old_cluster(scene)?;
+    all_findings_in_one_run(&scene, &nodes)?;
+    ensure_available_during(&scene, &nodes, || {
+        // Each run first finishes the work that the previous run left, and is then killed at the next step.
         for step in CEPH_STEPS {
-            killed_in_ceph(&scene, &nodes, step, &[])?;
+            kill_at_ceph_step(&scene, &nodes, step, &[])?;
         }
         for step in NODE_STEPS {
-            killed(&scene, nodes[0], "upgrade", step, &[])?;
+            kill_at_step(&scene, nodes[0], "upgrade", step, &[])?;
         }
         let first = upgrade(&scene, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
-        says(&first, true, &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"])?;
-        mixed(&scene, &nodes)?;
+        ensure_outcome(&first, true, &["pve2: waits for a later run", "Compare /etc/lab-edited.conf.dpkg-dist"])?;
+        mixed_releases(&scene, &nodes)?;
         dpkg_is_killed_and_fails(&scene, nodes[1])?;
-        let words = ["there is no way back", "Deprecated config", "Reload the web interface"];
-        says(&upgrade(&scene, "rest", &[])?, true, &words)
+        let fragments = ["there is no way back", "Deprecated config", "Reload the web interface"];
+        ensure_outcome(&upgrade(&scene, "rest", &[])?, true, &fragments)
     })?;
-    arrived(&scene, &nodes, &written)?;
+    ensure_upgraded(&scene, &nodes, &objects_hash)?;
     let again = scene.play("upgrade.yml", "again").succeed()?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     scene.lab.down(false)
 }
 
-/// Each node has something else in the way.
-fn all_findings_at_once(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Gives each node different obstacles to the upgrade, and verifies that one run reports all of them.
+fn all_findings_in_one_run(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let vendor =
         "echo 'deb [trusted=yes] file:/srv/mirror/vendor bookworm main' >/etc/apt/sources.list.d/vendor.list";
     scene.sh(nodes[0], &format!("{vendor}; apt-mark hold lab-base"))?;
@@ -102,7 +104,7 @@ fn all_findings_at_once(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         nodes[2],
         "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/local/qemu-server/102.conf; qm start 102",
     )?;
-    let before = scene.untouched(nodes)?;
+    let before = scene.baseline(nodes)?;
     let found = [
         "pve1: [ERROR held-packages] lab-base is held",
         "pve1: [ERROR third-party-sources] file:/srv/mirror/vendor",
@@ -112,37 +114,37 @@ fn all_findings_at_once(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         "pve3: [ERROR guests] [guest-stays] VM 102",
         "pve_upgrade_accept=held-packages,network-at-boot,sysctl-conf,third-party-sources",
     ];
-    says(&scene.play("upgrade.yml", "findings").run()?, false, &found)?;
-    scene.still_but(&before, &["/etc/pve"])?;
+    ensure_outcome(&scene.play("upgrade.yml", "findings").run()?, false, &found)?;
+    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
     scene.sh(nodes[0], "rm /etc/apt/sources.list.d/vendor.list; apt-mark unhold lab-base")?;
     scene.sh(nodes[1], "rm /etc/network/interfaces.new")?;
     scene.sh(nodes[2], "qm stop 102; rm /etc/pve/local/qemu-server/102.conf")?;
     let sources = scene.sh(nodes[0], SOURCES)?;
     let predicted = upgrade(scene, "check", &["--check"])?;
-    says(
+    ensure_outcome(
         &predicted,
         true,
         &["Ceph: from release 18 to 19", "pve2: gets Proxmox VE 9", "VM 100 (web) migrates"],
     )?;
-    same("sources after --check", &sources, &scene.sh(nodes[0], SOURCES)?)
+    ensure_eq("package sources after --check", &sources, &scene.sh(nodes[0], SOURCES)?)
 }
 
-/// pve1 has 9, the others 8.
-fn mixed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    same("version on pve2", &"8.4.14".to_owned(), &scene.sh(nodes[1], VERSION)?)?;
-    // High availability might move the container to pve1.
-    let waits = ["nothing was changed", "container 101", "between two releases", "release-forecast"];
-    says(&scene.play("update.yml", "mixed-update").run()?, false, &waits)?;
+/// Tests the other playbooks while pve1 runs release 9 and the other nodes run release 8.
+fn mixed_releases(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+    ensure_eq("version on pve2", &"8.4.14".to_owned(), &scene.sh(nodes[1], VERSION)?)?;
+    // HA might move the container to pve1.
+    let refusal = ["nothing was changed", "container 101", "between two releases", "release-forecast"];
+    ensure_outcome(&scene.play("update.yml", "mixed-update").run()?, false, &refusal)?;
     let site = scene.site("mixed-site", &[])?;
-    same("changes of site.yml", &Vec::<String>::new(), &site.changed)?;
+    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
     let run =
         scene.play("maintenance.yml", "mixed-maintenance").args(["-e", "pve_maintenance=pve3"]).run()?;
-    says(&run, false, &waits)
+    ensure_outcome(&run, false, &refusal)
 }
 
-fn arrived(scene: &Scene<'_>, nodes: &[Node], written: &str) -> Result<()> {
+fn ensure_upgraded(scene: &Scene<'_>, nodes: &[Node], objects_hash: &str) -> Result<()> {
     for node in nodes {
-        same(&format!("version on {node}"), &"9.1.10".to_owned(), &scene.sh(*node, VERSION)?)?;
+        ensure_eq(&format!("version on {node}"), &"9.1.10".to_owned(), &scene.sh(*node, VERSION)?)?;
         for line in [
             "apt-get update --error-on=any && apt-get check",
             "test ! -e /var/lib/sddc-pve/upgrade.json && test ! -e /run/sddc-pve/upgraded",
@@ -157,14 +159,14 @@ fn arrived(scene: &Scene<'_>, nodes: &[Node], written: &str) -> Result<()> {
     scene.lab.verify_root_login(nodes, "after upgrade.yml")?;
     scene.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
     scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
-    scene.healthy(nodes)?;
-    // Also: no noout is left.
+    scene.await_healthy(nodes)?;
+    // This also shows that the noout flag is no longer set.
     await_ceph_healthy(scene, nodes[0])?;
     scene.sh(nodes[0], "ceph fs get files | grep -q allow_standby_replay")?;
     let order =
         "grep -v ' 18' /var/lib/pve-lab/shared/ceph/log | sed '/^required/q' | cut -c1-3 | uniq | xargs";
-    same("order of Ceph's restarts", &"mon mgr osd mds req", &scene.sh(nodes[0], order)?.trim())?;
-    same("objects", &written, &objects(scene, nodes[2], "read")?.as_str())
+    ensure_eq("restart order of the Ceph daemons", &"mon mgr osd mds req", &scene.sh(nodes[0], order)?.trim())?;
+    ensure_eq("objects", &objects_hash, &objects(scene, nodes[2], "read")?.as_str())
 }
 
 const CEPH_STEPS: [&str; 12] = [
@@ -191,44 +193,46 @@ const NODE_STEPS: [&str; 7] = [
     "check that the node can boot",
 ];
 
-/// A run whose operation is killed once `await_it` returns.
-fn struck(
+/// Runs the upgrade and kills its operation as soon as `await_moment` returns.
+fn kill_upgrade_when(
     scene: &Scene<'_>,
     node: Node,
     label: &str,
     args: &[&str],
-    await_it: impl FnOnce() -> Result<()>,
+    await_moment: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
     let run = thread::scope(|threads| {
         let play = threads.spawn(|| upgrade(scene, &label.replace(' ', "-"), args));
-        await_it()?;
+        await_moment()?;
         stop_at_step::kill(&scene.lab, node)?;
-        play.join().map_err(|_| anyhow!("the play panicked"))?
+        play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })?;
     println!("  killed on {node} after {:.0?} at: {label}", run.elapsed);
-    says(&run, false, &["killed"])
+    ensure_outcome(&run, false, &["killed"])
 }
 
-/// A run that is killed at a step of Ceph's upgrade, on the first node that has it.
-pub(super) fn killed_in_ceph(scene: &Scene<'_>, nodes: &[Node], step: &str, args: &[&str]) -> Result<()> {
-    // The standby restarts by itself when it may no longer replay.
+/// Runs the upgrade and kills it at a step of the Ceph upgrade, on the first node that performs this step.
+pub(super) fn kill_at_ceph_step(scene: &Scene<'_>, nodes: &[Node], step: &str, args: &[&str]) -> Result<()> {
+    // The standby MDS restarts automatically when standby replay is disabled.
     let is_active = |node: &&Node| scene.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
     let serving = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
-    killed(scene, *serving.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
+    kill_at_step(scene, *serving.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
 }
 
-fn killed(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
+fn kill_at_step(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
     let ahead = stop_at_step::ahead(node, kind, step)?;
-    struck(scene, node, step, args, || {
-        ahead.struck()?.map(drop).ok_or_else(|| anyhow!("the operation ended before {step:?}"))
+    kill_upgrade_when(scene, node, step, args, || {
+        ahead.struck()?.map(drop).ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
     })
 }
 
-/// Killed while a package is half unpacked, where `dpkg --configure -a` is not enough; then a package's script fails.
+/// Kills dpkg while a package is half unpacked, a state that `dpkg --configure -a` cannot repair. Then makes a package
+/// script fail.
 fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, "mkfifo /root/unpacking")?;
-    struck(scene, node, "dpkg", &[], || {
-        // Opening returns when pve-manager's preinst reads; that waits as long as the pipe is open.
+    kill_upgrade_when(scene, node, "dpkg", &[], || {
+        // Opening the pipe returns once the preinst script of pve-manager reads from it. The script then blocks for as
+        // long as the pipe is open.
         let hold = "exec 3>/root/unpacking; rm /root/unpacking; sleep 60 >/dev/null 2>&1 &";
         ensure!(
             scene
@@ -236,13 +240,13 @@ fn dpkg_is_killed_and_fails(scene: &Scene<'_>, node: Node) -> Result<()> {
                 .exec_within(node, &["sh", "-c", hold], lab_nodes::ready::HANG_TIMEOUT.as_secs())?
                 .status
                 .success(),
-            "dpkg did not begin"
+            "dpkg did not start"
         );
         Ok(())
     })?;
     scene.sh(node, "touch /root/postinst-fails")?;
-    says(&upgrade(scene, "postinst", &[])?, false, &["do not reboot", "a storage plugin does not load"])?;
+    ensure_outcome(&upgrade(scene, "postinst", &[])?, false, &["do not reboot", "a storage plugin does not load"])?;
     let back = ["-e", "pve_maintenance=pve2", "-e", "pve_maintenance_state=absent"];
-    says(&scene.play("maintenance.yml", "half").args(back).run()?, false, &["is not finished"])?;
+    ensure_outcome(&scene.play("maintenance.yml", "half").args(back).run()?, false, &["is not finished"])?;
     scene.sh(node, "rm /root/postinst-fails").map(drop)
 }

@@ -1,17 +1,18 @@
-//! Somebody in the middle: what the joiner sends to the member goes to another machine, which listens. Each method with a
-//! secret must notice before it sends one. That the listener would have heard it is shown first. And tickets that
-//! are over, or somebody else's.
+//! Man-in-the-middle scenario: traffic from the joining node to the member is redirected to another lab node, which
+//! records it. Every join method that uses a secret must detect this before it sends the secret. The scenario first
+//! shows that the listener would have recorded one. It also tests expired tickets and tickets issued for another node.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::credentials::{issue, join_args, links, run_task};
 use super::play::Run;
-use super::scene::{PASSWORD, Scene, refused};
+use super::scene::{PASSWORD, Scene, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
-/// Speaks TLS on port 8006 of its own address with a certificate of its own, and writes down all that it receives.
+/// A TLS server that stands in for the member's API on port 8006. It presents its own certificate and records
+/// everything it receives.
 const LISTENER: &str = r#"
 import socket, ssl, threading
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -33,26 +34,26 @@ listening = socket.create_server(("", 9006))
 while True:
     threading.Thread(target=serve, args=(listening.accept()[0],), daemon=True).start()
 "#;
-const LISTEN: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=middle -days 2 -keyout /root/middle.key \
+const START_LISTENER: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=middle -days 2 -keyout /root/middle.key \
     -out /root/middle.crt 2>/dev/null; cat /root/middle.key /root/middle.crt >/root/middle.pem; : >/root/heard; \
     systemd-run --quiet --unit=middle python3 /root/listener.py; \
     echo 'LogLevel VERBOSE' \
     >/etc/ssh/sshd_config.d/loud.conf; systemctl restart ssh";
-const SERVED: &str = "openssl x509 -in FILE -noout -fingerprint -sha256 | cut -d= -f2";
+const FINGERPRINT: &str = "openssl x509 -in FILE -noout -fingerprint -sha256 | cut -d= -f2";
 
-/// The three of it.
-struct Cast<'s, 'p> {
+/// The three nodes of the scenario.
+struct Setup<'s, 'p> {
     scene: &'s Scene<'p>,
     member: Node,
     joiner: Node,
     middle: Node,
 }
 
-/// Nobody gets a secret who is not the member.
-pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
+/// Verifies that secrets are sent only to the real member.
+pub fn leaks_no_secret(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let cast = Cast { scene, member: nodes[0], joiner: nodes[1], middle: nodes[2] };
-    let (member, joiner, middle) = (cast.member, cast.joiner, cast.middle);
+    let setup = Setup { scene, member: nodes[0], joiner: nodes[1], middle: nodes[2] };
+    let (member, joiner, middle) = (setup.member, setup.joiner, setup.middle);
     run_task(
         scene,
         "create",
@@ -61,79 +62,82 @@ pub fn hears_nothing(scene: &Scene<'_>) -> Result<()> {
         &json!({ "cluster_name": CLUSTER, "links": links(member) }),
     )?;
     scene.lab.write(middle, "/root/listener.py", LISTENER)?;
-    scene.sh(middle, LISTEN)?;
-    scene.until(middle, "ss -ltn | grep -q :9006")?;
+    scene.sh(middle, START_LISTENER)?;
+    scene.wait_until(middle, "ss -ltn | grep -q :9006")?;
     let pin = |node: Node, file: &str| -> Result<String> {
-        Ok(scene.sh(node, &SERVED.replace("FILE", file))?.trim().to_owned())
+        Ok(scene.sh(node, &FINGERPRINT.replace("FILE", file))?.trim().to_owned())
     };
-    let (right, theirs) = (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(middle, "/root/middle.crt")?);
+    let (member_pin, listener_pin) = (pin(member, "/etc/pve/local/pve-ssl.pem")?, pin(middle, "/root/middle.crt")?);
     let token = issue(scene, member, "token", json!({ "node": joiner.name() }))?;
-    old_tickets(&cast, &right)?;
-    cast.redirect("-A")?;
+    invalid_tickets(&setup, &member_pin)?;
+    setup.redirect("-A")?;
 
-    // Who pins the listener's certificate gives it the password: so it would be heard.
-    let reported = cast.api("reported", "api", &theirs, json!({ "password": PASSWORD }))?;
-    refused(&reported, &["password"])?;
-    ensure!(cast.heard()?.contains("Secret123"), "the listener is deaf: {}", cast.heard()?);
+    // With the listener's certificate pinned, the password is sent to it. This shows that a leak would be recorded.
+    let reported = setup.join_via_api("reported", "api", &listener_pin, json!({ "password": PASSWORD }))?;
+    ensure_refused(&reported, &["password"])?;
+    ensure!(setup.recorded()?.contains("Secret123"), "the listener did not record the password: {}", setup.recorded()?);
     scene.sh(middle, ": >/root/heard")?;
 
-    let before = scene.untouched(&[member, joiner])?;
+    let before = scene.baseline(&[member, joiner])?;
     for method in ["api", "expect"] {
-        let run = cast.api(&format!("middle-{method}"), method, &right, json!({ "password": PASSWORD }))?;
-        refused(&run, &["certificate", &theirs])?;
+        let run = setup.join_via_api(&format!("middle-{method}"), method, &member_pin, json!({ "password": PASSWORD }))?;
+        ensure_refused(&run, &["certificate", &listener_pin])?;
     }
     let tried = scene.task("middle-token", joiner, "pve_cluster_join", &join_args(&token, joiner), &[])?;
-    refused(&tried, &["another host key", "nothing was sent"])?;
-    scene.still(&before)?;
+    ensure_refused(&tried, &["another host key", "nothing was sent"])?;
+    scene.ensure_unchanged(&before)?;
     for (kind, method) in [("ticket", "ticket"), ("temporary_password", "expect")] {
-        let run = cast.sealed(kind, method, &right, joiner)?;
-        refused(&run, &["certificate", &theirs])?;
+        let run = setup.join_with_credential(kind, method, &member_pin, joiner)?;
+        ensure_refused(&run, &["certificate", &listener_pin])?;
     }
-    let heard = cast.heard()?;
-    ensure!(heard.is_empty(), "somebody in the middle received: {heard}");
+    let recorded = setup.recorded()?;
+    ensure!(recorded.is_empty(), "the man in the middle received: {recorded}");
 
-    // The same of ssh: that a key was shown would be in the journal, as it is when the host key is not looked at.
-    let shown = format!(
+    // The same applies to SSH: an offered key would appear in the journal, as it does below when the host key is not
+    // checked.
+    let count_offered_keys = format!(
         "journalctl -u ssh -o cat --no-pager | grep -F ' {} ' | grep -c 'publickey\\|authenticating user' || true",
         joiner.address(LINKS[0])
     );
-    ensure!(scene.sh(middle, &shown)?.trim() == "0", "a key was shown to somebody in the middle");
-    let careless = format!(
+    ensure!(scene.sh(middle, &count_offered_keys)?.trim() == "0", "a key was offered to the man in the middle");
+    let unverified_login = format!(
         "ssh-keygen -q -t ed25519 -N '' -f /root/careless; ssh -i /root/careless -o BatchMode=yes \
          -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null root@{} true || true",
         member.address(LINKS[0])
     );
-    scene.sh(joiner, &careless)?;
-    ensure!(scene.sh(middle, &shown)?.trim() != "0", "the journal would not report that a key was shown");
+    scene.sh(joiner, &unverified_login)?;
+    ensure!(scene.sh(middle, &count_offered_keys)?.trim() != "0", "the journal does not record offered keys, so the previous check proves nothing");
 
-    // With nobody in the middle the same token is taken.
-    cast.redirect("-D")?;
+    // Without the redirection the same token is accepted.
+    setup.redirect("-D")?;
     run_task(scene, "alone", joiner, "pve_cluster_join", &join_args(&token, joiner))?;
-    scene.healthy(&nodes[..2])
+    scene.await_healthy(&nodes[..2])
 }
 
-/// A ticket that is over is no login, and a sealed one serves nobody but who it was sealed to.
-fn old_tickets(cast: &Cast<'_, '_>, pin: &str) -> Result<()> {
+/// Verifies that an expired ticket is rejected, and that an encrypted ticket works only on the node it was encrypted
+/// for.
+fn invalid_tickets(setup: &Setup<'_, '_>, pin: &str) -> Result<()> {
     let mint = |age: u32| -> Result<String> {
         let line = format!(
             "plain=$(printf 'PVE:root@pam:%08X' $(($(date +%s) - {age}))); printf '%s::' \"$plain\"; \
              printf %s \"$plain\" | openssl dgst -sha256 -sign /etc/pve/priv/authkey.key | base64 -w0"
         );
-        cast.scene.sh(cast.member, &line)
+        setup.scene.sh(setup.member, &line)
     };
     let check = |label: &str, ticket: &str| -> Result<Run> {
-        let args = cast.args("api", pin, json!({ "password": ticket }));
-        cast.scene.task(label, cast.joiner, "pve_cluster_join", &args, &["--check"])
+        let args = setup.args("api", pin, json!({ "password": ticket }));
+        setup.scene.task(label, setup.joiner, "pve_cluster_join", &args, &["--check"])
     };
     let fresh = check("fresh-ticket", &mint(60)?)?;
-    ensure!(fresh.is_success, "a ticket of this minute is not taken: {}", fresh.messages());
-    refused(&check("old-ticket", &mint(7300)?)?, &["password"])?;
-    let stolen = cast.sealed("ticket", "ticket", pin, cast.middle)?;
-    refused(&stolen, &["credential", "issue another ticket"])
+    ensure!(fresh.is_success, "a one-minute-old ticket was not accepted: {}", fresh.messages());
+    ensure_refused(&check("old-ticket", &mint(7300)?)?, &["password"])?;
+    let stolen = setup.join_with_credential("ticket", "ticket", pin, setup.middle)?;
+    ensure_refused(&stolen, &["credential", "issue another ticket"])
 }
 
-impl Cast<'_, '_> {
-    /// Sends what the joiner says to the member's API and sshd elsewhere, or no more.
+impl Setup<'_, '_> {
+    /// Adds (`-A`) or deletes (`-D`) the rules that redirect the joining node's API and SSH traffic from the member to
+    /// the listener.
     fn redirect(&self, verb: &str) -> Result<()> {
         let (from, to) = (self.member.address(LINKS[0]), self.middle.address(LINKS[0]));
         for (port, other) in [(8006, 9006), (22, 22)] {
@@ -145,25 +149,26 @@ impl Cast<'_, '_> {
         Ok(())
     }
 
-    fn heard(&self) -> Result<String> {
+    fn recorded(&self) -> Result<String> {
         self.scene.sh(self.middle, "cat /root/heard")
     }
 
-    fn args(&self, method: &str, pin: &str, more: Value) -> Value {
+    fn args(&self, method: &str, pin: &str, extra_args: Value) -> Value {
         let mut args = json!({ "cluster_name": CLUSTER, "method": method, "peer": self.member.address(LINKS[0]),
             "fingerprint": pin, "links": links(self.joiner), "timeout": 60 });
-        if let (Some(args), Value::Object(more)) = (args.as_object_mut(), more) {
-            args.extend(more);
+        if let (Some(args), Value::Object(extra_args)) = (args.as_object_mut(), extra_args) {
+            args.extend(extra_args);
         }
         args
     }
 
-    fn api(&self, label: &str, method: &str, pin: &str, more: Value) -> Result<Run> {
-        self.scene.task(label, self.joiner, "pve_cluster_join", &self.args(method, pin, more), &[])
+    fn join_via_api(&self, label: &str, method: &str, pin: &str, extra_args: Value) -> Result<Run> {
+        self.scene.task(label, self.joiner, "pve_cluster_join", &self.args(method, pin, extra_args), &[])
     }
 
-    /// With a credential that the member seals to the joiner, used by `user`; it is taken away afterwards.
-    fn sealed(&self, kind: &str, method: &str, pin: &str, user: Node) -> Result<Run> {
+    /// Joins the node `user` with a credential that the member encrypted for the joining node. A temporary password is
+    /// revoked afterwards.
+    fn join_with_credential(&self, kind: &str, method: &str, pin: &str, user: Node) -> Result<Run> {
         let mut args = self.args(method, pin, json!({ "credential": "{{ issued.credential }}" }));
         args["links"] = links(user);
         let (joiner, member) = (self.joiner.name(), self.member.name());
@@ -174,12 +179,12 @@ impl Cast<'_, '_> {
                 "node": joiner, "public_key": "{{ request.join_request.public_key }}" },
                 "delegate_to": member, "register": "issued" }),
         ];
-        let used = json!({ "name": "join", "sddc.pve.pve_cluster_join": args, "delegate_to": user.name() });
-        let ended = json!([{ "name": "end", "sddc.pve.pve_join_credential": { "cluster_name": CLUSTER, "type": kind,
+        let join_task = json!({ "name": "join", "sddc.pve.pve_cluster_join": args, "delegate_to": user.name() });
+        let revoke = json!([{ "name": "end", "sddc.pve.pve_join_credential": { "cluster_name": CLUSTER, "type": kind,
             "state": "absent" }, "delegate_to": member }]);
         tasks.push(match kind {
-            "temporary_password" => json!({ "block": [used], "always": ended }),
-            _ => used,
+            "temporary_password" => json!({ "block": [join_task], "always": revoke }),
+            _ => join_task,
         });
         let play = json!([{ "hosts": joiner, "gather_facts": false, "tasks": tasks }]);
         self.scene.tasks(&format!("{kind}-{user}"), play, &[])

@@ -1,4 +1,5 @@
-//! Links by network: the inventory names networks, each node takes its one address there.
+//! Tests links that are specified by network: the inventory lists networks, and each node uses its only address in each
+//! of them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,14 +7,14 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 
-/// The lab's networks as the links of no inventory that names addresses.
-pub fn chosen(scene: &Scene<'_>) -> Result<()> {
+/// Forms a cluster on the lab's networks from an inventory that contains no link addresses.
+pub fn links_by_network(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let inventory = without_links(scene)?;
-    // The other way round than the lab's own inventory has them.
+    // The order is the reverse of that in the lab's own inventory.
     let networks =
         format!("{{\"pve_links\": {{\"0\": \"{}\", \"1\": \"{}\"}}}}", LINKS[1].subnet(), LINKS[0].subnet());
     let play = |label: &str, playbook: &str, networks: &str| -> Result<Run> {
@@ -22,43 +23,43 @@ pub fn chosen(scene: &Scene<'_>) -> Result<()> {
 
     let elsewhere = networks.replace(&LINKS[1].subnet(), "192.0.2.0/24");
     let run = play("no-address", "site.yml", &elsewhere)?;
-    refused(&run, &["pve1: it has no address in 192.0.2.0/24, the network of link 0"])?;
+    ensure_refused(&run, &["pve1: it has no address in 192.0.2.0/24, the network of link 0"])?;
     for node in &nodes {
-        let made = scene.sh(*node, "find /etc/corosync /etc/pve -name corosync.conf")?;
-        same("configurations after the refusal", &String::new(), &made)?;
+        let files = scene.sh(*node, "find /etc/corosync /etc/pve -name corosync.conf")?;
+        ensure_eq("corosync.conf files after the refusal", &String::new(), &files)?;
     }
 
     let run = play("networks", "site.yml", &networks)?;
     ensure!(run.is_success, "site.yml failed: {}", run.messages());
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     for (number, network) in [(0, LINKS[1]), (1, LINKS[0])] {
-        let wanted: Vec<String> = nodes.iter().map(|node| node.address(network)).collect();
+        let expected: Vec<String> = nodes.iter().map(|node| node.address(network)).collect();
         for node in &nodes {
-            same("ring addresses", &wanted, &ring_addresses(scene, *node, number)?)?;
+            ensure_eq("ring addresses", &expected, &ring_addresses(scene, *node, number)?)?;
         }
     }
     let again = play("again", "site.yml", &networks)?;
     ensure!(again.is_success, "the second run failed: {}", again.messages());
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     let check = play("check", "check.yml", &networks)?;
-    ensure!(check.is_success, "check.yml finds faults: {}", check.messages());
+    ensure!(check.is_success, "check.yml reports problems: {}", check.messages());
     Ok(())
 }
 
-/// The addresses of a link as the running corosync has them.
+/// Returns the addresses of a link in the running corosync configuration.
 fn ring_addresses(scene: &Scene<'_>, node: Node, link: u8) -> Result<Vec<String>> {
     let output = scene.sh(node, &format!("corosync-cmapctl nodelist. | grep ring{link}_addr"))?;
-    output.lines().map(|line| line.rsplit(' ').next().map(str::to_owned).context("no address")).collect()
+    output.lines().map(|line| line.rsplit(' ').next().map(str::to_owned).context("the line contains no address")).collect()
 }
 
-/// The lab's inventory without a word of links.
+/// Writes a copy of the lab's inventory without any link variables, and returns its path.
 pub(super) fn without_links(scene: &Scene<'_>) -> Result<PathBuf> {
     let own = scene.project.lab_inventory();
-    let text = fs::read_to_string(&own).with_context(|| format!("can't read {}", own.display()))?;
-    let words = |line: &str| {
+    let text = fs::read_to_string(&own).with_context(|| format!("cannot read {}", own.display()))?;
+    let strip_links = |line: &str| {
         line.split(' ').filter(|word| !word.starts_with("pve_link")).collect::<Vec<_>>().join(" ")
     };
     let path = scene.dir().join("inventory");
-    fs::write(&path, text.lines().map(|line| words(line) + "\n").collect::<String>())?;
+    fs::write(&path, text.lines().map(|line| strip_links(line) + "\n").collect::<String>())?;
     Ok(path)
 }

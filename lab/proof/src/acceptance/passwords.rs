@@ -1,71 +1,72 @@
-//! Joins with root's password: a temporary one, that comes and goes by itself, and odd ones.
+//! Tests joins with a root password: temporary passwords, which are set and removed automatically, and passwords with
+//! unusual characters.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 use crate::wait;
 
 const CLUSTER: &str = "sddc-cluster";
-pub(super) const LEFT: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
+pub(super) const LEFTOVERS: &str = "ls /var/lib/sddc-pve/temporary-password.json /etc/systemd/system/sddc-pve-restore-password.* \
     /etc/systemd/system/*/sddc-pve-restore-password.* /etc/.shadow.sddc 2>/dev/null; true";
-const FACTOR: &str = "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";
-/// As lckpwdf(3) does.
-const HOLD: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'import fcntl, signal; f = open(\"/etc/.pwd.lock\", \"w\"); \
+const ADD_SECOND_FACTOR: &str = "echo '{\"users\":{\"root@pam\":{\"totp\":[{\"id\":\"x\"}]}}}' >/etc/pve/priv/tfa.cfg";
+/// Holds the password file lock in the same way as lckpwdf(3).
+const HOLD_LOCK: &str = "systemd-run --quiet --collect --unit=hold python3 -c 'import fcntl, signal; f = open(\"/etc/.pwd.lock\", \"w\"); \
     fcntl.lockf(f, fcntl.LOCK_EX); open(\"/run/held\", \"w\"); signal.pause()'";
 
-/// site.yml joins with temporary passwords, and every node's shadow is as before; a password whose controller died goes
-/// by its timer and by a boot.
+/// Verifies that site.yml joins with temporary passwords and restores /etc/shadow on every node. If the controller
+/// dies, the timer or a reboot must remove the temporary password.
 pub fn auto(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let entries: Vec<String> = nodes.iter().map(|node| shadow(scene, *node)).collect::<Result<_>>()?;
     let args = ["-e", "pve_join_method=auto"];
     let run = join_and_search(scene, &nodes, "auto")?;
-    ensure!(!run.output.contains("$6$"), "the output at -vvvv has a hash");
+    ensure!(!run.output.contains("$6$"), "the output at -vvvv contains a password hash");
     let again = scene.site("again", &args)?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
-    let clean = |node: usize| -> Result<()> {
-        same("root's entry in /etc/shadow", &entries[node], &shadow(scene, nodes[node])?)?;
-        same("what is left of a temporary password", &String::new(), &scene.sh(nodes[node], LEFT)?)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    let ensure_restored = |node: usize| -> Result<()> {
+        ensure_eq("root's entry in /etc/shadow", &entries[node], &shadow(scene, nodes[node])?)?;
+        ensure_eq("leftovers of a temporary password", &String::new(), &scene.sh(nodes[node], LEFTOVERS)?)
     };
-    (0..3).try_for_each(clean)?;
+    (0..3).try_for_each(ensure_restored)?;
 
-    // Nobody comes back to end it: the timer does, and so does a boot.
+    // No controller returns to remove these passwords. The timer removes one, and a reboot the other.
     issue(scene, nodes[0], 60)?;
     issue(scene, nodes[2], 3600)?;
     for node in [0, 2] {
         ensure!(shadow(scene, nodes[node])? != entries[node], "{} has no temporary password", nodes[node]);
     }
-    let second = scene.sh(nodes[0], &command(60))?;
-    ensure!(second.contains("not stacked"), "a second password was stacked: {second}");
+    let second = scene.sh(nodes[0], &issue_command(60))?;
+    ensure!(second.contains("not stacked"), "a second temporary password was not refused: {second}");
     scene.lab.kill(nodes[2])?;
     scene.lab.start(nodes[2])?;
-    wait::until_ok("the boot restores the password", || clean(2))?;
-    wait::until_ok("the timer restores the password", || clean(0))?;
+    wait::until_ok("the reboot restores the password", || ensure_restored(2))?;
+    wait::until_ok("the timer restores the password", || ensure_restored(0))?;
 
-    // passwd and its like hold the system's lock of passwords: it is waited for, and not forever.
-    scene.sh(nodes[0], HOLD)?;
-    scene.until(nodes[0], "test -e /run/held")?;
-    let output = scene.sh(nodes[0], &command(60))?;
-    ensure!(output.contains("lock of passwords"), "the lock was not respected: {output}");
+    // passwd and similar tools hold the system's password file lock. The module must wait for it, but not forever.
+    scene.sh(nodes[0], HOLD_LOCK)?;
+    scene.wait_until(nodes[0], "test -e /run/held")?;
+    let output = scene.sh(nodes[0], &issue_command(60))?;
+    ensure!(output.contains("lock of passwords"), "the password file lock was ignored: {output}");
     scene.sh(nodes[0], "systemctl stop hold")?;
-    clean(0)?;
+    ensure_restored(0)?;
 
-    scene.sh(nodes[0], FACTOR)?;
-    let output = scene.sh(nodes[0], &command(60))?;
-    ensure!(output.contains("second factor") && output.contains("ticket"), "not refused: {output}");
-    clean(0)
+    scene.sh(nodes[0], ADD_SECOND_FACTOR)?;
+    let output = scene.sh(nodes[0], &issue_command(60))?;
+    ensure!(output.contains("second factor") && output.contains("ticket"), "a temporary password was not refused although root has a second factor: {output}");
+    ensure_restored(0)
 }
 
-/// A password may hold whatever a shell, a form or a terminal could trip over.
-pub fn odd(scene: &Scene<'_>) -> Result<()> {
+/// Verifies that a password may contain characters that are special to a shell, a web form or a terminal.
+pub fn special_characters(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(2)?;
     let (member, joiner) = (nodes[0], nodes[1]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(member) });
     let run = scene.task("create", member, "pve_cluster_create", &create, &[])?;
-    ensure!(run.is_success, "create failed: {}", run.messages());
+    ensure!(run.is_success, "creating the cluster failed: {}", run.messages());
     let pin = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     let pin = scene.sh(member, pin)?.trim().to_owned();
     let join = |password: &str, method: &str| {
@@ -91,7 +92,7 @@ pub fn odd(scene: &Scene<'_>) -> Result<()> {
             &join(password, "api"),
             &["--check"],
         )?;
-        ensure!(run.is_success, "password {number} is not taken: {}", run.messages());
+        ensure!(run.is_success, "password {number} was not accepted: {}", run.messages());
         let mut wrong = password.clone();
         wrong.push('x');
         let run = scene.task(
@@ -101,7 +102,7 @@ pub fn odd(scene: &Scene<'_>) -> Result<()> {
             &join(&wrong, "api"),
             &["--check"],
         )?;
-        refused(&run, &["password"])?;
+        ensure_refused(&run, &["password"])?;
     }
     let password = "-q\"u'o te Ü$x";
     scene.lab.write(member, "/root/line", &format!("root:{password}"))?;
@@ -110,13 +111,13 @@ pub fn odd(scene: &Scene<'_>) -> Result<()> {
     let mut wrong = join(password, "expect");
     wrong["fingerprint"] = json!(other);
     let run = scene.task("wrong-pin", joiner, "pve_cluster_join", &wrong, &[])?;
-    refused(&run, &["certificate"])?;
+    ensure_refused(&run, &["certificate"])?;
     let run = scene.task("expect", joiner, "pve_cluster_join", &join(password, "expect"), &["-vvvv"])?;
-    ensure!(run.is_success, "the join at a terminal failed: {}", run.messages());
-    scene.healthy(&nodes)?;
+    ensure!(run.is_success, "the join through a terminal failed: {}", run.messages());
+    scene.await_healthy(&nodes)?;
     for node in &nodes {
         let hits = scene.sh(*node, "journalctl --no-pager | grep -cF 'te Ü$x'; grep -rlsF 'te Ü$x' /var/log /var/lib/sddc-pve /run/sddc-pve; true")?;
-        same("the password in logs", &"0", &hits.trim())?;
+        ensure_eq("occurrences of the password in logs", &"0", &hits.trim())?;
     }
     Ok(())
 }
@@ -126,12 +127,12 @@ pub(super) fn shadow(scene: &Scene<'_>, node: Node) -> Result<String> {
 }
 
 fn issue(scene: &Scene<'_>, node: Node, ttl: u32) -> Result<()> {
-    let output: Value = serde_json::from_str(&scene.sh(node, &command(ttl))?)?;
-    ensure!(output["changed"] == true, "no temporary password on {node}: {output}");
+    let output: Value = serde_json::from_str(&scene.sh(node, &issue_command(ttl))?)?;
+    ensure!(output["changed"] == true, "no temporary password was set on {node}: {output}");
     Ok(())
 }
 
-pub(super) fn command(ttl: u32) -> String {
+pub(super) fn issue_command(ttl: u32) -> String {
     let args = json!({ "cluster_name": CLUSTER, "type": "temporary_password", "node": "pve9", "ttl": ttl,
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
     format!("echo '{args}' | $(ls -t /usr/local/lib/sddc-pve/*/pve | head -1) pve_join_credential -; true")

@@ -1,5 +1,5 @@
-//! Runs a playbook over the lab as a user would, and reads from what it prints who changed, who failed and why.
-//! Knows nothing of what the playbooks do.
+//! Runs a playbook against the lab as a user would, and parses its output to find which hosts changed, which failed and
+//! why. It does not depend on what the playbooks do.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::venv;
 
-/// One run of ansible-playbook, written down before it starts.
+/// A builder for one run of ansible-playbook.
 pub struct Play<'a> {
     project: &'a Project,
     dir: PathBuf,
@@ -26,14 +26,14 @@ pub struct Play<'a> {
     log: PathBuf,
 }
 
-/// What a run printed.
+/// The result of a playbook run.
 #[derive(Debug)]
 pub struct Run {
-    /// Its exit status was 0.
+    /// Whether the exit status was 0.
     pub is_success: bool,
-    /// All that it printed.
+    /// The complete output.
     pub output: String,
-    /// How long it took.
+    /// The duration of the run.
     pub elapsed: Duration,
     /// Tasks that reported a change, as `host: task`.
     pub changed: Vec<String>,
@@ -42,7 +42,7 @@ pub struct Run {
 }
 
 impl<'a> Play<'a> {
-    /// A playbook of the project over the lab's inventory; what it prints goes to `log`.
+    /// Prepares a run of `playbook` against the lab's inventory. The output is written to `log`.
     pub fn new(project: &'a Project, playbook: impl Into<PathBuf>, log: PathBuf) -> Play<'a> {
         Play {
             project,
@@ -56,46 +56,46 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Further arguments.
+    /// Appends command-line arguments.
     pub fn args<S: Into<String>>(mut self, args: impl IntoIterator<Item = S>) -> Play<'a> {
         self.args.extend(args.into_iter().map(Into::into));
         self
     }
 
-    /// Typed in another directory than the checkout, which has an `ansible.cfg` of its own.
+    /// Runs the playbook in this directory instead of the checkout, which has its own `ansible.cfg`.
     pub fn dir(mut self, dir: PathBuf) -> Play<'a> {
         self.dir = dir;
         self
     }
 
-    /// Over another inventory than the lab's own.
+    /// Uses this inventory instead of the lab's.
     pub fn inventory(mut self, path: PathBuf) -> Play<'a> {
         self.inventory = path;
         self
     }
 
-    /// A variable of the controller's environment.
+    /// Sets an environment variable on the controller.
     pub fn env(mut self, name: &str, value: &str) -> Play<'a> {
         self.environment.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// Run by a container in place of this machine.
-    pub fn by(mut self, container: Option<Container>) -> Play<'a> {
+    /// Runs the playbook in a container, if one is given, instead of directly on this host.
+    pub fn container(mut self, container: Option<Container>) -> Play<'a> {
         self.container = container;
         self
     }
 
-    /// The command, for a scenario that starts it itself.
+    /// Returns the command, for scenarios that start the process themselves.
     pub fn command(&self) -> Result<Cmd> {
-        let own = [
+        let defaults = [
             ("ANSIBLE_NOCOLOR", "1"),
             ("ANSIBLE_FORCE_COLOR", "0"),
             ("ANSIBLE_DEPRECATION_WARNINGS", "0"),
             ("ANSIBLE_CALLBACK_RESULT_FORMAT", "json"),
         ];
         let mut environment: Vec<(String, String)> =
-            own.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+            defaults.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         environment.extend(self.environment.iter().cloned());
         let cmd = match &self.container {
             Some(container) => container.playbook(self.project, &environment)?,
@@ -106,25 +106,25 @@ impl<'a> Play<'a> {
                 }),
         };
         let cmd = cmd.arg("-i").arg(&self.inventory).arg(&self.playbook).args(&self.args);
-        // As a shell says it.
+        // Set PWD as a shell would.
         Ok(cmd.env("PWD", self.dir.display().to_string()).dir(&self.dir))
     }
 
-    /// Runs it to its end.
+    /// Runs the playbook and waits until it finishes.
     pub fn run(self) -> Result<Run> {
         let start = Instant::now();
         if let Some(dir) = self.log.parent() {
-            fs::create_dir_all(dir).with_context(|| format!("can't make {}", dir.display()))?;
+            fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         }
-        let file = File::create(&self.log).with_context(|| format!("can't write {}", self.log.display()))?;
+        let file = File::create(&self.log).with_context(|| format!("cannot write {}", self.log.display()))?;
         let status = self.command()?.log(&file)?;
-        let run = Run::read(
+        let run = Run::parse(
             String::from_utf8_lossy(&fs::read(&self.log)?).into_owned(),
             status.success(),
             start.elapsed(),
         );
-        // Those of the project; whoever plays one of an earlier release does so from elsewhere.
-        // Nodes that are powering off can't be asked; the play that starts them asks.
+        // This check applies only to the project's own playbooks; those of an earlier release are run from another
+        // location. Nodes that are powering off cannot be queried, so the run that starts them again checks them.
         if run.is_success
             && self.playbook.starts_with("playbooks")
             && !self.playbook.ends_with("shutdown.yml")
@@ -134,19 +134,19 @@ impl<'a> Play<'a> {
         Ok(run)
     }
 
-    /// Runs it, which must succeed.
+    /// Runs the playbook and returns an error if it fails.
     pub fn succeed(self) -> Result<Run> {
         let log = self.log.clone();
         let run = self.run()?;
         if !run.is_success {
-            bail!("the play failed, see {}: {:?}", log.display(), run.failed);
+            bail!("the playbook failed, see {}: {:?}", log.display(), run.failed);
         }
         Ok(run)
     }
 }
 
 impl Run {
-    pub fn read(output: String, is_success: bool, elapsed: Duration) -> Run {
+    pub fn parse(output: String, is_success: bool, elapsed: Duration) -> Run {
         let mut run =
             Run { is_success, output: String::new(), elapsed, changed: Vec::new(), failed: BTreeMap::new() };
         let mut task = "";
@@ -165,18 +165,18 @@ impl Run {
         run
     }
 
-    /// The messages of all hosts' failures.
+    /// Returns the failure messages of all hosts, separated by newlines.
     pub fn messages(&self) -> String {
         self.failed.values().flatten().map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 }
 
-/// `changed: [pve1 -> pve2(10.88.0.12)] => …` is about pve1.
-fn host_of<'l>(line: &'l str, opener: &str) -> Option<&'l str> {
-    line.strip_prefix(opener)?.split([']', ' ']).next()
+/// Returns the host that a result line refers to: pve1 for `changed: [pve1 -> pve2(10.88.0.12)] => …`.
+fn host_of<'l>(line: &'l str, prefix: &str) -> Option<&'l str> {
+    line.strip_prefix(prefix)?.split([']', ' ']).next()
 }
 
-/// The result's `msg` where the line carries a result, else the line.
+/// Returns the `msg` of the result in this line, or the whole line if there is none.
 fn message(line: &str) -> String {
     let result =
         line.find("=> {").and_then(|at| serde_json::from_str::<serde_json::Value>(&line[at + 3..]).ok());
@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_and_failures_are_read_with_their_task_and_host() {
+    fn changes_and_failures_are_parsed_with_their_task_and_host() {
         let printed = "\
 TASK [sddc.pve.cluster : Create the cluster] ****
 changed: [pve1]
@@ -202,7 +202,7 @@ changed: [pve2 -> pve1(10.88.0.11)] => (item=pve2)
 fatal: [pve3]: FAILED! => {\"changed\": false, \"msg\": \"link 0: not local\"}
 fatal: [pve4]: UNREACHABLE! => no result
 ";
-        let run = Run::read(printed.to_owned(), false, Duration::ZERO);
+        let run = Run::parse(printed.to_owned(), false, Duration::ZERO);
         assert_eq!(
             run.changed,
             ["pve1: sddc.pve.cluster : Create the cluster", "pve2: sddc.pve.cluster : Admit the node"]

@@ -1,6 +1,6 @@
-//! Runs each playbook at least once in every run of CI. The README's test command has the first scenario, and two labs share the
-//! others. This file owns the order of the stops. A stop runs one playbook once and verifies its effect; reruns, refusals and faults
-//! are long tests.
+//! Runs every playbook at least once in each CI run. The README's test command runs the first scenario, and two labs
+//! share the others. This file defines the order of the stages. A stage runs one playbook once and verifies its effect;
+//! reruns, refusals and faults are covered by the long tests.
 
 mod controller;
 mod pair;
@@ -13,36 +13,36 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 
 use super::play::Play;
-use super::scene::{AT_ONCE, Scene, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use super::{Scenario, ha};
 use crate::lab::Node;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "playbooks",
-        what: "site.yml forms a cluster of three nodes, and check.yml finds it healthy",
-        run: |scene| tour(scene, &scene.fresh(3)?, CORE),
+        what: "site.yml forms a three-node cluster, and check.yml reports it as healthy",
+        run: |scene| run_stages(scene, &scene.fresh(3)?, CORE),
     },
     Scenario {
         name: "playbooks-three",
-        what: "the playbooks that maintain a cluster, on three nodes",
-        run: |scene| tour(scene, &scene.formed(3)?, THREE_NODES),
+        what: "the playbooks that maintain a cluster work on three nodes",
+        run: |scene| run_stages(scene, &scene.formed(3)?, THREE_NODES),
     },
     Scenario {
         name: "playbooks-pair",
-        what: "the other playbooks, on two nodes and a host outside of their cluster",
-        run: |scene| tour(scene, &scene.fresh(3)?, TWO_NODES),
+        what: "the remaining playbooks work on two nodes and a host outside their cluster",
+        run: |scene| run_stages(scene, &scene.fresh(3)?, TWO_NODES),
     },
 ];
 
-/// A playbook's name, and the function that runs and judges it.
-type Stop = (&'static str, fn(&Visit<'_>) -> Result<()>);
+/// A playbook name and the function that runs the playbook and verifies its effect.
+type Stage = (&'static str, fn(&StageContext<'_>) -> Result<()>);
 
-/// Each stop finds the nodes as the one before left them.
-const CORE: &[Stop] = &[("site", three::site), ("check", three::check)];
+/// The stages of the first scenario. In every list, a stage starts from the state that the previous stage left.
+const CORE: &[Stage] = &[("site", three::site), ("check", three::check)];
 
-/// These begin with a formed cluster.
-const THREE_NODES: &[Stop] = &[
+/// Stages that start from an existing three-node cluster.
+const THREE_NODES: &[Stage] = &[
     ("report", three::report),
     ("token", three::token),
     ("audit", three::audit),
@@ -63,8 +63,8 @@ const THREE_NODES: &[Stop] = &[
     ("library", controller::library),
 ];
 
-/// Here pve3 is the host outside of the cluster that some playbooks need.
-const TWO_NODES: &[Stop] = &[
+/// Stages for a two-node cluster. pve3 is the host outside the cluster that some playbooks need.
+const TWO_NODES: &[Stage] = &[
     ("deploy", pair::deploy),
     ("ceph", pair::ceph),
     ("upgrade", pair::upgrade),
@@ -75,62 +75,62 @@ const TWO_NODES: &[Stop] = &[
     ("start", pair::start),
     ("network", pair::network),
     ("qdevice", pair::qdevice),
-    // Late, since no node leaves or joins while high availability is active.
+    // This runs late because no node can leave or join while HA is active.
     ("ha", pair::ha),
     ("reset", pair::reset),
     ("lab", controller::lab),
 ];
 
-/// What a stop works with. It can play no other playbook than its own.
-struct Visit<'a> {
+/// The context of a stage. It can run only the stage's own playbook.
+struct StageContext<'a> {
     scene: &'a Scene<'a>,
     playbook: &'static str,
     nodes: [Node; 3],
 }
 
-impl<'a> Visit<'a> {
-    /// The playbook over all three nodes.
+impl<'a> StageContext<'a> {
+    /// Prepares a run of the playbook against all three nodes.
     fn play(&self) -> Play<'a> {
         self.scene.play(&format!("{}.yml", self.playbook), self.playbook)
     }
 
-    /// Where the user stands, and has their home.
+    /// Returns the user's working and home directory.
     fn home(&self) -> PathBuf {
         self.scene.dir().join("home")
     }
 
-    /// A shell line succeeds on the node, and prints this.
-    fn prints(&self, node: Node, line: &str, wanted: &str) -> Result<()> {
-        has(&self.scene.sh(node, line)?, wanted).with_context(|| format!("{line:?} on {node}"))
+    /// Verifies that a shell command succeeds on the node and that its output contains `expected`.
+    fn ensure_prints(&self, node: Node, line: &str, expected: &str) -> Result<()> {
+        ensure_contains(&self.scene.sh(node, line)?, expected).with_context(|| format!("{line:?} on {node}"))
     }
 
-    /// Creates container 101 on shared storage, and starts it on the node.
+    /// Creates container 101 on shared storage and starts it on the node.
     fn start_container(&self, node: Node) -> Result<()> {
         self.scene.sh(node, ha::STORAGE)?;
         let create = ha::CT.replace("/pve1/", &format!("/{node}/"));
         self.scene.sh(node, &format!("{create} && pct start 101")).map(drop)
     }
 
-    /// The node has no corosync, and an /etc/pve that knows no other node.
-    fn finds_standalone(&self, node: Node) -> Result<()> {
+    /// Verifies that the node has no corosync configuration or process, and that its /etc/pve lists no other node.
+    fn ensure_standalone(&self, node: Node) -> Result<()> {
         let line = "ls /etc/pve/nodes; find /etc/pve /etc/corosync -maxdepth 1 -name corosync.conf; pgrep -lx corosync; true";
-        same(&format!("what {node} has of a cluster"), &format!("{node}\n"), &self.scene.sh(node, line)?)
+        ensure_eq(&format!("cluster state on {node}"), &format!("{node}\n"), &self.scene.sh(node, line)?)
     }
 }
 
-fn tour(scene: &Scene<'_>, nodes: &[Node], stops: &[Stop]) -> Result<()> {
-    for &(playbook, judge) in stops {
-        let (start, visit) =
-            (Instant::now(), Visit { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
-        fs::create_dir_all(visit.home())?;
-        judge(&visit).with_context(|| format!("playbook {playbook:?}"))?;
+fn run_stages(scene: &Scene<'_>, nodes: &[Node], stages: &[Stage]) -> Result<()> {
+    for &(playbook, run_stage) in stages {
+        let (start, context) =
+            (Instant::now(), StageContext { scene, playbook, nodes: [nodes[0], nodes[1], nodes[2]] });
+        fs::create_dir_all(context.home())?;
+        run_stage(&context).with_context(|| format!("playbook {playbook:?}"))?;
         println!("  {playbook:14} {:3.0} s", start.elapsed().as_secs_f64());
     }
     Ok(())
 }
 
-fn has(text: &str, wanted: &str) -> Result<()> {
-    ensure!(text.contains(wanted), "no {wanted:?} in:\n{text}");
+fn ensure_contains(text: &str, expected: &str) -> Result<()> {
+    ensure!(text.contains(expected), "{expected:?} not found in:\n{text}");
     Ok(())
 }
 
@@ -141,26 +141,26 @@ mod tests {
 
     use super::*;
 
-    /// It does nothing for a user by itself.
+    /// A playbook that is only imported by others and does nothing useful on its own.
     const IMPORTED: &str = "nodes";
 
     #[test]
-    fn each_playbook_is_a_stop_or_imported_by_one() {
+    fn every_playbook_is_run_by_a_stage_or_imported_by_one() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../playbooks");
         let files =
             fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let playbooks: BTreeSet<String> =
             files.filter_map(|file| file.strip_suffix(".yml").map(str::to_owned)).collect();
-        let mut played: BTreeSet<String> =
+        let mut covered: BTreeSet<String> =
             CORE.iter().chain(THREE_NODES).chain(TWO_NODES).map(|(name, _)| (*name).to_owned()).collect();
         let import = format!("import_playbook: {IMPORTED}.yml");
-        if played
+        if covered
             .iter()
             .any(|name| fs::read_to_string(dir.join(format!("{name}.yml"))).unwrap().contains(&import))
         {
-            played.insert(IMPORTED.to_owned());
+            covered.insert(IMPORTED.to_owned());
         }
-        let missing = Vec::from_iter(playbooks.difference(&played));
-        assert!(missing.is_empty(), "no stop runs {missing:?}: add one in {}", file!());
+        let missing = Vec::from_iter(playbooks.difference(&covered));
+        assert!(missing.is_empty(), "no stage runs {missing:?}: add one in {}", file!());
     }
 }

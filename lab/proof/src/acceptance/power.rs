@@ -1,4 +1,5 @@
-//! A joiner loses its power in the middle of its join. The run that was under way names it, and one more run is enough.
+//! A node loses power in the middle of its join. The current run must report that node, and one more run must be enough
+//! to join it.
 
 use std::thread;
 
@@ -7,11 +8,11 @@ use anyhow::{Context, Result, anyhow, ensure};
 use super::scene::Scene;
 use crate::stop_at_step;
 
-/// The step in which a joiner has the cluster's corosync.conf and has not been a member yet.
+/// The step at which the joining node has the cluster's corosync.conf but has never been a member.
 const STEP: (usize, &str) = (6, "start corosync");
 
-/// Strikes the second joiner of a site.
-pub fn lost(scene: &Scene<'_>) -> Result<()> {
+/// Cuts the power of the second joining node during a run of site.yml.
+pub fn lost_during_join(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(3)?;
     let joiner = nodes[2];
@@ -20,19 +21,19 @@ pub fn lost(scene: &Scene<'_>) -> Result<()> {
         let play = threads.spawn(|| scene.play("site.yml", "power-lost").run());
         let struck = ahead.struck();
         let killed = scene.lab.kill(joiner);
-        let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-        let struck = struck?.context("the join ended before it was struck")?;
-        ensure!(struck.name == STEP.1, "struck at {:?}, not at {:?}", struck.name, STEP.1);
+        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        let struck = struck?.context("the join finished before it could be interrupted")?;
+        ensure!(struck.name == STEP.1, "interrupted at {:?} instead of {:?}", struck.name, STEP.1);
         killed.map(|()| run)
     })?;
-    ensure!(!run.is_success, "the play succeeded though {joiner} lost its power");
+    ensure!(!run.is_success, "the playbook succeeded although {joiner} lost power");
     let output = run.messages();
     ensure!(
         output.contains(&format!("{joiner} could not be reached any more while joining")),
-        "the run does not end by naming {joiner}: {output}"
+        "the failure message does not report {joiner} as unreachable: {output}"
     );
-    ensure!(!output.contains("members-complete"), "the others' findings are reported as well: {output}");
+    ensure!(!output.contains("members-complete"), "findings of the other nodes are reported as well: {output}");
     scene.lab.start(joiner)?;
     scene.site("once-more", &[])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }

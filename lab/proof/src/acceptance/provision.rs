@@ -1,5 +1,5 @@
-//! provision.yml: three machines, run by nodes of the lab, ask the service as Proxmox VE's installer does and report what it reports.
-//! A fourth node stands for the host beside them.
+//! Tests provision.yml. Three lab nodes act as the hosts to be installed: they send the same requests and reports to
+//! the service as the Proxmox VE installer does. A fourth node runs the service.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use super::Scenario;
 use super::commands::typed;
 use super::play::Run;
 use super::qdevice;
-use super::scene::{Scene, failed, refused, same};
+use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 const DIR: &str = "/var/lib/sddc-pve/provision";
@@ -20,11 +20,12 @@ const GUEST: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "provision",
-    what: "each machine gets its own answer once, is reached under the host keys that it reported, and is named if it stays silent",
+    what: "each host gets its own answer file once, is reached with the host keys that it reported, and is listed as \
+         failed if it never reports",
     run: three_machines,
 }];
 
-/// What a play is about.
+/// The hosts and settings that every run in this scenario uses.
 struct Site<'a> {
     scene: &'a Scene<'a>,
     machines: Vec<Node>,
@@ -34,8 +35,8 @@ struct Site<'a> {
 }
 
 impl Site<'_> {
-    fn wanted(&self, more: &Value) -> Result<String> {
-        let mut wanted = json!({
+    fn variables(&self, extra_vars: &Value) -> Result<String> {
+        let mut variables = json!({
             "pve_reinstall": "pve1,pve2,pve3",
             "pve_install_network": LINKS[0].subnet(),
             "pve_install_gateway": LINKS[0].gateway(),
@@ -49,75 +50,75 @@ impl Site<'_> {
             "pve_install_trigger": "touch /root/started-{{ inventory_hostname }}",
             "pve_known_hosts": self.scene.dir().join("known_hosts"),
         });
-        for (name, value) in more.as_object().into_iter().flatten() {
-            wanted[name] = value.clone();
+        for (name, value) in extra_vars.as_object().into_iter().flatten() {
+            variables[name] = value.clone();
         }
-        Ok(wanted.to_string())
+        Ok(variables.to_string())
     }
 
-    fn play(&self, label: &str, more: &Value, args: &[&str]) -> Result<Run> {
+    fn play(&self, label: &str, extra_vars: &Value, args: &[&str]) -> Result<Run> {
         let play = self.scene.play("provision.yml", label).inventory(self.inventory.clone());
-        let run = play.args(["-e", &self.wanted(more)?]).args(args.iter().copied()).run()?;
-        ensure!(!run.output.contains(&self.hash), "the hash of the password is shown");
+        let run = play.args(["-e", &self.variables(extra_vars)?]).args(args.iter().copied()).run()?;
+        ensure!(!run.output.contains(&self.hash), "the output contains the password hash");
         Ok(run)
     }
 
-    /// Runs while the machines do what they do.
+    /// Runs the playbook while `machines` simulates the installers.
     fn play_with(&self, label: &str, machines: impl FnOnce() -> Result<()>) -> Result<Run> {
         thread::scope(|threads| {
             let play = threads.spawn(|| self.play(label, &json!({}), &[]));
-            let played = machines();
-            let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-            played.with_context(|| format!("{label}: {}", run.messages()))?;
+            let simulated = machines();
+            let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+            simulated.with_context(|| format!("{label}: {}", run.messages()))?;
             Ok(run)
         })
     }
 
-    /// Waits until the service says so of a node.
+    /// Waits until the service reports this status for a node.
     fn await_status(&self, name: &str, status: &str) -> Result<()> {
         let url = format!("http://{}:8080/api/status", self.service.address(LINKS[0]));
-        let wanted = json!({"name": name, "status": status}).to_string();
-        self.scene.until(
+        let expected = json!({"name": name, "status": status}).to_string();
+        self.scene.wait_until(
             self.machines[0],
-            &format!("curl -s {url} | grep -qF '{wanted}' || {{ curl -s {url}; false; }}"),
+            &format!("curl -s {url} | grep -qF '{expected}' || {{ curl -s {url}; false; }}"),
         )
     }
 
-    /// Sends what a program of the installer would; returns status code and answer.
+    /// Sends a request as the installer would, and returns the status code and the response body.
     fn post(&self, from: Node, url: &str, body: &Value, token: &str) -> Result<(String, String)> {
         let line = format!(
             "curl -sk -w '\\n%{{http_code}}' -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json; charset=utf-8' \
              -H 'Accept: application/json, application/toml;q=0.5' --data-binary '{body}' '{url}'"
         );
         let output = self.scene.sh(from, &line)?;
-        let (answer, code) = output.rsplit_once('\n').context("curl says nothing")?;
+        let (answer, code) = output.rsplit_once('\n').context("curl printed no status code")?;
         Ok((code.to_owned(), answer.to_owned()))
     }
 
-    fn ask(&self, from: Node, mac: &str) -> Result<(String, String)> {
-        let question = json!({
+    fn request_answer(&self, from: Node, mac: &str) -> Result<(String, String)> {
+        let request = json!({
             "$schema": {"version": "1.0"},
             "product": {"fullname": "Proxmox VE", "product": "pve", "enable_btrfs": true},
             "iso": {"release": "9.2", "isorelease": "1"},
             "dmi": {"system": {"serial": "None", "uuid": "", "name": "lab"}, "baseboard": {}, "chassis": {}},
             "network_interfaces": [{"link": "eno1", "mac": mac}],
         });
-        // As the medium has it.
+        // The installation medium contains this token.
         let token = self.scene.sh(self.service, &format!("cat {DIR}/token"))?;
         self.post(
             from,
             &format!("https://{}:8443/answer", self.service.address(LINKS[0])),
-            &question,
+            &request,
             token.trim(),
         )
     }
 
-    /// The machine of a node takes its answer, and reports this ssh host key.
+    /// Simulates the installation of a node: fetches its answer file and reports this SSH host key.
     fn install(&self, node: Node, key: &str) -> Result<()> {
-        let answer = self.take(node)?;
+        let answer = self.fetch_answer(node)?;
         let value = |name: &str| {
             let line = answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(" = \""));
-            line.and_then(|text| text.strip_suffix('"')).with_context(|| format!("no {name}"))
+            line.and_then(|text| text.strip_suffix('"')).with_context(|| format!("the answer file has no {name}"))
         };
         let report = json!({
             "$schema": {"version": "1.2"},
@@ -126,15 +127,15 @@ impl Site<'_> {
             "reboot-mode": "reboot",
             "token": value("auth-token")?,
         });
-        same("status of the report", &"200".to_owned(), &self.post(node, value("url")?, &report, "")?.0)
+        ensure_eq("HTTP status of the installation report", &"200".to_owned(), &self.post(node, value("url")?, &report, "")?.0)
     }
 
-    fn take(&self, node: Node) -> Result<String> {
+    fn fetch_answer(&self, node: Node) -> Result<String> {
         self.await_status(&node.name(), "waiting")?;
-        let (code, answer) = self.ask(node, &mac(self.scene, node)?)?;
-        same("status of the answer", &"200".to_owned(), &code)?;
+        let (code, answer) = self.request_answer(node, &mac(self.scene, node)?)?;
+        ensure_eq("HTTP status of the answer file request", &"200".to_owned(), &code)?;
         let own = format!("cidr = \"{}/24\"", node.address(LINKS[0]));
-        ensure!(answer.contains(&own), "{node} gets another answer");
+        ensure!(answer.contains(&own), "{node} received the wrong answer file");
         Ok(answer)
     }
 }
@@ -143,13 +144,13 @@ fn mac(scene: &Scene<'_>, node: Node) -> Result<String> {
     Ok(scene.sh(node, &format!("cat /sys/class/net/{}/address", LINKS[0].nic()))?.trim().to_owned())
 }
 
-fn own_key(scene: &Scene<'_>, node: Node) -> Result<String> {
+fn host_key(scene: &Scene<'_>, node: Node) -> Result<String> {
     scene.sh(node, "cat /etc/ssh/ssh_host_ed25519_key.pub")
 }
 
 fn three_machines(scene: &Scene<'_>) -> Result<()> {
     let mut machines = scene.fresh(4)?;
-    let service = machines.pop().context("four nodes")?;
+    let service = machines.pop().context("the lab has no nodes")?;
     let path = qdevice::inventory(scene, "machines", "provisioner", &machines, service)?;
     let mut text = fs::read_to_string(&path)?;
     for node in &machines {
@@ -163,57 +164,57 @@ fn three_machines(scene: &Scene<'_>) -> Result<()> {
 
     let [one, two, three] = [0, 1, 2].map(|index: usize| site.machines[index]);
     let run = site.play_with("one-is-silent", || {
-        site.install(one, &own_key(scene, one)?)?;
+        site.install(one, &host_key(scene, one)?)?;
         let mac = mac(scene, one)?;
-        same("status of the second request", &"403".to_owned(), &site.ask(one, &mac)?.0)?;
-        same("status of a foreign machine", &"404".to_owned(), &site.ask(two, "52:54:00:00:00:99")?.0)?;
+        ensure_eq("HTTP status of the second request", &"403".to_owned(), &site.request_answer(one, &mac)?.0)?;
+        ensure_eq("HTTP status for an unknown host", &"404".to_owned(), &site.request_answer(two, "52:54:00:00:00:99")?.0)?;
         scene.sh(service, "systemctl restart sddc-pve-provision")?;
-        site.install(two, &own_key(scene, two)?)?;
-        site.take(three).map(drop)
+        site.install(two, &host_key(scene, two)?)?;
+        site.fetch_answer(three).map(drop)
     })?;
-    failed(&run, &["pve3 is not installed", "has not reported", "last seen"])?;
-    same("nodes that failed", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
+    ensure_failed(&run, &["pve3 is not installed", "has not reported", "last seen"])?;
+    ensure_eq("failed nodes", &vec!["pve3"], &run.failed.keys().map(String::as_str).collect())?;
     scene.lab.write(service, "/root/printed", &run.output)?;
     typed(scene, service, &["medium"])?;
     let started = "ls /root/started-* | tr -d '\\n'; rm /root/started-*";
     let all = "/root/started-pve1/root/started-pve2/root/started-pve3".to_owned();
-    same("machines that were started", &all, &scene.sh(service, started)?)?;
+    ensure_eq("hosts whose installation was triggered", &all, &scene.sh(service, started)?)?;
 
-    // A key that is not the machine's: ssh goes by what was reported, and by nothing else.
-    let run = site.play_with("wrong-key", || site.install(three, &own_key(scene, two)?))?;
+    // Report another host's key. SSH must trust only the reported key, so the connection has to fail.
+    let run = site.play_with("wrong-key", || site.install(three, &host_key(scene, two)?))?;
     ensure!(
         !run.is_success && run.output.contains("Host key verification failed"),
-        "the host key is not checked"
+        "the host key was not checked"
     );
-    same("machines that were started", &"/root/started-pve3".to_owned(), &scene.sh(service, started)?)?;
+    ensure_eq("hosts whose installation was triggered", &"/root/started-pve3".to_owned(), &scene.sh(service, started)?)?;
 
-    let run = site.play_with("all-ready", || site.install(three, &own_key(scene, three)?))?;
+    let run = site.play_with("all-ready", || site.install(three, &host_key(scene, three)?))?;
     ensure!(run.is_success, "the nodes are not ready: {}", run.messages());
     let again = site.play("again", &json!({}), &[])?;
-    ensure!(again.is_success, "the next run fails: {}", again.messages());
-    same("changes of the next run", &Vec::<String>::new(), &again.changed)?;
+    ensure!(again.is_success, "the next run failed: {}", again.messages());
+    ensure_eq("changes in the next run", &Vec::<String>::new(), &again.changed)?;
 
     let leaks = format!("journalctl --no-pager | grep -c Hidden; grep -rl Hidden {DIR} /var/log | wc -l");
-    same("places that have the hash", &"0\n0\n".to_owned(), &scene.sh(service, &leaks)?)?;
-    let gone = site.play("removed", &json!({"pve_provision_state": "absent"}), &[])?;
-    ensure!(gone.is_success, "the service is not removed: {}", gone.messages());
+    ensure_eq("journal lines and files that contain the hash", &"0\n0\n".to_owned(), &scene.sh(service, &leaks)?)?;
+    let removal = site.play("removed", &json!({"pve_provision_state": "absent"}), &[])?;
+    ensure!(removal.is_success, "removing the service failed: {}", removal.messages());
     scene.sh(service, &format!("test ! -e {DIR} && ! systemctl is-active sddc-pve-provision"))?;
     scene.lab.down(false)
 }
 
-/// Everything is reported at once, and nothing has changed.
+/// Verifies that all problems are reported in a single run, and that nothing is changed.
 fn refusals(site: &Site<'_>) -> Result<()> {
     let (scene, one) = (site.scene, site.machines[0]);
     scene.sh(one, &format!("printf 'memory: 64\\n' >{GUEST}"))?;
     let run = site.play("refused", &json!({"pve_install_gateway": "198.51.100.1"}), &[])?;
-    refused(&run, &["pve1: it has guests (100)", "pve2: gateway \"198.51.100.1\" is outside"])?;
+    ensure_refused(&run, &["pve1: it has guests (100)", "pve2: gateway \"198.51.100.1\" is outside"])?;
     scene.sh(one, &format!("rm {GUEST}"))?;
     scene.sh(site.service, &format!("test ! -e {DIR}"))?;
     let part = "[disk-setup]\nlvm.swapsize = 0\n";
     fs::write(site.inventory.with_file_name("answer.toml"), part)?;
     let run = site.play("check-file", &json!({"pve_install_answer": "answer.toml"}), &["--check"])?;
-    ensure!(run.is_success, "an answer file beside the inventory is not taken: {}", run.messages());
+    ensure!(run.is_success, "an answer file next to the inventory was not accepted: {}", run.messages());
     let run = site.play("check", &json!({"pve_install_answer": part}), &["--check"])?;
-    ensure!(run.is_success, "--check fails: {}", run.messages());
+    ensure!(run.is_success, "the run with --check failed: {}", run.messages());
     scene.sh(site.service, &format!("test ! -e {DIR}")).map(drop)
 }

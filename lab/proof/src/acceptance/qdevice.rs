@@ -1,5 +1,6 @@
-//! A quorum device for two nodes, with Debian's own corosync-qnetd and corosync-qdevice: set up, at work when a node is lost,
-//! missed when its host is, taken out while nodes join or leave, removed without a trace. Proven with corosync's tools and NSS'.
+//! Tests a quorum device for two nodes with Debian's corosync-qnetd and corosync-qdevice. The scenarios cover its
+//! setup, the loss of a node, the loss of the QNetd host, its temporary removal while nodes join or leave, and its
+//! complete removal. The results are verified with the corosync and NSS tools.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,23 +9,23 @@ use anyhow::{Context, Result, ensure};
 
 use super::form::await_members;
 use super::play::Run;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{OFTEN, proven, start};
 use crate::wait;
 
 const ABSENT: [&str; 2] = ["-e", "pve_qdevice_state=absent"];
-/// Whatever a device may leave on a member.
-const TRACES: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/null; grep -n device /etc/corosync/corosync.conf; \
+/// Lists any leftovers of a quorum device on a member.
+const LEFTOVERS: &str = "ls -d /etc/corosync/qdevice /run/sddc-pve/qdevice 2>/dev/null; grep -n device /etc/corosync/corosync.conf; \
                       systemctl is-enabled corosync-qdevice | grep -v disabled; systemctl is-active corosync-qdevice | grep -v \
                       inactive; corosync-quorumtool -s | grep -i qdevice; true";
-/// Copies of a key that was to stay in its database.
-const KEYS: &str = "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
+/// Lists exported copies of a key, which must never leave its database.
+const EXPORTED_KEYS: &str = "find /etc /run /root /tmp /var/tmp /var/lib -xdev -name '*.p12' 2>/dev/null; true";
 
-/// Runs a playbook over the two nodes: its name, a label, arguments.
-type Plays<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
+/// A function that runs a playbook against the two nodes, given its name, a label and arguments.
+type PlaybookRunner<'p> = dyn Fn(&str, &str, &[&str]) -> Result<Run> + 'p;
 
-/// One cluster through all of it.
+/// Takes one cluster through the whole life cycle of a quorum device.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(4)?;
@@ -39,36 +40,36 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
         Ok(run)
     };
     let formed = succeeded("site.yml", "form", &[])?;
-    ensure!(formed.output.contains("sddc.pve.qdevice"), "the plan of two nodes does not name the playbook");
-    scene.healthy(pair)?;
+    ensure!(formed.output.contains("sddc.pve.qdevice"), "the plan for two nodes does not mention the qdevice playbook");
+    scene.await_healthy(pair)?;
 
-    let before = scene.untouched(&nodes[..3])?;
-    let nobody = host.address(LINKS[0]).replace(".13", ".250");
+    let before = scene.baseline(&nodes[..3])?;
+    let unused_address = host.address(LINKS[0]).replace(".13", ".250");
     let member = pair[1].address(LINKS[0]);
     for (label, address, id) in
-        [("nobody", nobody, "[qnetd-unreachable]"), ("member", member, "[host-is-member]")]
+        [("nobody", unused_address, "[qnetd-unreachable]"), ("member", member, "[host-is-member]")]
     {
         let run = play("qdevice.yml", label, &["-e", &format!("pve_qdevice_address={address}")])?;
-        refused(&run, &[id])?;
+        ensure_refused(&run, &[id])?;
     }
     let predicted = succeeded("qdevice.yml", "check", &["--check", "--diff"])?;
-    ensure!(predicted.output.contains("algorithm: ffsplit"), "the check run shows no corosync.conf");
-    ensure!(!predicted.changed.is_empty(), "the check run predicts nothing");
-    scene.still(&before)?;
+    ensure!(predicted.output.contains("algorithm: ffsplit"), "check mode does not show the change to corosync.conf");
+    ensure!(!predicted.changed.is_empty(), "check mode predicts no changes");
+    scene.ensure_unchanged(&before)?;
 
     start(&scene.lab, pair, OFTEN)?;
     let version = scene.config_version(pair[0])?;
     let run = succeeded("qdevice.yml", "set-up", &[])?;
     println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
     proven(&scene.lab, pair)?;
-    voting(scene, pair)?;
-    certified(scene, pair, host)?;
-    same("config_version", &(version + 1), &scene.config_version(pair[1])?)?;
+    await_voting(scene, pair)?;
+    ensure_certificates(scene, pair, host)?;
+    ensure_eq("config_version", &(version + 1), &scene.config_version(pair[1])?)?;
     let by_name = format!("pve_qdevice_host={host}");
     let again = succeeded("qdevice.yml", "again", &["-e", "pve_qdevice_group=none", "-e", &by_name])?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     let site = succeeded("site.yml", "site-again", &[])?;
-    same("changes of site.yml", &Vec::<String>::new(), &site.changed)?;
+    ensure_eq("changes made by site.yml", &Vec::<String>::new(), &site.changed)?;
 
     loss_of_a_node(scene, pair, &play)?;
     loss_of_the_host(scene, pair, host, &play)?;
@@ -80,18 +81,18 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     let run = succeeded("qdevice.yml", "remove", &ABSENT)?;
     println!("  removed in {:.1} s", run.elapsed.as_secs_f64());
     proven(&scene.lab, pair)?;
-    gone(scene, pair, host)?;
+    ensure_removed(scene, pair, host)?;
     let again = succeeded("qdevice.yml", "remove-again", &ABSENT)?;
-    same("changes of the second removal", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second removal", &Vec::<String>::new(), &again.changed)?;
 
     scene.play("site.yml", "join").inventory(all.clone()).succeed()?;
-    scene.healthy(&three)?;
+    scene.await_healthy(&three)?;
     let run = scene.play("qdevice.yml", "odd").inventory(all).run()?;
-    refused(&run, &["[odd-votes]", "3 nodes"])?;
-    gone(scene, pair, host)
+    ensure_refused(&run, &["[odd-votes]", "3 nodes"])?;
+    ensure_removed(scene, pair, host)
 }
 
-/// The first two never lose quorum.
+/// Grows and shrinks a cluster that has a quorum device. The first two nodes must never lose quorum.
 pub fn grows(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(5)?;
@@ -107,21 +108,21 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
     };
     play("site.yml", "two", 2, &[])?;
     play("qdevice.yml", "device", 2, &[])?;
-    let before = scene.untouched(&nodes)?;
-    let foretold = play("site.yml", "check", 3, &["--check", "--diff"])?;
-    ensure!(foretold.output.contains("algorithm: ffsplit"), "the preview does not show that the device goes");
-    scene.still(&before)?;
+    let before = scene.baseline(&nodes)?;
+    let preview = play("site.yml", "check", 3, &["--check", "--diff"])?;
+    ensure!(preview.output.contains("algorithm: ffsplit"), "the preview does not show the removal of the device");
+    scene.ensure_unchanged(&before)?;
 
     start(&scene.lab, pair, OFTEN)?;
     let unnamed = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
-    refused(&scene.play("site.yml", "unnamed").inventory(unnamed).run()?, &["name the QNetd host"])?;
-    voting(scene, pair)?;
+    ensure_refused(&scene.play("site.yml", "unnamed").inventory(unnamed).run()?, &["name the QNetd host"])?;
+    await_voting(scene, pair)?;
     play("site.yml", "four", 4, &[])?;
-    voting(scene, &nodes[..4])?;
+    await_voting(scene, &nodes[..4])?;
     play("remove.yml", "two-left", 4, &["-e", "pve_remove=pve3,pve4"])?;
-    voting(scene, pair)?;
+    await_voting(scene, pair)?;
 
-    // As a run leaves it that is cut off before the first admission.
+    // Reproduce the state left by a run that is interrupted before the first admission.
     let paused = serde_json::json!({"cluster_name": crate::lab::CLUSTER, "state": "paused"});
     for node in pair {
         ensure!(
@@ -130,50 +131,52 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
         );
     }
     play("site.yml", "resumed", 2, &[])?;
-    voting(scene, pair)?;
+    await_voting(scene, pair)?;
     play("site.yml", "three", 3, &[])?;
-    scene.healthy(&nodes[..3])?;
-    gone(scene, &nodes[..3], host)?;
+    scene.await_healthy(&nodes[..3])?;
+    ensure_removed(scene, &nodes[..3], host)?;
     scene.sh(pair[0], "test ! -e /etc/pve/priv/sddc-pve/qdevice-paused")?;
     proven(&scene.lab, pair).map(drop)
 }
 
-/// The other goes on alone, the device can't be taken from it, and the node comes back.
-fn loss_of_a_node(scene: &Scene<'_>, pair: &[Node], play: &Plays<'_>) -> Result<()> {
+/// Verifies that the surviving node stays quorate, that removing the device is refused in this state, and that the lost
+/// node returns.
+fn loss_of_a_node(scene: &Scene<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
     start(&scene.lab, &pair[..1], OFTEN)?;
     scene.lab.kill(pair[1])?;
     await_members(scene, pair[0], 1)?;
-    let text = awaited(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
-    ensure!(value(&text, "Quorate:") == Some("Yes"), "{} is alone and not quorate: {text}", pair[0]);
+    let text = await_quorum_status(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
+    ensure!(value(&text, "Quorate:") == Some("Yes"), "{} is not quorate on its own: {text}", pair[0]);
     scene.sh(pair[0], "touch /etc/pve/written && rm /etc/pve/written")?;
     proven(&scene.lab, &pair[..1])?;
     let run = play("qdevice.yml", "remove-alone", &[ABSENT[0], ABSENT[1]])?;
-    refused(&run, &["[quorum-forecast]", pair[1].name().as_str()])?;
+    ensure_refused(&run, &["[quorum-forecast]", pair[1].name().as_str()])?;
     scene.lab.start(pair[1])?;
-    scene.healthy(pair)?;
-    voting(scene, pair)
+    scene.await_healthy(pair)?;
+    await_voting(scene, pair)
 }
 
-/// Validation names it; nothing else is lost, and the vote comes back with the host.
-fn loss_of_the_host(scene: &Scene<'_>, pair: &[Node], host: Node, play: &Plays<'_>) -> Result<()> {
+/// Verifies that validation reports the loss of the QNetd host, that only its vote is lost, and that the vote returns
+/// with the host.
+fn loss_of_the_host(scene: &Scene<'_>, pair: &[Node], host: Node, play: &PlaybookRunner<'_>) -> Result<()> {
     scene.sh(host, "systemctl stop corosync-qnetd")?;
-    awaited(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
+    await_quorum_status(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
     let run = play("check.yml", "host-down", &[])?;
-    ensure!(!run.is_success, "check.yml finds nothing wrong without the QNetd host");
-    ensure!(run.output.contains("[qdevice-votes]"), "qdevice-votes is not named:\n{}", run.output);
-    // The playbook brings back what it set up.
+    ensure!(!run.is_success, "check.yml reports no problem although the QNetd host is down");
+    ensure!(run.output.contains("[qdevice-votes]"), "qdevice-votes is not reported:\n{}", run.output);
+    // The playbook restarts the service that it set up.
     let run = play("qdevice.yml", "host-back", &[])?;
     ensure!(run.is_success, "{}", run.messages());
-    voting(scene, pair)?;
+    await_voting(scene, pair)?;
     let run = play("check.yml", "healthy", &[])?;
     ensure!(run.is_success, "check.yml: {}", run.messages());
     Ok(())
 }
 
-/// Every member casts the device's vote, and all see it.
-pub fn voting(scene: &Scene<'_>, pair: &[Node]) -> Result<()> {
+/// Waits until the device votes for every member and all members report that vote.
+pub fn await_voting(scene: &Scene<'_>, pair: &[Node]) -> Result<()> {
     for node in pair {
-        awaited(scene, *node, |text| {
+        await_quorum_status(scene, *node, |text| {
             let rows = text.lines().filter(|line| line.contains("A,V,NMW")).count();
             let votes = ["Expected votes:", "Total votes:"].map(|key| value(text, key));
             rows == pair.len()
@@ -184,44 +187,45 @@ pub fn voting(scene: &Scene<'_>, pair: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Each member showed a certificate of its own to the QNetd host, and no key has left its database.
-fn certified(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
+/// Verifies that each member presented its own certificate to the QNetd host, and that no key was exported from its
+/// database.
+fn ensure_certificates(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
     let clients = scene.sh(host, "corosync-qnetd-tool -lv")?;
     let verified = clients.matches("client certificate verified").count();
-    same("clients that QNetd verified", &pair.len(), &verified)?;
+    ensure_eq("clients verified by QNetd", &pair.len(), &verified)?;
     let mut keys = Vec::new();
     for node in pair {
         let key = "certutil -K -d /etc/corosync/qdevice/net/nssdb -f /etc/corosync/qdevice/net/nssdb/pwdfile.txt 2>/dev/null";
         keys.push(scene.sh(*node, key)?);
-        same("copies of the key", &String::new(), &scene.sh(*node, KEYS)?)?;
+        ensure_eq("copies of the key", &String::new(), &scene.sh(*node, EXPORTED_KEYS)?)?;
     }
     ensure!(keys[0] != keys[1] && keys[0].contains("rsa"), "the members share a key: {keys:?}");
-    same("copies of the key on the QNetd host", &String::new(), &scene.sh(host, KEYS)?)?;
-    let trail = scene.sh(pair[0], "grep '\"operation\":\"qdevice\"' /var/log/pve-cluster-audit.jsonl")?;
+    ensure_eq("copies of the key on the QNetd host", &String::new(), &scene.sh(host, EXPORTED_KEYS)?)?;
+    let audit = scene.sh(pair[0], "grep '\"operation\":\"qdevice\"' /var/log/pve-cluster-audit.jsonl")?;
     ensure!(
-        trail.contains("\"refused\"") || trail.contains("\"succeeded\""),
-        "the trail does not report: {trail}"
+        audit.contains("\"refused\"") || audit.contains("\"succeeded\""),
+        "the audit log does not record the operation: {audit}"
     );
     Ok(())
 }
 
-pub fn gone(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
+pub fn ensure_removed(scene: &Scene<'_>, pair: &[Node], host: Node) -> Result<()> {
     for node in pair {
-        same("traces of the device", &String::new(), &scene.sh(*node, TRACES)?)?;
+        ensure_eq("leftovers of the device", &String::new(), &scene.sh(*node, LEFTOVERS)?)?;
         let text = scene.sh(*node, "corosync-quorumtool -s || true")?;
         let nodes = value(&text, "Nodes:").map(str::to_owned);
-        same("expected votes", &nodes, &value(&text, "Expected votes:").map(str::to_owned))?;
+        ensure_eq("expected votes", &nodes, &value(&text, "Expected votes:").map(str::to_owned))?;
     }
-    let left = scene.sh(host, "ls /etc/corosync/qnetd/nssdb | grep cluster-; corosync-qnetd-tool -l")?;
-    same("what the QNetd host keeps", &String::new(), &left)
+    let leftovers = scene.sh(host, "ls /etc/corosync/qnetd/nssdb | grep cluster-; corosync-qnetd-tool -l")?;
+    ensure_eq("leftovers on the QNetd host", &String::new(), &leftovers)
 }
 
-/// What corosync-quorumtool says once it says so.
-fn awaited(scene: &Scene<'_>, node: Node, is_so: impl Fn(&str) -> bool) -> Result<String> {
+/// Waits until the output of corosync-quorumtool satisfies the condition, and returns that output.
+fn await_quorum_status(scene: &Scene<'_>, node: Node, condition: impl Fn(&str) -> bool) -> Result<String> {
     wait::until(&format!("the votes of {node} are as expected"), || {
         let output = scene.lab.exec(node, &["corosync-quorumtool", "-s"])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        Ok(if is_so(&text) { Ok(text) } else { Err(text) })
+        Ok(if condition(&text) { Ok(text) } else { Err(text) })
     })
 }
 
@@ -229,7 +233,8 @@ fn value<'t>(text: &'t str, key: &str) -> Option<&'t str> {
     text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim)
 }
 
-/// The lab's inventory with these nodes in the group, and the host in the group of QNetd hosts.
+/// Writes a copy of the lab's inventory with only `members` as cluster nodes and with `host` in `group`, and returns
+/// its path.
 pub fn inventory(
     scene: &Scene<'_>,
     name: &str,
@@ -237,12 +242,12 @@ pub fn inventory(
     members: &[Node],
     host: Node,
 ) -> Result<PathBuf> {
-    let whole = fs::read_to_string(scene.project.lab_inventory()).context("the lab's inventory")?;
+    let lab_inventory = fs::read_to_string(scene.project.lab_inventory()).context("cannot read the lab's inventory")?;
     let is_of = |line: &str, node: &Node| line.split(' ').next() == Some(node.name().as_str());
     let is_node = |line: &&str| Node::first(9).iter().any(|node| is_of(line, node));
-    let line_of = |node: &Node| whole.lines().find(|line| is_of(line, node)).unwrap_or_default().to_owned();
+    let line_of = |node: &Node| lab_inventory.lines().find(|line| is_of(line, node)).unwrap_or_default().to_owned();
     let mut text = format!("[{group}]\n") + &line_of(&host) + "\n";
-    for line in whole.lines().filter(|line| !is_node(line)) {
+    for line in lab_inventory.lines().filter(|line| !is_node(line)) {
         text += &line.replace("[proxmox_nodes:vars]", "[all:vars]");
         text += "\n";
         if line == "[proxmox_nodes]" {
@@ -252,6 +257,6 @@ pub fn inventory(
         }
     }
     let path = scene.dir().join(format!("{name}.ini"));
-    fs::write(&path, text).with_context(|| format!("can't write {}", path.display()))?;
+    fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)
 }

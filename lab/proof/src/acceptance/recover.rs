@@ -1,5 +1,5 @@
-//! Broken clusters: recover.yml names each stuck state, changes nothing by itself, and on request it brings back those that
-//! can be brought back without guessing. Proven with corosync's own tools.
+//! Tests recover.yml on broken clusters. It must diagnose each stuck state without changing anything, and on request
+//! repair the states that can be repaired without guessing. The results are verified with corosync's own tools.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -12,113 +12,114 @@ use crate::lab::{LINKS, Node};
 use crate::stop_at_step;
 
 const CLUSTER: &str = "sddc-cluster";
-/// The same configuration with a higher config version.
-const RAISE: &str = "sed 's/config_version: \\([0-9]*\\)/config_version: 9\\1/' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
+/// Raises the config version and leaves the rest of the configuration unchanged.
+const RAISE_VERSION: &str = "sed 's/config_version: \\([0-9]*\\)/config_version: 9\\1/' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new \
                      && mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf";
 
-/// One stuck state after the other.
+/// Tests each stuck state in turn.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.formed(3)?;
     let healthy = diagnose(scene, "healthy", &nodes)?;
     ensure!(
         !healthy.output.contains("by hand") && !healthy.output.contains("safe to apply"),
-        "a healthy cluster is ill"
+        "a problem is diagnosed in a healthy cluster"
     );
-    behind(scene, &nodes)?;
-    killed(scene, &nodes)?;
+    not_reloaded(scene, &nodes)?;
+    killed_operation(scene, &nodes)?;
     no_quorum(scene, &nodes)?;
     partition(scene, &nodes)?;
-    removed(scene, &nodes)?;
-    services(scene, &nodes)?;
-    older(scene, &nodes)?;
-    half(scene, &nodes)
+    removed_while_off(scene, &nodes)?;
+    stopped_services(scene, &nodes)?;
+    older_configuration(scene, &nodes)?;
+    half_member(scene, &nodes)
 }
 
-/// Reports, and changes nothing.
+/// Runs the diagnosis and verifies that it changes nothing.
 pub(super) fn diagnose(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<Run> {
-    let before = scene.untouched(nodes)?;
+    let before = scene.baseline(nodes)?;
     let run = scene.play("recover.yml", &format!("report-{label}")).succeed()?;
-    ensure!(run.changed.is_empty(), "the diagnosis changed something: {:?}", run.changed);
-    scene.still(&before)?;
+    ensure!(run.changed.is_empty(), "the diagnosis made changes: {:?}", run.changed);
+    scene.ensure_unchanged(&before)?;
     Ok(run)
 }
 
-pub(super) fn named(run: &Run, words: &[&str]) -> Result<()> {
-    for word in words {
-        ensure!(run.output.contains(word), "{word:?} is not reported: {}", run.output);
+pub(super) fn ensure_reported(run: &Run, fragments: &[&str]) -> Result<()> {
+    for fragment in fragments {
+        ensure!(run.output.contains(fragment), "the output does not contain {fragment:?}: {}", run.output);
     }
     Ok(())
 }
 
-/// Applies, after which the nodes are one healthy cluster, and a second run changes nothing.
+/// Applies the repairs, then verifies that the nodes form one healthy cluster and that a second run changes nothing.
 pub(super) fn apply(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()> {
     let apply = |label: &str| scene.play("recover.yml", label).args(["-e", "pve_recover=apply"]).run();
     let run = apply(&format!("apply-{label}"))?;
     ensure!(run.is_success, "{label}: {}", run.messages());
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
     let again = apply(&format!("again-{label}"))?;
     ensure!(
         again.is_success && again.changed.is_empty(),
-        "{label}: the second run changed {:?}",
+        "{label}: the second run failed or made changes: {:?}",
         again.changed
     );
-    println!("  {label}: brought back");
+    println!("  {label}: recovered");
     Ok(())
 }
 
-fn services(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+fn stopped_services(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(nodes[1], "systemctl kill --signal=KILL corosync; systemctl stop pveproxy corosync")?;
     await_members(scene, nodes[0], 2)?;
-    named(
+    ensure_reported(
         &diagnose(scene, "services", nodes)?,
         &["pve2 [service-down]", "systemctl start corosync pveproxy"],
     )?;
     apply(scene, "services", nodes)
 }
 
-/// The file came to a member after all corosyncs were asked to read it: its own runs with the older one, and is joined.
-fn behind(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// A member received the new file only after all corosync instances were told to reload it. Its corosync is still in
+/// the membership, but runs with the older configuration.
+fn not_reloaded(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let (first, late) = (nodes[0], nodes[1]);
     let file = "/etc/corosync/corosync.conf";
     scene.sh(late, &format!("cp {file} /root/older.conf && mount --bind /root/older.conf {file}"))?;
-    scene.sh(first, RAISE)?;
+    scene.sh(first, RAISE_VERSION)?;
     let version = scene.config_version(first)?;
-    let runs = |node: &str| {
+    let has_loaded = |node: &str| {
         format!(
             "corosync-cmapctl runtime.members | grep -F 'members.{node}.config_version' | grep -q ' {version}$'"
         )
     };
-    scene.until(first, &runs("1"))?;
+    scene.wait_until(first, &has_loaded("1"))?;
     scene.sh(late, &format!("umount {file} && cat /etc/pve/corosync.conf >{file}"))?;
-    ensure!(scene.sh(first, &runs("2")).is_err(), "corosync of {late} has the new file");
-    named(
+    ensure!(scene.sh(first, &has_loaded("2")).is_err(), "corosync on {late} has already loaded the new file");
+    ensure_reported(
         &diagnose(scene, "behind", nodes)?,
         &["pve2 [not-reloaded]", "safe to apply: corosync-cfgtool -R"],
     )?;
     apply(scene, "behind", nodes)?;
-    scene.sh(first, &runs("2")).map(drop)
+    scene.sh(first, &has_loaded("2")).map(drop)
 }
 
-/// The state of golden 22: a node has an older corosync.conf than the quorate members, and corosync keeps it out.
-fn older(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// The state from golden file 22: a node has an older corosync.conf than the quorate members, so corosync excludes it.
+fn older_configuration(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let last = nodes[2];
     scene.lab.stop(last)?;
     await_members(scene, nodes[0], 2)?;
-    scene.sh(nodes[0], RAISE)?;
+    scene.sh(nodes[0], RAISE_VERSION)?;
     scene.lab.start(last)?;
     await_members(scene, nodes[0], 2)?;
-    // It ends a moment after it has seen the others' version.
-    scene.until(last, "systemctl is-active corosync | grep -x failed")?;
-    named(&diagnose(scene, "older", nodes)?, &["pve3 [older-configuration]", "safe to apply"])?;
+    // corosync exits shortly after it sees the config version of the other members.
+    scene.wait_until(last, "systemctl is-active corosync | grep -x failed")?;
+    ensure_reported(&diagnose(scene, "older", nodes)?, &["pve3 [older-configuration]", "safe to apply"])?;
     apply(scene, "older", nodes)?;
     let version = |node: Node| scene.config_version(node);
-    ensure!(version(last)? == version(nodes[0])?, "the versions differ still");
+    ensure!(version(last)? == version(nodes[0])?, "the config versions still differ");
     Ok(())
 }
 
-/// An operation that was cut off, holding the cluster's lock.
-fn killed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// An operation was interrupted while it held the cluster lock.
+fn killed_operation(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let member = nodes[0];
     let newcomer = json!({ "name": "pve7", "public_key": "{{ request.join_request.public_key }}",
         "links": [{ "number": 0, "address": nodes[2].address(LINKS[0]).replace(".13", ".17") },
@@ -130,30 +131,30 @@ fn killed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     std::thread::scope(|threads| {
         let admission = threads.spawn(|| scene.tasks("admit", play, &[]));
         stop_at_step::kill_at(&scene.lab, member, "admit pve7")?;
-        admission.join().map_err(|_| anyhow::anyhow!("the admission's thread panicked"))?
+        admission.join().map_err(|_| anyhow::anyhow!("the admission thread panicked"))?
     })?;
     let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;
     ensure!(locks.contains("sddc-pve-nodelist"), "the killed admission holds no lock: {locks}");
-    named(&diagnose(scene, "killed", nodes)?, &["pve1 [unfinished-operation] admit of pve7"])?;
-    // pvesh goes on, or died with it: in either case nobody of that name ever comes up.
+    ensure_reported(&diagnose(scene, "killed", nodes)?, &["pve1 [unfinished-operation] admit of pve7"])?;
+    // pvesh either continued or died with the operation. In both cases no node of that name ever comes up.
     let run = scene.play("recover.yml", "apply-killed").args(["-e", "pve_recover=apply"]).run()?;
-    named(&run, &["was interrupted"])?;
+    ensure_reported(&run, &["was interrupted"])?;
     let locks = scene.sh(member, "ls /etc/pve/priv/lock")?;
     ensure!(
         !locks.contains("sddc-pve-nodelist") && !locks.contains("corosync_conf"),
-        "a lock is held still: {locks}"
+        "a lock is still held: {locks}"
     );
     let absent = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve7", "proven_stopped": true }] });
-    let gone = scene.task("withdraw-pve7", member, "pve_cluster_member", &absent, &[])?;
-    ensure!(gone.is_success, "pve7 can't be withdrawn: {}", gone.messages());
-    scene.healthy(nodes)
+    let withdrawal = scene.task("withdraw-pve7", member, "pve_cluster_member", &absent, &[])?;
+    ensure!(withdrawal.is_success, "pve7 cannot be withdrawn: {}", withdrawal.messages());
+    scene.await_healthy(nodes)
 }
 
-/// A node of the inventory was admitted and never came up.
-fn half(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// A node in the inventory was admitted but never came up.
+fn half_member(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.lab.up(4)?;
     let joiner = Node::first(4)[3];
-    let words: Vec<String> = links(joiner)
+    let link_options: Vec<String> = links(joiner)
         .as_array()
         .into_iter()
         .flatten()
@@ -161,36 +162,36 @@ fn half(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         .collect();
     scene.sh(
         nodes[0],
-        &format!("pvesh create /cluster/config/nodes/{joiner} {} --apiversion 1", words.join(" ")),
+        &format!("pvesh create /cluster/config/nodes/{joiner} {} --apiversion 1", link_options.join(" ")),
     )?;
     let all = Node::first(4);
-    named(&diagnose(scene, "half", &all)?, &["pve4 [half-member]", "safe to apply"])?;
+    ensure_reported(&diagnose(scene, "half", &all)?, &["pve4 [half-member]", "safe to apply"])?;
     apply(scene, "half", nodes)?;
     let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
-    ensure!(!conf.contains("pve4"), "the half member is listed still: {conf}");
+    ensure!(!conf.contains("pve4"), "the half-joined node is still in the node list: {conf}");
     scene.site("fourth-joins", &[])?;
-    scene.healthy(&all)
+    scene.await_healthy(&all)
 }
 
-/// Two of three have no power: nothing is safe, and the commands are printed for a person.
+/// Two of three nodes are powered off. No repair is safe, so the commands are printed for the administrator.
 fn no_quorum(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for node in &nodes[1..] {
         scene.lab.kill(*node)?;
     }
     await_members(scene, nodes[0], 1)?;
     let reported = scene.play("recover.yml", "no-quorum").run()?;
-    named(&reported, &["[no-quorum]", "-e pve_gone=pve2,pve3", "pve2 [unreachable]"])?;
-    let before = scene.untouched(&nodes[..1])?;
+    ensure_reported(&reported, &["[no-quorum]", "-e pve_gone=pve2,pve3", "pve2 [unreachable]"])?;
+    let before = scene.baseline(&nodes[..1])?;
     let run = scene.play("recover.yml", "apply-no-quorum").args(["-e", "pve_recover=apply"]).run()?;
-    ensure!(!run.is_success && run.changed.is_empty(), "something was changed: {:?}", run.changed);
-    scene.still(&before)?;
+    ensure!(!run.is_success && run.changed.is_empty(), "the run succeeded or made changes: {:?}", run.changed);
+    scene.ensure_unchanged(&before)?;
     for node in &nodes[1..] {
         scene.lab.start(*node)?;
     }
-    scene.healthy(nodes)
+    scene.await_healthy(nodes)
 }
 
-/// A node that is cut off on both links, and reached by the controller no more either.
+/// A node's corosync traffic is blocked on both links.
 fn partition(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let last = nodes[2];
     let drop = |verb: &str| {
@@ -201,21 +202,21 @@ fn partition(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(last, &drop("-A"))?;
     await_members(scene, nodes[0], 2)?;
     await_members(scene, last, 1)?;
-    named(&diagnose(scene, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
+    ensure_reported(&diagnose(scene, "partition", nodes)?, &["pve3 [cut-off]", "by hand: repair the network"])?;
     let run = scene.play("recover.yml", "apply-partition").args(["-e", "pve_recover=apply"]).run()?;
-    ensure!(!run.is_success && run.changed.is_empty(), "something was changed: {:?}", run.changed);
+    ensure!(!run.is_success && run.changed.is_empty(), "the run succeeded or made changes: {:?}", run.changed);
     scene.sh(last, &drop("-D"))?;
-    scene.healthy(nodes)
+    scene.await_healthy(nodes)
 }
 
-/// The state of golden 17: removed by hand while it was off, and booted again.
-fn removed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// The state from golden file 17: a node was removed by hand while it was powered off, and then booted again.
+fn removed_while_off(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let last = nodes[2];
     scene.lab.kill(last)?;
     await_members(scene, nodes[0], 2)?;
     scene.sh(nodes[0], "pvecm delnode pve3")?;
     scene.lab.start(last)?;
-    named(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"])?;
+    ensure_reported(&diagnose(scene, "removed", nodes)?, &["pve3 [removed]", "sddc.pve.rejoin -e pve_rejoin=pve3"])?;
     scene.play("rejoin.yml", "rejoin").args(["-e", "pve_rejoin=pve3"]).succeed()?;
-    scene.healthy(nodes)
+    scene.await_healthy(nodes)
 }

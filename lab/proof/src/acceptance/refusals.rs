@@ -1,11 +1,11 @@
-//! What must be refused is refused by the module itself, before its time-out, with what, where and remedy; and nothing has
-//! changed on either side.
+//! Tests the requests that the modules themselves must refuse. A refusal must come before the timeout, state what is
+//! wrong, where, and how to fix it, and leave both sides unchanged.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::form::await_members;
-use super::scene::{PASSWORD, Scene, refused};
+use super::scene::{PASSWORD, Scene, ensure_refused};
 use crate::lab::{LINKS, Node};
 
 const CLUSTER: &str = "sddc-cluster";
@@ -14,23 +14,23 @@ fn links(node: Node) -> Value {
     json!([{ "number": 0, "address": node.address(LINKS[0]) }, { "number": 1, "address": node.address(LINKS[1]) }])
 }
 
-/// Members pve1 and pve2, joiner pve3.
+/// The nodes of the scenario: the members pve1 and pve2, and the joining node pve3.
 #[derive(Clone, Copy)]
-struct Cast {
+struct Setup {
     member: Node,
     other: Node,
     joiner: Node,
 }
 
-impl Cast {
-    fn gather(scene: &Scene<'_>) -> Result<Cast> {
+impl Setup {
+    fn new(scene: &Scene<'_>) -> Result<Setup> {
         let nodes = scene.fresh(3)?;
-        let cast = Cast { member: nodes[0], other: nodes[1], joiner: nodes[2] };
-        let create = json!({ "cluster_name": CLUSTER, "links": links(cast.member) });
-        must(scene, "create", cast.member, "pve_cluster_create", &create)?;
-        join_brokered(scene, "join-other", cast.member, cast.other, &links(cast.other))?;
-        scene.healthy(&nodes[..2])?;
-        Ok(cast)
+        let setup = Setup { member: nodes[0], other: nodes[1], joiner: nodes[2] };
+        let create = json!({ "cluster_name": CLUSTER, "links": links(setup.member) });
+        run_task(scene, "create", setup.member, "pve_cluster_create", &create)?;
+        join_brokered(scene, "join-other", setup.member, setup.other, &links(setup.other))?;
+        scene.await_healthy(&nodes[..2])?;
+        Ok(setup)
     }
 
     fn all(&self) -> [Node; 3] {
@@ -38,20 +38,20 @@ impl Cast {
     }
 }
 
-fn must(scene: &Scene<'_>, label: &str, node: Node, module: &str, args: &Value) -> Result<()> {
+fn run_task(scene: &Scene<'_>, label: &str, node: Node, module: &str, args: &Value) -> Result<()> {
     let run = scene.task(label, node, module, args, &[])?;
     anyhow::ensure!(run.is_success, "{label} failed: {}", run.messages());
     Ok(())
 }
 
 fn join_brokered(scene: &Scene<'_>, label: &str, member: Node, joiner: Node, links: &Value) -> Result<()> {
-    let run = scene.tasks(label, brokered(member, joiner, &json!({ "links": links })), &[])?;
+    let run = scene.tasks(label, brokered_play(member, joiner, &json!({ "links": links })), &[])?;
     anyhow::ensure!(run.is_success, "{label} failed: {}", run.messages());
     Ok(())
 }
 
-/// The three tasks of a brokered join, with more or other options for the admitted node.
-fn brokered(member: Node, joiner: Node, admitted: &Value) -> Value {
+/// Builds the three tasks of a brokered join. `admitted` adds or overrides options of the admitted node.
+fn brokered_play(member: Node, joiner: Node, admitted: &Value) -> Value {
     let mut node = json!({ "name": joiner.name(), "links": links(joiner),
         "public_key": "{{ request.join_request.public_key }}" });
     for (key, value) in admitted.as_object().into_iter().flatten() {
@@ -68,7 +68,7 @@ fn brokered(member: Node, joiner: Node, admitted: &Value) -> Value {
     ]}])
 }
 
-fn api(scene: &Scene<'_>, peer: Node) -> Result<Value> {
+fn api_args(scene: &Scene<'_>, peer: Node) -> Result<Value> {
     let certificate = "openssl x509 -in /etc/pve/local/pve-ssl.pem -noout -fingerprint -sha256 | cut -d= -f2";
     Ok(
         json!({ "cluster_name": CLUSTER, "method": "api", "peer": peer.address(LINKS[0]), "password": PASSWORD,
@@ -76,31 +76,31 @@ fn api(scene: &Scene<'_>, peer: Node) -> Result<Value> {
     )
 }
 
-/// The same arguments, some of them other.
-fn with(args: &Value, other: Value) -> Value {
+/// Returns a copy of `args` with the given overrides.
+fn with_overrides(args: &Value, overrides: Value) -> Value {
     let mut args = args.clone();
-    if let (Some(args), Value::Object(other)) = (args.as_object_mut(), other) {
-        args.extend(other);
+    if let (Some(args), Value::Object(overrides)) = (args.as_object_mut(), overrides) {
+        args.extend(overrides);
     }
     args
 }
 
-/// Refusals change nothing, so both kinds use the same nodes.
+/// Tests brokered joins and API joins. Refusals change nothing, so both use the same nodes.
 pub fn all(scene: &Scene<'_>) -> Result<()> {
-    let cast = Cast::gather(scene)?;
-    brokered_joins(scene, cast)?;
-    api_joins(scene, cast)
+    let setup = Setup::new(scene)?;
+    brokered_joins(scene, setup)?;
+    api_joins(scene, setup)
 }
 
-/// Joins that must be refused over the API of a member.
-fn api_joins(scene: &Scene<'_>, cast: Cast) -> Result<()> {
-    let Cast { member, other, joiner } = cast;
-    let good = with(&api(scene, member)?, json!({ "links": links(joiner) }));
+/// Tests the joins through a member's API that must be refused.
+fn api_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
+    let Setup { member, other, joiner } = setup;
+    let good = with_overrides(&api_args(scene, member)?, json!({ "links": links(joiner) }));
     let wrong_pin = [["AB"; 32].join(":")].concat();
     let absent = LINKS[0].address(99);
     let (first, second, third) =
         (member.address(LINKS[0]), other.address(LINKS[0]), joiner.address(LINKS[0]));
-    let far =
+    let not_local =
         json!([{ "number": 0, "address": absent }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let taken = json!([{ "number": 0, "address": other.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let single = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
@@ -108,54 +108,54 @@ fn api_joins(scene: &Scene<'_>, cast: Cast) -> Result<()> {
         ("wrong-password", json!({ "password": "Wrong-Pass-77" }), vec!["password", &first]),
         ("wrong-fingerprint", json!({ "fingerprint": wrong_pin }), vec!["certificate", &first]),
         ("taken-nodeid", json!({ "nodeid": 2 }), vec!["node id 2", "pve2"]),
-        ("link-not-local", json!({ "links": far }), vec![&absent, "pve3"]),
+        ("link-not-local", json!({ "links": not_local }), vec![&absent, "pve3"]),
         ("address-clash", json!({ "links": taken }), vec![&second]),
         ("links-differ", json!({ "links": single }), vec!["pve3", "links [0]", "[0, 1]"]),
         ("other-cluster-name", json!({ "cluster_name": "elsewhere" }), vec!["elsewhere", CLUSTER]),
     ];
-    for (name, other_args, words) in cases {
-        let args = with(&good, other_args);
-        refuse(scene, name, &cast, joiner, "pve_cluster_join", &args, &words)?;
+    for (name, other_args, fragments) in cases {
+        let args = with_overrides(&good, other_args);
+        refuse(scene, name, &setup, joiner, "pve_cluster_join", &args, &fragments)?;
     }
-    guests(scene, &cast, "guests-api", &good)?;
+    refuse_with_guest(scene, &setup, "guests-api", &good)?;
 
-    // A peer in no cluster, then a peer without power.
-    let lonely = with(&api(scene, joiner)?, json!({ "links": links(other) }));
-    let before = scene.untouched(&cast.all())?;
+    // Try a peer that is not in a cluster, then a peer that is powered off.
+    let standalone_peer = with_overrides(&api_args(scene, joiner)?, json!({ "links": links(other) }));
+    let before = scene.baseline(&setup.all())?;
     let run = scene.task(
         "peer-not-in-cluster",
         joiner,
         "pve_cluster_join",
-        &with(&lonely, json!({ "links": links(joiner) })),
+        &with_overrides(&standalone_peer, json!({ "links": links(joiner) })),
         &[],
     )?;
-    refused(&run, &[&third, "not in a cluster"])?;
-    scene.still(&before)?;
+    ensure_refused(&run, &[&third, "not in a cluster"])?;
+    scene.ensure_unchanged(&before)?;
 
     scene.lab.kill(other)?;
     await_members(scene, member, 1)?;
-    let dead = with(&good, json!({ "peer": other.address(LINKS[0]) }));
+    let dead = with_overrides(&good, json!({ "peer": other.address(LINKS[0]) }));
     refuse_on(scene, "dead-peer", &[member, joiner], joiner, "pve_cluster_join", &dead, &[&second])?;
     refuse_on(scene, "no-quorum", &[member, joiner], joiner, "pve_cluster_join", &good, &["quor"])?;
     scene.lab.start(other)?;
     await_members(scene, member, 2)?;
 
-    // What was refused all the time is taken with the right password, whatever that is made of.
-    let odd = "p\u{e4} s\"s'w\\o&r%+=#d{1}$";
-    scene.sh(member, &format!("chpasswd <<'END'\nroot:{odd}\nEND"))?;
-    scene.healthy(&[member, other])?;
-    // The API of the member goes by pmxcfs, which may see the node a moment after corosync does.
-    let seen = "grep -Eq '\"pve2\".*\"online\": 1' /etc/pve/.members";
-    scene.until(member, seen)?;
-    must(scene, "odd-password", joiner, "pve_cluster_join", &with(&good, json!({ "password": odd })))?;
-    scene.healthy(&cast.all())
+    // After all these refusals the join must succeed with the correct password, whatever characters it contains.
+    let unusual_password = "p\u{e4} s\"s'w\\o&r%+=#d{1}$";
+    scene.sh(member, &format!("chpasswd <<'END'\nroot:{unusual_password}\nEND"))?;
+    scene.await_healthy(&[member, other])?;
+    // The member's API relies on pmxcfs, which may see the node slightly later than corosync does.
+    let is_online = "grep -Eq '\"pve2\".*\"online\": 1' /etc/pve/.members";
+    scene.wait_until(member, is_online)?;
+    run_task(scene, "odd-password", joiner, "pve_cluster_join", &with_overrides(&good, json!({ "password": unusual_password })))?;
+    scene.await_healthy(&setup.all())
 }
 
-/// Admissions that must be refused by a member, and joins that the joiner itself must refuse.
-fn brokered_joins(scene: &Scene<'_>, cast: Cast) -> Result<()> {
-    let Cast { member, other, joiner } = cast;
+/// Tests the admissions that a member must refuse, and the joins that the joining node itself must refuse.
+fn brokered_joins(scene: &Scene<'_>, setup: Setup) -> Result<()> {
+    let Setup { member, other, joiner } = setup;
     let (absent, second) = (LINKS[0].address(99), other.address(LINKS[0]));
-    let far = json!([{ "number": 0, "address": absent }, { "number": 1, "address": LINKS[1].address(99) }]);
+    let not_local = json!([{ "number": 0, "address": absent }, { "number": 1, "address": LINKS[1].address(99) }]);
     let taken = json!([{ "number": 0, "address": other.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let single = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
     let cases = [
@@ -164,44 +164,44 @@ fn brokered_joins(scene: &Scene<'_>, cast: Cast) -> Result<()> {
         ("taken-nodeid", json!({ "nodeid": 1 }), vec!["node id 1", "pve1"]),
         ("links-differ", json!({ "links": single }), vec!["pve3", "links [0]", "[0, 1]"]),
     ];
-    for (name, admitted, words) in cases {
-        let before = scene.untouched(&cast.all())?;
-        let run = scene.tasks(name, brokered(member, joiner, &admitted), &[])?;
-        refused(&run, &words).with_context(|| name.to_owned())?;
-        scene.still(&before).with_context(|| name.to_owned())?;
+    for (name, admitted, fragments) in cases {
+        let before = scene.baseline(&setup.all())?;
+        let run = scene.tasks(name, brokered_play(member, joiner, &admitted), &[])?;
+        ensure_refused(&run, &fragments).with_context(|| name.to_owned())?;
+        scene.ensure_unchanged(&before).with_context(|| name.to_owned())?;
     }
     let join = json!({ "cluster_name": CLUSTER, "method": "brokered", "material": "bm8gbWF0ZXJpYWw=" });
-    let local = with(&join, json!({ "links": far }));
-    refuse(scene, "link-not-local", &cast, joiner, "pve_cluster_join", &local, &[&absent])?;
-    let garbled = with(&join, json!({ "links": links(joiner) }));
-    refuse(scene, "garbled-material", &cast, joiner, "pve_cluster_join", &garbled, &["material"])?;
-    guests(scene, &cast, "guests-brokered", &garbled)?;
+    let local = with_overrides(&join, json!({ "links": not_local }));
+    refuse(scene, "link-not-local", &setup, joiner, "pve_cluster_join", &local, &[&absent])?;
+    let garbled = with_overrides(&join, json!({ "links": links(joiner) }));
+    refuse(scene, "garbled-material", &setup, joiner, "pve_cluster_join", &garbled, &["material"])?;
+    refuse_with_guest(scene, &setup, "guests-brokered", &garbled)?;
 
     let create = json!({ "cluster_name": "elsewhere", "links": links(member) });
-    refuse(scene, "create-on-member", &cast, member, "pve_cluster_create", &create, &["elsewhere", CLUSTER])?;
+    refuse(scene, "create-on-member", &setup, member, "pve_cluster_create", &create, &["elsewhere", CLUSTER])?;
     let create = json!({ "cluster_name": "much-too-long-a-name", "links": links(joiner) });
-    refuse(scene, "create-long-name", &cast, joiner, "pve_cluster_create", &create, &["15"])?;
-    let create = json!({ "cluster_name": "second", "links": far });
-    refuse(scene, "create-not-local", &cast, joiner, "pve_cluster_create", &create, &[&absent])
+    refuse(scene, "create-long-name", &setup, joiner, "pve_cluster_create", &create, &["15"])?;
+    let create = json!({ "cluster_name": "second", "links": not_local });
+    refuse(scene, "create-not-local", &setup, joiner, "pve_cluster_create", &create, &[&absent])
 }
 
-/// A guest's configuration on the joiner, then none again.
-fn guests(scene: &Scene<'_>, cast: &Cast, name: &'static str, args: &Value) -> Result<()> {
-    scene.sh(cast.joiner, "echo 'memory: 512' >/etc/pve/nodes/pve3/qemu-server/107.conf")?;
-    refuse(scene, name, cast, cast.joiner, "pve_cluster_join", args, &["107", "guest"])?;
-    scene.sh(cast.joiner, "rm /etc/pve/nodes/pve3/qemu-server/107.conf").map(drop)
+/// Verifies that a join is refused while the joining node has a guest, and removes the guest afterwards.
+fn refuse_with_guest(scene: &Scene<'_>, setup: &Setup, name: &'static str, args: &Value) -> Result<()> {
+    scene.sh(setup.joiner, "echo 'memory: 512' >/etc/pve/nodes/pve3/qemu-server/107.conf")?;
+    refuse(scene, name, setup, setup.joiner, "pve_cluster_join", args, &["107", "guest"])?;
+    scene.sh(setup.joiner, "rm /etc/pve/nodes/pve3/qemu-server/107.conf").map(drop)
 }
 
 fn refuse(
     scene: &Scene<'_>,
     name: &str,
-    cast: &Cast,
+    setup: &Setup,
     on: Node,
     module: &str,
     args: &Value,
-    words: &[&str],
+    fragments: &[&str],
 ) -> Result<()> {
-    refuse_on(scene, name, &cast.all(), on, module, args, words)
+    refuse_on(scene, name, &setup.all(), on, module, args, fragments)
 }
 
 fn refuse_on(
@@ -211,10 +211,10 @@ fn refuse_on(
     on: Node,
     module: &str,
     args: &Value,
-    words: &[&str],
+    fragments: &[&str],
 ) -> Result<()> {
-    let before = scene.untouched(watched)?;
+    let before = scene.baseline(watched)?;
     let run = scene.task(name, on, module, args, &[])?;
-    refused(&run, words).with_context(|| name.to_owned())?;
-    scene.still(&before).with_context(|| name.to_owned())
+    ensure_refused(&run, fragments).with_context(|| name.to_owned())?;
+    scene.ensure_unchanged(&before).with_context(|| name.to_owned())
 }

@@ -1,89 +1,91 @@
-//! The register of tokens where things go wrong: a member that was cut off while it spent one, a member that is down, and
-//! clocks that differ, for which sshd and the forced command must each refuse alone.
+//! Tests the token registry under failure: a member that was interrupted while spending a token, a member that is down,
+//! and clocks that differ. In the last case sshd and the forced command must each reject the token independently.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::credentials::{issue, join_args, links, run_task, assert_no_credentials, assert_join_refused};
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 
 const CLUSTER: &str = "sddc-cluster";
 const KEYS: &str = "/etc/pve/priv/authorized_keys";
 
-/// Two members and a joiner.
-pub fn holds(scene: &Scene<'_>) -> Result<()> {
+/// Runs the scenario with two members and one joining node.
+pub fn survives_faults(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let (first, second, joiner) = (nodes[0], nodes[1], nodes[2]);
     let create = json!({ "cluster_name": CLUSTER, "links": links(first) });
     run_task(scene, "create", first, "pve_cluster_create", &create)?;
-    let text = issue(scene, first, "second", json!({ "node": second.name() }))?;
-    run_task(scene, "join", second, "pve_cluster_join", &join_args(&text, second))?;
-    scene.healthy(&nodes[..2])?;
+    let token = issue(scene, first, "second", json!({ "node": second.name() }))?;
+    run_task(scene, "join", second, "pve_cluster_join", &join_args(&token, second))?;
+    scene.await_healthy(&nodes[..2])?;
 
-    // Killed between the directory that spends a token and the file that says who did: it is nobody's from now on.
-    let text = issue(scene, first, "half", json!({}))?;
-    scene.sh(second, &format!("mkdir {}/spent", home(&text)))?;
-    assert_join_refused(scene, "half-spent", joiner, &text, &["interrupted", "issue another"])?;
-    not_listed(scene, first, joiner)?;
-    let half = id(&text).to_owned();
-    let text = issue(scene, first, "instead", json!({ "replaces": [half] }))?;
-    ensure!(!scene.sh(second, "ls /etc/pve/priv/sddc-pve/tokens")?.contains(&half), "it was not revoked");
+    // Simulate a kill after the directory that marks the token as spent was created, but before the file that records
+    // the node was written. No node can use the token any more.
+    let token = issue(scene, first, "half", json!({}))?;
+    scene.sh(second, &format!("mkdir {}/spent", token_dir(&token)))?;
+    assert_join_refused(scene, "half-spent", joiner, &token, &["interrupted", "issue another"])?;
+    ensure_not_in_node_list(scene, first, joiner)?;
+    let half_spent = id(&token).to_owned();
+    let token = issue(scene, first, "instead", json!({ "replaces": [half_spent] }))?;
+    ensure!(!scene.sh(second, "ls /etc/pve/priv/sddc-pve/tokens")?.contains(&half_spent), "the replaced token was not revoked");
 
-    clocks(scene, second, joiner, &text)?;
+    clock_skew(scene, second, joiner, &token)?;
 
-    // The other member has no power: quorum is gone, and the token must not be spent for nothing.
+    // With the other member powered off there is no quorum, and the failed attempt must not spend the token.
     scene.lab.kill(second)?;
-    scene.until(first, "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
-    assert_join_refused(scene, "no-quorum", joiner, &text, &["quor"])?;
-    same(
-        "the token's directory",
+    scene.wait_until(first, "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
+    assert_join_refused(scene, "no-quorum", joiner, &token, &["quor"])?;
+    ensure_eq(
+        "contents of the token directory",
         &"token.json\n".to_owned(),
-        &scene.sh(first, &format!("ls {}", home(&text)))?,
+        &scene.sh(first, &format!("ls {}", token_dir(&token)))?,
     )?;
     scene.lab.start(second)?;
-    scene.healthy(&nodes[..2])?;
+    scene.await_healthy(&nodes[..2])?;
 
-    // The first that the token names does not answer at all: the next one does.
+    // The first member listed in the token does not respond, so the next one must be used.
     scene
         .sh(first, "systemctl stop ssh.socket ssh.service 2>/dev/null; ! systemctl is-active --quiet ssh")?;
-    let joined = scene.task("one-answers", joiner, "pve_cluster_join", &join_args(&text, joiner), &[]);
+    let joined = scene.task("one-answers", joiner, "pve_cluster_join", &join_args(&token, joiner), &[]);
     scene.sh(first, "systemctl start ssh")?;
     let joined = joined?;
-    ensure!(joined.is_success, "the other member was not asked: {}", joined.messages());
-    scene.healthy(&nodes)?;
+    ensure!(joined.is_success, "the join did not fall back to the other member: {}", joined.messages());
+    scene.await_healthy(&nodes)?;
     assert_no_credentials(scene, &nodes)
 }
 
-/// A clock can't be put wrong in a container; the expiry that it is compared with can. First only for the forced command,
-/// as on a member whose clock is ahead of the one that let the key in; then only for sshd.
-fn clocks(scene: &Scene<'_>, member: Node, joiner: Node, text: &str) -> Result<()> {
-    let (file, id) = (format!("{}/token.json", home(text)), id(text));
+/// Simulates clock skew by changing the token's expiry time, because a container's clock cannot be changed. First only
+/// the forced command sees an expired token, as on a member whose clock is ahead of the one that accepted the key. Then
+/// only sshd does.
+fn clock_skew(scene: &Scene<'_>, member: Node, joiner: Node, token: &str) -> Result<()> {
+    let (file, id) = (format!("{}/token.json", token_dir(token)), id(token));
     let before = scene.sh(member, &format!("cat {file}"))?;
     scene.sh(member, &format!("cp {file} /root/token.json; sed -i \"s/\\\"expires\\\":[0-9]*/\\\"expires\\\":$(($(date +%s) - 600))/\" {file}"))?;
-    ensure!(scene.sh(member, &format!("cat {file}"))? != before, "the register was not changed");
-    assert_join_refused(scene, "ahead-command", joiner, text, &["expired", id])?;
+    ensure!(scene.sh(member, &format!("cat {file}"))? != before, "the expiry time in the registry was not changed");
+    assert_join_refused(scene, "ahead-command", joiner, token, &["expired", id])?;
     scene.sh(member, &format!("tee {file} </root/token.json"))?;
 
     scene.sh(member, &format!("cp {KEYS} /root/keys; sed -i \"/{id}/s/expiry-time=.[0-9]*Z/expiry-time=\\\"$(date -u -d '-10 min' +%Y%m%d%H%M%SZ)/\" {KEYS}"))?;
     ensure!(
         scene.sh(member, &format!("diff -q {KEYS} /root/keys || echo other"))?.contains("other"),
-        "no line was changed"
+        "the expiry time in authorized_keys was not changed"
     );
-    assert_join_refused(scene, "ahead-sshd", joiner, text, &["refuses the key"])?;
+    assert_join_refused(scene, "ahead-sshd", joiner, token, &["refuses the key"])?;
     scene.sh(member, &format!("tee {KEYS} </root/keys")).map(drop)
 }
 
-fn not_listed(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
+fn ensure_not_in_node_list(scene: &Scene<'_>, member: Node, joiner: Node) -> Result<()> {
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
-    ensure!(!conf.contains(&joiner.name()), "the cluster lists {joiner}: {conf}");
+    ensure!(!conf.contains(&joiner.name()), "{joiner} is in the node list: {conf}");
     Ok(())
 }
 
-fn id(text: &str) -> &str {
-    text.split('.').nth(1).unwrap_or_default()
+fn id(token: &str) -> &str {
+    token.split('.').nth(1).unwrap_or_default()
 }
 
-fn home(text: &str) -> String {
-    format!("/etc/pve/priv/sddc-pve/tokens/{}", id(text))
+fn token_dir(token: &str) -> String {
+    format!("/etc/pve/priv/sddc-pve/tokens/{}", id(token))
 }

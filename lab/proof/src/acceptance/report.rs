@@ -1,137 +1,142 @@
-//! The report: written whatever the nodes answer, with the figures that corosync and openssl report as well, and with what a
-//! hostile node or inventory says as text.
+//! Tests the HTML report. It must be written whatever the nodes respond, its figures must agree with corosync and
+//! openssl, and markup from a hostile node or inventory must be shown as plain text.
 
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
 
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use xtask::report::check_legible;
 
 const SCRIPT: &str = "<script>document.title=1</script>";
 const ESCAPED: &str = "&lt;script&gt;document.title=1&lt;/script&gt;";
 
-/// Before there is a cluster, healthy, with hostile texts, with one node off, without quorum.
-pub fn of_every_state(scene: &Scene<'_>) -> Result<()> {
+/// Generates the report for standalone nodes, a healthy cluster, hostile input, a cluster with one node off, and a
+/// cluster without quorum.
+pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     standalone(scene, &nodes)?;
     scene.form(&nodes)?;
-    let before = scene.untouched(&nodes)?;
-    let healthy = write(scene, "healthy", &[])?;
-    scene.still_but(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
-    says(&healthy, &["<strong>Healthy</strong>", "Every check of the cluster passed on every node"])?;
-    figures(scene, &nodes, &healthy)?;
+    let before = scene.baseline(&nodes)?;
+    let healthy = generate(scene, "healthy", &[])?;
+    scene.ensure_unchanged_except(&before, &["/etc/pve/priv/sddc-pve-seen"])?;
+    ensure_contains(&healthy, &["<strong>Healthy</strong>", "Every check of the cluster passed on every node"])?;
+    verify_figures(scene, &nodes, &healthy)?;
 
-    hostile(scene, &nodes)?;
+    hostile_input(scene, &nodes)?;
 
     scene.lab.kill(nodes[2])?;
     super::form::await_members(scene, nodes[0], 2)?;
-    let sick = write(scene, "sick", &[])?;
-    says(&sick, &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"])?;
-    says(&sick, &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"])?;
-    ensure!(sick.contains(">down</span>"), "no path is down");
+    let degraded = generate(scene, "sick", &[])?;
+    ensure_contains(&degraded, &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"])?;
+    ensure_contains(&degraded, &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"])?;
+    ensure!(degraded.contains(">down</span>"), "the report shows no path as down");
 
     scene.lab.kill(nodes[1])?;
-    scene.until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
-    let lost = write(scene, "no-quorum", &[])?;
-    says(&lost, &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"])?;
+    scene.wait_until(nodes[0], "corosync-quorumtool -s | grep 'Quorate:.*No'")?;
+    let lost = generate(scene, "no-quorum", &[])?;
+    ensure_contains(&lost, &["<strong>Without quorum</strong>", "1 present &lt; 2 needed: 1 vote is missing"])?;
 
     scene.lab.kill(nodes[0])?;
-    let silent = write(scene, "silent", &[])?;
-    says(&silent, &["<strong>No node answered</strong>", ">0 of 3</span>"])?;
+    let unreachable = generate(scene, "silent", &[])?;
+    ensure_contains(&unreachable, &["<strong>No node answered</strong>", ">0 of 3</span>"])?;
     for node in &nodes {
         scene.lab.start(*node)?;
     }
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
-/// Nodes that are no members yet report no link; measured, they do, and no responder stays.
+/// Verifies that standalone nodes report no links unless the probe is enabled, and that the probe leaves no responder
+/// behind.
 fn standalone(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let before = scene.untouched(nodes)?;
-    let plain = write(scene, "fresh", &[])?;
-    says(&plain, &["No node reports a link to another one"])?;
-    let probed = write(scene, "fresh-probed", &["-e", "pve_report_probe=true"])?;
-    says(&probed, &["measured by <code>pve_link_probe</code>", "% lost, MTU 1500"])?;
-    same("measured paths", &12, &probed.matches("lost, MTU 1500</small>").count())?;
-    scene.still_but(&before, &["/root/.ansible"])?;
+    let before = scene.baseline(nodes)?;
+    let plain = generate(scene, "fresh", &[])?;
+    ensure_contains(&plain, &["No node reports a link to another one"])?;
+    let probed = generate(scene, "fresh-probed", &["-e", "pve_report_probe=true"])?;
+    ensure_contains(&probed, &["measured by <code>pve_link_probe</code>", "% lost, MTU 1500"])?;
+    ensure_eq("measured paths", &12, &probed.matches("lost, MTU 1500</small>").count())?;
+    scene.ensure_unchanged_except(&before, &["/root/.ansible"])?;
     for node in nodes {
         let sockets = scene.sh(*node, "ss --no-header -ulpn 'sport >= 5405 and sport <= 5412'")?;
-        ensure!(sockets.is_empty(), "{node} still listens: {sockets}");
+        ensure!(sockets.is_empty(), "{node} is still listening: {sockets}");
     }
     Ok(())
 }
 
-/// Runs report.yml, which never fails for what it finds; the file is for the eyes of its owner only.
-fn write(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
+/// Runs report.yml, which never fails because of its findings, and returns the report. Only the owner may be able to
+/// read the file.
+fn generate(scene: &Scene<'_>, label: &str, args: &[&str]) -> Result<String> {
     use std::os::unix::fs::PermissionsExt;
     let file = scene.dir().join(format!("{label}.html"));
     let into = format!("pve_report_file={}", file.display());
     let run = scene.play("report.yml", label).args(["-e", &into]).args(args.iter().copied()).succeed()?;
     println!("  {label}: {:.1} s", run.elapsed.as_secs_f32());
-    let mode = fs::metadata(&file).with_context(|| format!("no {}", file.display()))?.permissions().mode();
-    same("mode of the report", &0o600, &(mode & 0o777))?;
+    let mode = fs::metadata(&file).with_context(|| format!("{} was not written", file.display()))?.permissions().mode();
+    ensure_eq("file mode of the report", &0o600, &(mode & 0o777))?;
     check_legible(scene.project, scene.dir().join(format!("{label}-pictures")), &file)?;
     Ok(fs::read_to_string(&file)?)
 }
 
-fn says(report: &str, words: &[&str]) -> Result<()> {
-    for word in words {
-        ensure!(report.contains(word), "the report does not say {word:?}");
+fn ensure_contains(report: &str, fragments: &[&str]) -> Result<()> {
+    for fragment in fragments {
+        ensure!(report.contains(fragment), "the report does not contain {fragment:?}");
     }
     Ok(())
 }
 
-/// What others report the same: votes, configuration, end of certificates, paths and their round trips, operations.
-fn figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()> {
+/// Compares the report with independent sources: votes, config version, certificate expiry, paths with their round-trip
+/// times, and operations.
+fn verify_figures(scene: &Scene<'_>, nodes: &[Node], report: &str) -> Result<()> {
     let version = format!("corosync.conf version {}", scene.config_version(nodes[0])?);
-    says(
+    ensure_contains(
         report,
         &[&version, "⌊3 ÷ 2⌋ + 1 = 2", "3 present ≥ 2 needed: 1 more vote may be lost", ">12 of 12</span>"],
     )?;
     for node in nodes {
         let line = "end=$(openssl x509 -noout -enddate -in /etc/pve/nodes/$(hostname)/pve-ssl.pem | cut -d= -f2); \
                     echo $((($(date -d \"$end\" +%s) - $(date +%s)) / 86400))";
-        let days: i64 = scene.sh(*node, line)?.trim().parse().context("no days")?;
+        let days: i64 = scene.sh(*node, line)?.trim().parse().context("cannot parse the days until the certificate expires")?;
         let row = format!("{node}<small>pve-ssl.pem</small></th>\n<td class=\"number\">");
         let reported = report.split_once(&row).and_then(|(_, rest)| rest.split_once(" days"));
-        let reported: i64 = reported.context("no days of the certificate")?.0.parse()?;
-        ensure!((reported - days).abs() <= 1, "{node}: {reported} days in the report, {days} says openssl");
+        let reported: i64 = reported.context("the report does not show when the certificate expires")?.0.parse()?;
+        ensure!((reported - days).abs() <= 1, "{node}: the report shows {reported} days, but openssl shows {days}");
     }
-    // knet's averages move; none is ever this far off, in a lab or in the report.
+    // knet's averages fluctuate, so only check that they are within a plausible range.
     let averages = scene
         .sh(nodes[0], "corosync-cmapctl -m stats stats.knet. | awk '/latency_ave/ && $NF > 0 {print $NF}'")?;
-    same("paths that corosync measures", &4, &averages.lines().count())?;
+    ensure_eq("paths measured by corosync", &4, &averages.lines().count())?;
     let cells: Vec<f32> = report
         .split("<td class=\"heat ")
         .skip(1)
         .filter_map(|cell| cell.split_once("<span>")?.1.split_once("</span>")?.0.parse().ok())
         .collect();
-    same("round trips in the report", &12, &cells.len())?;
-    ensure!(cells.iter().all(|took| (0.01..1000.0).contains(took)), "round trips of {cells:?} ms");
+    ensure_eq("round-trip times in the report", &12, &cells.len())?;
+    ensure!(cells.iter().all(|milliseconds| (0.01..1000.0).contains(milliseconds)), "implausible round-trip times: {cells:?} ms");
     let joins = scene.sh(nodes[1], "grep -c '\"operation\":\"join\"' /var/log/pve-cluster-audit.jsonl")?;
-    ensure!(joins.trim() != "0" && report.contains("<strong>join</strong>"), "the audit trail is not shown");
+    ensure!(joins.trim() != "0" && report.contains("<strong>join</strong>"), "the report does not show the audit log");
     Ok(())
 }
 
-/// A host name in a file of a node, a line in its audit trail, a name in the inventory.
-fn hostile(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Puts a script tag into a node's hostname file, its audit log and a node name in the inventory, and verifies that the
+/// report escapes it.
+fn hostile_input(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let inventory = scene.dir().join("hostile.ini");
     let host = format!("hostile ansible_host=127.0.0.1 ansible_port=1 pve_node_name='{SCRIPT}'");
     fs::write(&inventory, format!("[proxmox_nodes]\n{host}\n"))?;
     scene.lab.write(nodes[0], "/root/hostile", SCRIPT)?;
     let log = "/var/log/pve-cluster-audit.jsonl";
-    let spoil = format!(
+    let corrupt = format!(
         "cp -p /etc/hostname /root/kept-name; cp /root/hostile /etc/hostname; cp -p {log} /root/kept-log; \
          sed -i '$s|\"operation\":\"[a-z_]*\"|\"operation\":\"'\"$(cat /root/hostile)\"'\"|' {log}"
     );
-    scene.sh(nodes[0], &spoil)?;
-    let written = write(scene, "hostile", &["-i", &inventory.display().to_string()]);
+    scene.sh(nodes[0], &corrupt)?;
+    let written = generate(scene, "hostile", &["-i", &inventory.display().to_string()]);
     scene.sh(nodes[0], &format!("cp -p /root/kept-name /etc/hostname; cp -p /root/kept-log {log}"))?;
     let report = written?;
-    ensure!(!report.contains("<script"), "a script is in the report");
-    // A node is called by its name up to the first point.
+    ensure!(!report.contains("<script"), "the report contains an unescaped script tag");
+    // A node name is cut off at the first dot, so match only the beginning of the text.
     let count = report.matches("&lt;script&gt;document").count();
-    ensure!(count >= 10, "what is hostile is shown {count} times only");
-    says(&report, &["hostname-kept", "is not as it was written", &format!("<strong>{ESCAPED}</strong>")])
+    ensure!(count >= 10, "the escaped text appears only {count} times");
+    ensure_contains(&report, &["hostname-kept", "is not as it was written", &format!("<strong>{ESCAPED}</strong>")])
 }

@@ -1,5 +1,5 @@
-//! Controllers that play at the same time and know nothing of each other, and what the nodes say afterwards: the files of
-//! corosync on each of them, and corosync's own tools.
+//! Runs several independent controllers concurrently, and inspects the nodes afterwards through their corosync files
+//! and corosync's own tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,38 +11,38 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::play::{Play, Run};
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::wait;
 
-/// What no run may say, however it ends.
-const NEVER: [&str; 5] =
+/// Text that must not appear in the output of any run, whether it succeeds or fails.
+const FORBIDDEN_OUTPUT: [&str; 5] =
     ["panicked", "Traceback", "MODULE FAILURE", "could not be undone", "two certificate authorities"];
-/// What a node has of a cluster: a line for each thing, the words after the first are its value.
-const LOOK: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
+/// Prints a node's cluster state, one item per line: a key followed by its value.
+const CLUSTER_STATE: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
                     [ -e $file ] && echo \"$(basename $(dirname $file))/$(basename $file) $(sha256sum <$file)\"; done; \
                     corosync-quorumtool -s 2>/dev/null | grep -E '^(Quorate|Nodes|Expected votes):' | sed 's/ votes//; s/^/tool/'; \
                     corosync-cmapctl nodelist 2>/dev/null | awk '$1 ~ /[.](nodeid|name)$/ {print \"map\", $1, $NF}'; \
                     awk '$1 ~ /^(nodeid|name):$/ {print \"conf\", $1, $2}' /etc/corosync/corosync.conf 2>/dev/null; true";
 
-/// A play that begins so much later than the others.
+/// One of several concurrent playbook runs, with an optional start delay.
 pub struct Rival {
     pub label: String,
     playbook: PathBuf,
     pub args: Vec<String>,
-    /// Another inventory than the lab's own.
+    /// The inventory to use instead of the lab's.
     pub inventory: Option<PathBuf>,
     pub after: Duration,
 }
 
 impl Rival {
-    /// A playbook of the project at once, over the lab's own inventory.
+    /// Creates a run of one of the project's playbooks against the lab's inventory, without a start delay.
     pub fn new(label: &str, playbook: &str) -> Rival {
         let playbook = PathBuf::from("playbooks").join(playbook);
         Rival { label: label.to_owned(), playbook, args: Vec::new(), inventory: None, after: Duration::ZERO }
     }
 
-    /// One task on one host.
+    /// Creates a run of a single task on one host.
     pub fn task(scene: &Scene<'_>, label: &str, host: Node, module: &str, args: &Value) -> Result<Rival> {
         let task = json!({ "name": label, format!("sddc.pve.{module}"): args });
         let plays = json!([{ "hosts": host.name(), "gather_facts": false, "tasks": [task] }]);
@@ -56,7 +56,7 @@ impl Rival {
         self
     }
 
-    pub fn over(mut self, inventory: PathBuf) -> Rival {
+    pub fn with_inventory(mut self, inventory: PathBuf) -> Rival {
         self.inventory = Some(inventory);
         self
     }
@@ -67,12 +67,12 @@ impl Rival {
     }
 }
 
-/// Runs all of them, each with connections and temporary files of its own; returns what each printed.
-pub fn at_once(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
+/// Runs all rivals concurrently, each with its own connections and temporary files, and returns their results.
+pub fn run_concurrently(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
     let runs: Vec<Result<Run>> = thread::scope(|threads| {
         let started: Vec<_> = rivals.iter().map(|rival| threads.spawn(move || play(scene, rival))).collect();
-        let join = |one: thread::ScopedJoinHandle<'_, Result<Run>>| {
-            one.join().unwrap_or_else(|_| Err(anyhow!("the thread of a play panicked")))
+        let join = |handle: thread::ScopedJoinHandle<'_, Result<Run>>| {
+            handle.join().unwrap_or_else(|_| Err(anyhow!("a playbook thread panicked")))
         };
         started.into_iter().map(join).collect()
     });
@@ -80,17 +80,17 @@ pub fn at_once(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
     for (rival, run) in rivals.iter().zip(&runs) {
         let output = run.messages();
         let verdict =
-            if run.is_success { "ended well".to_owned() } else { format!("says: {}", first_line(&output)) };
+            if run.is_success { "succeeded".to_owned() } else { format!("failed: {}", first_line(&output)) };
         println!(
             "  {}: {:.1} s, {} changes, {verdict}",
             rival.label,
             run.elapsed.as_secs_f64(),
             run.changed.len()
         );
-        for word in NEVER {
-            ensure!(!run.output.contains(word), "{} says {word:?}: {output}", rival.label);
+        for word in FORBIDDEN_OUTPUT {
+            ensure!(!run.output.contains(word), "the output of {} contains {word:?}: {output}", rival.label);
         }
-        ensure!(run.is_success || !output.is_empty(), "{} failed without a reason", rival.label);
+        ensure!(run.is_success || !output.is_empty(), "{} failed without a message", rival.label);
     }
     Ok(runs)
 }
@@ -98,7 +98,7 @@ pub fn at_once(scene: &Scene<'_>, rivals: &[Rival]) -> Result<Vec<Run>> {
 fn play(scene: &Scene<'_>, rival: &Rival) -> Result<Run> {
     let home = scene.dir().join(&rival.label);
     let sockets = home.join("cp");
-    fs::create_dir_all(&sockets).with_context(|| format!("can't make {}", sockets.display()))?;
+    fs::create_dir_all(&sockets).with_context(|| format!("cannot create {}", sockets.display()))?;
     let log = scene.dir().join(format!("{}.log", rival.label));
     let mut play = Play::new(scene.project, &rival.playbook, log)
         .args(rival.args.iter().cloned())
@@ -116,14 +116,14 @@ fn first_line(output: &str) -> &str {
     output.lines().next().unwrap_or_default()
 }
 
-/// An inventory of the lab with its nodes in another order, or with some of them only.
+/// Writes a copy of the lab's inventory that contains only the given nodes, in the given order, and returns its path.
 pub fn inventory(scene: &Scene<'_>, name: &str, nodes: &[Node]) -> Result<PathBuf> {
     let text = fs::read_to_string(scene.project.lab_inventory())?;
     let line_of = |node: &Node| {
         let start = format!("{node} ");
         text.lines()
             .find(|line| line.starts_with(&start))
-            .with_context(|| format!("the inventory has no {node}"))
+            .with_context(|| format!("{node} is not in the inventory"))
     };
     let hosts = nodes.iter().map(line_of).collect::<Result<Vec<_>>>()?.join("\n");
     let vars = text.split_once("\n[proxmox_nodes:vars]").context("the inventory has no variables")?.1;
@@ -132,96 +132,98 @@ pub fn inventory(scene: &Scene<'_>, name: &str, nodes: &[Node]) -> Result<PathBu
     Ok(path)
 }
 
-/// What one node has of a cluster.
+/// The cluster state of one node.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Part {
+struct NodeState {
     files: BTreeMap<String, String>,
     quorate: Option<String>,
     members: Option<String>,
     expected: Option<String>,
-    /// Node ids and names of corosync.conf, and of the corosync that runs.
-    listed: Vec<String>,
+    /// The node IDs and names in corosync.conf. The next field has those of the running corosync.
+    configured: Vec<String>,
     running: Vec<String>,
 }
 
-/// Whoever has anything of a cluster is a quorate member of the one cluster there is; returns the members.
-pub fn one_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
-    let parts = wait::until("there is one cluster", || {
-        let look = |node: &Node| Ok((*node, read(&scene.sh(*node, LOOK)?)));
-        let parts = nodes.iter().map(look).collect::<Result<Vec<_>>>()?;
-        let faults = faults(&parts);
-        Ok(if faults.is_empty() { Ok(parts) } else { Err(faults.join("\n")) })
+/// Waits until every node that has any cluster state is a quorate member of the same single cluster, and returns the
+/// members.
+pub fn await_single_cluster(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<Node>> {
+    let states = wait::until("the nodes form a single cluster", || {
+        let inspect = |node: &Node| Ok((*node, parse_state(&scene.sh(*node, CLUSTER_STATE)?)));
+        let states = nodes.iter().map(inspect).collect::<Result<Vec<_>>>()?;
+        let problems = find_problems(&states);
+        Ok(if problems.is_empty() { Ok(states) } else { Err(problems.join("\n")) })
     })?;
-    let is_member = |part: &Part| part.files.contains_key("corosync/corosync.conf");
-    Ok(parts.iter().filter(|(_, part)| is_member(part)).map(|(node, _)| *node).collect())
+    let is_member = |state: &NodeState| state.files.contains_key("corosync/corosync.conf");
+    Ok(states.iter().filter(|(_, state)| is_member(state)).map(|(node, _)| *node).collect())
 }
 
-fn read(output: &str) -> Part {
-    let mut part = Part::default();
+fn parse_state(output: &str) -> NodeState {
+    let mut state = NodeState::default();
     for line in output.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
-            ["toolQuorate:", value] => part.quorate = Some(value.to_owned()),
-            ["toolNodes:", value] => part.members = Some(value.to_owned()),
-            ["toolExpected:", value] => part.expected = Some(value.to_owned()),
-            ["map", _, value] => part.running.push(value.to_owned()),
-            ["conf", _, value] => part.listed.push(value.to_owned()),
-            [file, sum, ..] => drop(part.files.insert(file.to_owned(), sum.to_owned())),
+            ["toolQuorate:", value] => state.quorate = Some(value.to_owned()),
+            ["toolNodes:", value] => state.members = Some(value.to_owned()),
+            ["toolExpected:", value] => state.expected = Some(value.to_owned()),
+            ["map", _, value] => state.running.push(value.to_owned()),
+            ["conf", _, value] => state.configured.push(value.to_owned()),
+            [file, sum, ..] => drop(state.files.insert(file.to_owned(), sum.to_owned())),
             _ => {}
         }
     }
-    part.listed.sort();
-    part.running.sort();
-    part
+    state.configured.sort();
+    state.running.sort();
+    state
 }
 
-fn faults(parts: &[(Node, Part)]) -> Vec<String> {
-    let mut faults = Vec::new();
-    let members: Vec<&(Node, Part)> = parts
+fn find_problems(states: &[(Node, NodeState)]) -> Vec<String> {
+    let mut problems = Vec::new();
+    let members: Vec<&(Node, NodeState)> = states
         .iter()
-        .filter(|(_, part)| part.files.keys().any(|file| file != "pve/pve-root-ca.pem"))
+        .filter(|(_, state)| state.files.keys().any(|file| file != "pve/pve-root-ca.pem"))
         .collect();
     for file in ["corosync/authkey", "corosync/corosync.conf", "pve/corosync.conf", "pve/pve-root-ca.pem"] {
-        let sums: BTreeSet<Option<&String>> = members.iter().map(|(_, part)| part.files.get(file)).collect();
+        let sums: BTreeSet<Option<&String>> = members.iter().map(|(_, state)| state.files.get(file)).collect();
         if sums.len() > 1 || sums.contains(&None) {
-            faults.push(format!("{file} is not the same on all members, or not there: {sums:?}"));
+            problems.push(format!("{file} differs between the members or is missing: {sums:?}"));
         }
     }
-    for (node, part) in members.iter().copied() {
-        let distinct: BTreeSet<&String> = part.listed.iter().collect();
-        if distinct.len() < part.listed.len() {
-            faults.push(format!("{node} lists a node id or a name twice: {:?}", part.listed));
+    for (node, state) in members.iter().copied() {
+        let distinct: BTreeSet<&String> = state.configured.iter().collect();
+        if distinct.len() < state.configured.len() {
+            problems.push(format!("{node} lists a node ID or a name twice: {:?}", state.configured));
         }
-        if part.listed != part.running {
-            faults.push(format!(
-                "corosync of {node} runs with {:?}, its file has {:?}",
-                part.running, part.listed
+        if state.configured != state.running {
+            problems.push(format!(
+                "corosync on {node} runs with {:?}, but its file contains {:?}",
+                state.running, state.configured
             ));
         }
-        if part.quorate.as_deref() != Some("Yes") {
-            faults.push(format!("{node} is not quorate"));
+        if state.quorate.as_deref() != Some("Yes") {
+            problems.push(format!("{node} is not quorate"));
         }
-        let count = Some((part.listed.len() / 2).to_string());
-        if part.members != count || part.expected != count || members.len() * 2 != part.listed.len() {
-            faults.push(format!(
-                "{node} lists {:?}, sees {:?} nodes and expects {:?} votes; {} nodes have a cluster",
-                part.listed,
-                part.members,
-                part.expected,
+        let count = Some((state.configured.len() / 2).to_string());
+        if state.members != count || state.expected != count || members.len() * 2 != state.configured.len() {
+            problems.push(format!(
+                "{node} lists {:?}, sees {:?} nodes and expects {:?} votes; {} nodes have cluster state",
+                state.configured,
+                state.members,
+                state.expected,
                 members.len()
             ));
         }
     }
-    faults
+    problems
 }
 
-/// site.yml by one controller alone makes the nodes one healthy cluster; the next run finds nothing to do.
-pub fn settles(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()> {
+/// Verifies that site.yml, run by a single controller, turns the nodes into one healthy cluster, and that the next run
+/// changes nothing.
+pub fn ensure_converges(scene: &Scene<'_>, label: &str, nodes: &[Node]) -> Result<()> {
     scene.site(&format!("{label}-after"), &[])?;
     let again = scene.site(&format!("{label}-again"), &[])?;
-    same("changes of the last run", &Vec::<String>::new(), &again.changed)?;
-    scene.healthy(nodes)?;
-    same("members", &nodes.to_vec(), &one_cluster(scene, nodes)?)
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &again.changed)?;
+    scene.await_healthy(nodes)?;
+    ensure_eq("members", &nodes.to_vec(), &await_single_cluster(scene, nodes)?)
 }
 
 #[cfg(test)]
@@ -233,23 +235,23 @@ mod tests {
                           map nodelist.node.0.name pve1\nmap nodelist.node.0.nodeid 1\nmap nodelist.node.1.name pve2\n\
                           map nodelist.node.1.nodeid 2\nconf name: pve1\nconf nodeid: 1\nconf name: pve2\nconf nodeid: 2\n";
 
-    fn found(texts: &[&str]) -> Vec<String> {
-        let parts: Vec<(Node, Part)> =
-            Node::first(9).into_iter().zip(texts).map(|(node, text)| (node, read(text))).collect();
-        faults(&parts)
+    fn problems_in(texts: &[&str]) -> Vec<String> {
+        let states: Vec<(Node, NodeState)> =
+            Node::first(9).into_iter().zip(texts).map(|(node, text)| (node, parse_state(text))).collect();
+        find_problems(&states)
     }
 
     #[test]
-    fn two_clusters_twins_and_strangers_are_seen() {
+    fn split_clusters_duplicate_ids_and_unlisted_nodes_are_detected() {
         let alone = "pve/pve-root-ca.pem dd  -\n";
-        assert!(found(&[MEMBER, MEMBER, alone]).is_empty(), "{:?}", found(&[MEMBER, MEMBER, alone]));
-        assert!(found(&[alone, alone]).is_empty());
-        let reported = |texts: &[&str], word: &str| found(texts).iter().any(|fault| fault.contains(word));
+        assert!(problems_in(&[MEMBER, MEMBER, alone]).is_empty(), "{:?}", problems_in(&[MEMBER, MEMBER, alone]));
+        assert!(problems_in(&[alone, alone]).is_empty());
+        let reported = |texts: &[&str], word: &str| problems_in(texts).iter().any(|problem| problem.contains(word));
         assert!(reported(&[MEMBER, &MEMBER.replace("aa", "ee")], "corosync/authkey"));
         assert!(reported(&[MEMBER, &MEMBER.replace("cc", "ee")], "pve-root-ca"));
         assert!(reported(&[MEMBER, &MEMBER.replace("nodeid: 2", "nodeid: 1")], "twice"));
         assert!(reported(&[MEMBER, &MEMBER.replace("Yes", "No")], "not quorate"));
-        assert!(reported(&[MEMBER, MEMBER, MEMBER], "3 nodes have a cluster"));
-        assert!(reported(&[MEMBER, "corosync/authkey aa  -\n"], "not there"));
+        assert!(reported(&[MEMBER, MEMBER, MEMBER], "3 nodes have cluster state"));
+        assert!(reported(&[MEMBER, "corosync/authkey aa  -\n"], "is missing"));
     }
 }

@@ -1,5 +1,5 @@
-//! What every scenario stands on: the lab in a known state, plays over it, and proofs that nothing changed taken
-//! with corosync's own tools and file listings.
+//! The context that every scenario runs in. It puts the lab into a known state, runs playbooks against it, and verifies
+//! with corosync's own tools and with file listings that nothing has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,46 +14,47 @@ use crate::lab::{Lab, Node};
 use crate::{second_opinion, wait};
 use xtask::project::Project;
 
-/// root's password on every node of the lab.
+/// The root password of every lab node.
 pub const PASSWORD: &str = "Secret123!";
-/// Arguments that skip the link probe and the wait for a stable cluster, for plays whose subject is neither.
-pub const AT_ONCE: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
-/// The units whose state a refused operation must not change.
+/// Arguments that skip the link probe and the wait for a stable cluster, for runs that test neither.
+pub const QUICK_ARGS: [&str; 2] = ["-e", r#"{"pve_validate_stable_for": 0, "pve_probe": false}"#];
+/// The systemd units whose state a refused operation must not change.
 const UNITS: &[&str] = &["corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh"];
-/// Links of the lab.
-const LINKS: u8 = 2;
-/// Seconds above the product's own short waits, as for a lock, and below a task's `timeout` of a minute or more.
-const SHORT_WAIT: u64 = 45;
+/// Number of corosync links in the lab.
+const LINK_COUNT: u8 = 2;
+/// Longest wait, in seconds, that does not count as a timeout. It is above the product's own short waits (for a lock,
+/// for example) and below a task's `timeout`, which is a minute or more.
+const SHORT_WAIT_SECONDS: u64 = 45;
 
-/// One scenario at work.
+/// The context of a running scenario.
 pub struct Scene<'a> {
-    /// The checkout.
+    /// The project checkout.
     pub project: &'a Project,
-    /// The nodes.
+    /// The lab that provides the nodes.
     pub lab: Lab<'a>,
     name: &'static str,
     container: Option<Container>,
     has_delays: bool,
 }
 
-/// The state of nodes that a refused operation must leave as it was.
+/// A record of the node state that a refused operation must leave unchanged.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Untouched {
+pub struct Baseline {
     files: BTreeMap<Node, String>,
     membership: BTreeMap<Node, String>,
     units: BTreeMap<Node, String>,
 }
 
 impl<'a> Scene<'a> {
-    /// A scenario and where it keeps its logs.
+    /// Creates the context for the scenario `name`, with an empty log directory.
     pub fn open(project: &'a Project, name: &'static str) -> Result<Scene<'a>> {
         let scene =
             Scene { project, lab: crate::lab::open(project)?, name, container: None, has_delays: false };
         let dir = scene.dir();
         if dir.exists() {
-            fs::remove_dir_all(&dir).with_context(|| format!("can't empty {}", dir.display()))?;
+            fs::remove_dir_all(&dir).with_context(|| format!("cannot remove {}", dir.display()))?;
         }
-        fs::create_dir_all(&dir).with_context(|| format!("can't make {}", dir.display()))?;
+        fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         Ok(scene)
     }
 
@@ -63,45 +64,46 @@ impl<'a> Scene<'a> {
         Ok(Scene { lab, container: self.container.clone(), ..*self })
     }
 
-    /// The same scenario, run by a container.
-    pub fn by(&self, container: Container) -> Result<Scene<'a>> {
+    /// Returns a copy of this context that runs playbooks in a container.
+    pub fn in_container(&self, container: Container) -> Result<Scene<'a>> {
         Ok(Scene { container: Some(container), ..self.copy()? })
     }
 
-    /// The same scenario, whose nodes have disks and Ceph's packages from now on.
+    /// Returns a copy of this context whose new nodes have `count` disks and the Ceph packages.
     pub fn with_disks(&self, count: u8) -> Result<Scene<'a>> {
         let mut scene = self.copy()?;
         scene.lab.disks = Some(count);
         Ok(scene)
     }
 
-    /// The same scenario, whose nodes have plain Debian from now on.
+    /// Returns a copy of this context whose new nodes run plain Debian.
     pub fn with_debian(&self) -> Result<Scene<'a>> {
         let mut scene = self.copy()?;
         scene.lab.is_debian = true;
         Ok(scene)
     }
 
-    /// The same scenario, in which `fresh` and `formed` leave the emulator's delays on; by default they switch them off.
-    /// For scenarios that need a realistic time window: races, kills in the middle of a step, and sampling of quorum.
+    /// Returns a copy of this context in which `fresh` and `formed` leave the emulator's delays on; by default they
+    /// turn them off. Use it for scenarios that need realistic timing: races, kills in the middle of a step, and quorum
+    /// sampling.
     pub fn with_delays(&self) -> Result<Scene<'a>> {
         Ok(Scene { has_delays: true, ..self.copy()? })
     }
 
-    /// Where logs and generated files of this scenario go.
+    /// Returns the directory for the logs and generated files of this scenario.
     pub fn dir(&self) -> PathBuf {
         self.project.target().join("acceptance").join(self.name)
     }
 
-    /// Makes the lab consist of so many nodes, all as freshly installed.
+    /// Sets up a lab of exactly `count` nodes, all in their freshly installed state.
     pub fn fresh(&self, count: u8) -> Result<Vec<Node>> {
         let nodes = Node::first(count);
         let extra: Vec<Node> = Lab::nodes()?.into_iter().filter(|node| !nodes.contains(node)).collect();
         if !extra.is_empty() {
             self.lab.down(false)?;
         }
-        let there = Lab::nodes()?;
-        let old: Vec<Node> = nodes.iter().copied().filter(|node| there.contains(node)).collect();
+        let existing = Lab::nodes()?;
+        let old: Vec<Node> = nodes.iter().copied().filter(|node| existing.contains(node)).collect();
         if !old.is_empty() {
             self.lab.reset(&old)?;
         }
@@ -110,12 +112,13 @@ impl<'a> Scene<'a> {
         Ok(nodes)
     }
 
-    /// The first nodes as one healthy cluster: what an earlier scenario left, if it is that, else formed again.
+    /// Returns the first `count` nodes as one healthy cluster. Reuses the cluster of an earlier scenario if it matches,
+    /// and forms a new one otherwise.
     pub fn formed(&self, count: u8) -> Result<Vec<Node>> {
         let nodes = Node::first(count);
         if Lab::nodes()? == nodes
             && second_opinion::look(&self.lab, &nodes)
-                .is_ok_and(|views| second_opinion::faults(&views, LINKS).is_empty())
+                .is_ok_and(|views| second_opinion::faults(&views, LINK_COUNT).is_empty())
         {
             self.lab.set_delays(self.has_delays)?;
             return Ok(nodes);
@@ -125,55 +128,57 @@ impl<'a> Scene<'a> {
         Ok(nodes)
     }
 
-    /// Makes all nodes of the lab one cluster as quickly as site.yml can, for scenarios whose subject comes afterwards.
+    /// Forms a cluster of all lab nodes as quickly as site.yml can, for scenarios that do not test the formation
+    /// itself.
     pub fn form(&self, nodes: &[Node]) -> Result<()> {
         self.lab.set_delays(false)?;
-        self.site("form", &AT_ONCE)?;
+        self.site("form", &QUICK_ARGS)?;
         self.lab.set_delays(self.has_delays)?;
-        self.healthy(nodes)
+        self.await_healthy(nodes)
     }
 
-    /// A play of a playbook of the project.
+    /// Prepares a run of one of the project's playbooks. `label` names its log file.
     pub fn play(&self, playbook: &str, label: &str) -> Play<'a> {
         let play = Play::new(self.project, format!("playbooks/{playbook}"), self.log(label));
-        play.by(self.container.clone())
+        play.container(self.container.clone())
     }
 
-    /// site.yml, which must succeed and leave root's way in to every node that runs.
+    /// Runs site.yml, which must succeed. Afterwards root must still be able to log in to every running node.
     pub fn site(&self, label: &str, args: &[&str]) -> Result<Run> {
         let run = self.play("site.yml", label).args(args.iter().copied()).succeed()?;
         self.lab.verify_root_login(&Lab::running()?, "after site.yml")?;
         Ok(run)
     }
 
-    /// One task on one host, in a playbook made for it: the module itself, without the roles' own care.
-    pub fn task(&self, label: &str, host: Node, module: &str, args: &Value, more: &[&str]) -> Result<Run> {
+    /// Runs a single task on one host in a generated playbook. This tests the module itself, without the safeguards of
+    /// the roles.
+    pub fn task(&self, label: &str, host: Node, module: &str, args: &Value, extra_args: &[&str]) -> Result<Run> {
         self.tasks(
             label,
             json!([{ "hosts": host.name(), "gather_facts": false, "tasks": [
                 { "name": label, format!("sddc.pve.{module}"): args }
             ]}]),
-            more,
+            extra_args,
         )
     }
 
-    /// A playbook made for this scenario. JSON is YAML.
-    pub fn tasks(&self, label: &str, plays: Value, more: &[&str]) -> Result<Run> {
-        self.tasks_with(label, plays, more, &[])
+    /// Writes `plays` to a playbook and runs it. The file contains JSON, which is valid YAML.
+    pub fn tasks(&self, label: &str, plays: Value, extra_args: &[&str]) -> Result<Run> {
+        self.tasks_with_env(label, plays, extra_args, &[])
     }
 
-    /// The same, with variables of the controller's environment.
-    pub fn tasks_with(
+    /// Like `tasks`, with additional environment variables on the controller.
+    pub fn tasks_with_env(
         &self,
         label: &str,
         plays: Value,
-        more: &[&str],
+        extra_args: &[&str],
         environment: &[(&str, &str)],
     ) -> Result<Run> {
         let path = self.dir().join(format!("{label}.yml"));
         fs::write(&path, serde_json::to_string_pretty(&plays)?)?;
-        let play = Play::new(self.project, path, self.log(label)).args(more.iter().copied());
-        let play = play.by(self.container.clone());
+        let play = Play::new(self.project, path, self.log(label)).args(extra_args.iter().copied());
+        let play = play.container(self.container.clone());
         environment.iter().fold(play, |play, (name, value)| play.env(name, value)).run()
     }
 
@@ -181,61 +186,63 @@ impl<'a> Scene<'a> {
         self.dir().join(format!("{label}.log"))
     }
 
-    /// The nodes are one quorate cluster with all links and one /etc/pve, says corosync.
-    pub fn healthy(&self, nodes: &[Node]) -> Result<()> {
-        second_opinion::await_healthy(&self.lab, nodes, LINKS).map(drop)
+    /// Waits until corosync reports that the nodes form one quorate cluster with all links up and a shared /etc/pve.
+    pub fn await_healthy(&self, nodes: &[Node]) -> Result<()> {
+        second_opinion::await_healthy(&self.lab, nodes, LINK_COUNT).map(drop)
     }
 
-    /// What must be the same before and after something that was refused.
-    pub fn untouched(&self, nodes: &[Node]) -> Result<Untouched> {
-        let mut seen =
-            Untouched { files: BTreeMap::new(), membership: BTreeMap::new(), units: BTreeMap::new() };
+    /// Records the files, membership and unit states of the nodes, for comparison after a refused operation.
+    pub fn baseline(&self, nodes: &[Node]) -> Result<Baseline> {
+        let mut baseline =
+            Baseline { files: BTreeMap::new(), membership: BTreeMap::new(), units: BTreeMap::new() };
         for node in nodes {
-            // After a boot, these units may still be starting, and would change state and files by themselves.
-            self.until(
+            // After a boot these units may still be starting, which would change their state and their files.
+            self.wait_until(
                 *node,
                 &format!("! systemctl list-jobs --no-legend | grep -E ' ({})[.]service'", UNITS.join("|")),
             )?;
-            seen.files.insert(*node, self.lab.snapshot(*node)?);
-            seen.membership.insert(*node, self.membership(*node)?);
+            baseline.files.insert(*node, self.lab.snapshot(*node)?);
+            baseline.membership.insert(*node, self.membership(*node)?);
             let units = self.lab.exec(*node, &[&["systemctl", "is-active"], UNITS].concat())?;
-            seen.units.insert(*node, String::from_utf8_lossy(&units.stdout).into_owned());
+            baseline.units.insert(*node, String::from_utf8_lossy(&units.stdout).into_owned());
         }
-        Ok(seen)
+        Ok(baseline)
     }
 
-    /// Nothing of it has changed since.
-    pub fn still(&self, before: &Untouched) -> Result<()> {
-        self.still_but(before, &[])
+    /// Fails if anything has changed since the baseline was recorded.
+    pub fn ensure_unchanged(&self, before: &Baseline) -> Result<()> {
+        self.ensure_unchanged_except(before, &[])
     }
 
-    /// Nothing of it has changed since but files below these paths.
-    pub fn still_but(&self, before: &Untouched, but: &[&str]) -> Result<()> {
+    /// Like `ensure_unchanged`, but ignores files below the given paths.
+    pub fn ensure_unchanged_except(&self, before: &Baseline, ignored_paths: &[&str]) -> Result<()> {
         let nodes: Vec<Node> = before.files.keys().copied().collect();
-        let after = self.untouched(&nodes)?;
+        let after = self.baseline(&nodes)?;
         for node in &nodes {
-            let mut lines = differing(&before.files[node], &after.files[node]);
-            lines.retain(|line| !but.iter().any(|path| line[2..].starts_with(path)));
-            ensure!(lines.is_empty(), "files of {node} changed:\n{}", lines.join("\n"));
-            for (what, was, is) in [
+            let mut lines = diff_lines(&before.files[node], &after.files[node]);
+            lines.retain(|line| !ignored_paths.iter().any(|path| line[2..].starts_with(path)));
+            ensure!(lines.is_empty(), "files changed on {node}:\n{}", lines.join("\n"));
+            for (what, old, new) in [
                 ("membership", &before.membership[node], &after.membership[node]),
                 ("units", &before.units[node], &after.units[node]),
             ] {
-                ensure!(was == is, "{what} of {node} changed from\n{was}to\n{is}");
+                ensure!(old == new, "{what} of {node} changed from\n{old}to\n{new}");
             }
         }
         Ok(())
     }
 
-    /// Votes and members as corosync has them, without the date; the reason where it does not answer.
+    /// Returns the votes and members that corosync reports, without the date and ring ID, or whatever the tool prints
+    /// if corosync does not respond.
     fn membership(&self, node: Node) -> Result<String> {
         let output = self.lab.exec(node, &["corosync-quorumtool", "-s"])?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let kept = |line: &&str| !line.starts_with("Date:") && !line.starts_with("Ring ID:");
-        Ok(text.lines().filter(kept).map(|line| format!("{line}\n")).collect())
+        let is_stable = |line: &&str| !line.starts_with("Date:") && !line.starts_with("Ring ID:");
+        Ok(text.lines().filter(is_stable).map(|line| format!("{line}\n")).collect())
     }
 
-    /// What a person has in `~/.ssh/config`: how to reach the nodes by their names.
+    /// Writes the equivalent of a user's `~/.ssh/config`, which makes the nodes reachable by name, and returns its
+    /// path.
     pub fn ssh_config(&self, home: &Path) -> Result<PathBuf> {
         let keys = self.project.lab();
         let mut text = String::new();
@@ -247,78 +254,79 @@ impl<'a> Scene<'a> {
             keys.display()
         );
         let path = home.join("ssh_config");
-        fs::write(&path, text).with_context(|| format!("can't write {}", path.display()))?;
+        fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(path)
     }
 
-    /// A shell line on a node; its standard output.
+    /// Runs a shell command on a node and returns its standard output. The command must succeed.
     pub fn sh(&self, node: Node, line: &str) -> Result<String> {
         self.lab.exec_checked(node, &["sh", "-c", line])
     }
 
-    /// Waits until a shell line succeeds on a node.
-    pub fn until(&self, node: Node, condition: &str) -> Result<()> {
+    /// Waits until a shell command succeeds on a node.
+    pub fn wait_until(&self, node: Node, condition: &str) -> Result<()> {
         wait::on(&self.lab, node, condition)
     }
 
-    /// Seconds until a timer of systemd is due; none above zero where it is not set.
-    pub fn due_in(&self, node: Node, timer: &str) -> Result<i64> {
+    /// Returns the seconds until a systemd timer is due. The result is zero or negative if the timer is not set.
+    pub fn seconds_until_due(&self, node: Node, timer: &str) -> Result<i64> {
         let next = format!("$(systemctl show -P NextElapseUSecRealtime {timer}.timer)");
-        let left =
+        let remaining =
             self.sh(node, &format!("due=$(date +%s -d \"{next}\") || due=0; echo $((due - $(date +%s)))"))?;
-        left.trim().parse().with_context(|| format!("when {timer} is due: {left:?}"))
+        remaining.trim().parse().with_context(|| format!("cannot parse the time until {timer} is due: {remaining:?}"))
     }
 
-    /// totem.config_version as the node's corosync.conf has it.
+    /// Returns totem.config_version from the node's corosync.conf.
     pub fn config_version(&self, node: Node) -> Result<u64> {
         let conf = self.sh(node, "cat /etc/corosync/corosync.conf")?;
         let version = conf.lines().find_map(|line| line.trim().strip_prefix("config_version:"));
-        version.context("no config_version")?.trim().parse().context("config_version is not a number")
+        version.context("corosync.conf has no config_version")?.trim().parse().context("config_version is not a number")
     }
 }
 
-/// A refusal says all these things, and does not come from a time-out that was waited out.
-pub fn refused(run: &Run, words: &[&str]) -> Result<()> {
-    failed(run, words)?;
-    ensure!(!has_timed_out(&run.output), "it was refused only when its time was over: {}", run.messages());
+/// Verifies that the run failed with all the given fragments in its output, and that it did not fail by running into a
+/// timeout.
+pub fn ensure_refused(run: &Run, fragments: &[&str]) -> Result<()> {
+    ensure_failed(run, fragments)?;
+    ensure!(!has_timed_out(&run.output), "the run was refused only after a timeout: {}", run.messages());
     Ok(())
 }
 
-/// Whether the product says that it gave up a wait as long as a task's `timeout`.
+/// Returns whether the product reports that it gave up on a wait as long as a task's `timeout`.
 pub fn has_timed_out(output: &str) -> bool {
     let text = output.split_whitespace().collect::<Vec<_>>().join(" ");
     let seconds =
         |rest: &str| rest.split_once(" s; last state seen")?.0.rsplit(' ').next()?.parse::<u64>().ok();
-    text.split("gave up waiting for ").skip(1).filter_map(seconds).any(|waited| waited > SHORT_WAIT)
+    text.split("gave up waiting for ").skip(1).filter_map(seconds).any(|waited| waited > SHORT_WAIT_SECONDS)
 }
 
-/// A failure says all these things; it may be that of a time-out.
-pub fn failed(run: &Run, words: &[&str]) -> Result<()> {
+/// Verifies that the run failed with all the given fragments in its output. A timeout is accepted as the cause.
+pub fn ensure_failed(run: &Run, fragments: &[&str]) -> Result<()> {
     let output = run.messages();
-    ensure!(!run.is_success, "it was not refused");
-    // Where there are several reasons, they stand above the failure.
+    ensure!(!run.is_success, "the run succeeded, but was expected to fail");
+    // If there are several reasons, they are printed above the failure message.
     let shown = run.output.to_lowercase();
-    for word in words {
-        // The output has text as JSON.
-        let is_shown = output.to_lowercase().contains(&word.to_lowercase())
-            || shown.contains(&word.to_lowercase().replace('"', "\\\""));
-        ensure!(is_shown, "the refusal does not say {word:?}: {output}");
+    for fragment in fragments {
+        // The output contains JSON strings, in which quotes are escaped.
+        let is_shown = output.to_lowercase().contains(&fragment.to_lowercase())
+            || shown.contains(&fragment.to_lowercase().replace('"', "\\\""));
+        ensure!(is_shown, "the failure message does not contain {fragment:?}: {output}");
     }
     Ok(())
 }
 
-/// Lines that only one of two listings has.
-fn differing(before: &str, after: &str) -> Vec<String> {
-    let (was, is): (BTreeSet<&str>, BTreeSet<&str>) = (before.lines().collect(), after.lines().collect());
-    let gone = before.lines().filter(|line| !is.contains(line));
-    let new = after.lines().filter(|line| !was.contains(line));
-    gone.map(|line| format!("- {line}")).chain(new.map(|line| format!("+ {line}"))).collect()
+/// Returns the lines that appear in only one of two listings, in diff notation.
+fn diff_lines(before: &str, after: &str) -> Vec<String> {
+    let (old_lines, new_lines): (BTreeSet<&str>, BTreeSet<&str>) = (before.lines().collect(), after.lines().collect());
+    let removed = before.lines().filter(|line| !new_lines.contains(line));
+    let added = after.lines().filter(|line| !old_lines.contains(line));
+    removed.map(|line| format!("- {line}")).chain(added.map(|line| format!("+ {line}"))).collect()
 }
 
-/// Fails with what was expected and what is.
-pub fn same<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, seen: &T) -> Result<()> {
-    if expected != seen {
-        bail!("{what}: expected {expected:?}, saw {seen:?}");
+/// Fails with both values if they differ. `what` names the thing that is compared.
+pub fn ensure_eq<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, actual: &T) -> Result<()> {
+    if expected != actual {
+        bail!("{what}: expected {expected:?}, got {actual:?}");
     }
     Ok(())
 }
@@ -328,16 +336,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_wait_is_no_time_out() {
+    fn short_wait_does_not_count_as_a_timeout() {
         assert!(has_timed_out("gave up waiting for quorum after\n  59 s; last state seen: none"));
         assert!(!has_timed_out("gave up waiting for quorum after 10 s; last state seen: none"));
         assert!(!has_timed_out("the password is wrong"));
     }
 
     #[test]
-    fn a_changed_file_shows_as_two_lines() {
+    fn changed_file_appears_as_a_removed_and_an_added_line() {
         let (before, after) = ("/etc/a f 644 x\n/etc/b f 644 y\n", "/etc/a f 600 x\n/etc/b f 644 y\n");
-        assert_eq!(differing(before, after), ["- /etc/a f 644 x", "+ /etc/a f 600 x"]);
-        assert!(differing(before, before).is_empty());
+        assert_eq!(diff_lines(before, after), ["- /etc/a f 644 x", "+ /etc/a f 600 x"]);
+        assert!(diff_lines(before, before).is_empty());
     }
 }

@@ -1,25 +1,27 @@
-//! `site.yml` over simulated nodes: more of them than a machine carries, and each step failing in turn.
+//! Runs `site.yml` against simulated nodes, to test more nodes than one host can run and to make each step fail in
+//! turn.
 
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::large::Simulation;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "large",
-        what: "the 33rd node is refused where corosync's time-outs are the old ones; after the remedy the cluster grows to 50",
-        run: outgrows_no_watchdog,
+        what: "the 33rd node is refused while corosync uses the old timeouts; after the suggested fix the cluster \
+             grows to 50 nodes",
+        run: growth_respects_the_watchdog,
     },
     Scenario {
         name: "released",
-        what: "whichever step of a formation fails, no node stays locked",
-        run: releases_all,
+        what: "no node stays locked, whichever step of forming the cluster fails",
+        run: locks_are_released,
     },
 ];
 
-fn releases_all(scene: &Scene<'_>) -> Result<()> {
+fn locks_are_released(scene: &Scene<'_>) -> Result<()> {
     let simulation = Simulation::new(scene.project, &scene.dir())?;
     for call in [
         "pve2 pve_node_prepare",
@@ -33,28 +35,28 @@ fn releases_all(scene: &Scene<'_>) -> Result<()> {
     ] {
         simulation.fresh(3)?;
         simulation.fail(call)?;
-        refused(&simulation.site(call)?, &[call]).context(call)?;
-        same(call, &vec!["unlocked".to_owned(); 3], &simulation.claims()?)?;
+        ensure_refused(&simulation.site(call)?, &[call]).context(call)?;
+        ensure_eq(call, &vec!["unlocked".to_owned(); 3], &simulation.claims()?)?;
     }
     Ok(())
 }
 
-fn outgrows_no_watchdog(scene: &Scene<'_>) -> Result<()> {
+fn growth_respects_the_watchdog(scene: &Scene<'_>) -> Result<()> {
     let simulation = Simulation::new(scene.project, &scene.dir())?;
-    let forms = |label: &str, count: u32| {
+    let ensure_forms = |label: &str, count: u32| {
         let run = simulation.site(label)?;
         ensure!(run.is_success, "{label}: {}", run.messages());
-        same("members", &count, &simulation.members()?)
+        ensure_eq("members", &count, &simulation.members()?)
     };
     simulation.fresh(32)?;
-    forms("form", 32)?;
+    ensure_forms("form", 32)?;
     simulation.edit("  token_coefficient: 125\n", "")?;
     simulation.use_ha()?;
     simulation.grow(33)?;
-    let words = ["pve33", "with 33 nodes corosync needs 50 s", "token_coefficient: 125"];
-    refused(&simulation.site("refused")?, &words)?;
-    same("members", &32, &simulation.members()?)?;
+    let fragments = ["pve33", "with 33 nodes corosync needs 50 s", "token_coefficient: 125"];
+    ensure_refused(&simulation.site("refused")?, &fragments)?;
+    ensure_eq("members", &32, &simulation.members()?)?;
     simulation.edit("totem {\n", "totem {\n  token_coefficient: 125\n")?;
     simulation.grow(50)?;
-    forms("grow", 50)
+    ensure_forms("grow", 50)
 }

@@ -1,73 +1,75 @@
-//! Joins over ssh: as root with a key that serves one join, and as the dedicated user with its one sudo rule. What a
-//! thief of either could try is tried with real ssh and real sudo.
+//! Tests joins over SSH: as root with a key that is valid for one join, and as the dedicated user with its single sudo
+//! rule. Misuse of a stolen key or account is tested against the real ssh and sudo.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::credentials::{run_task, assert_no_credentials};
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use super::secrets::join_and_search;
 use crate::lab::{LINKS, Node};
 
-/// What the user's command says to an empty question, when it runs at all.
-const FIRST_REFUSAL: &str = "a node that asks must have a node's name";
+/// The error that the user's command prints for an empty request. It shows that the command ran.
+const EMPTY_REQUEST_ERROR: &str = "a node that asks must have a node's name";
 const CLUSTER: &str = "sddc-cluster";
 const METHOD: [&str; 2] = ["-e", "pve_join_method=ssh"];
-/// Of the form that sshd reads; nobody has the other half.
-const FURTHER_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
+/// A well-formed public key for which no private key exists.
+const EXTRA_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
 const AS_USER: [&str; 4] = ["-e", "pve_join_method=ssh", "-e", "pve_join_ssh_user=clusteradmin"];
-const OTHER_KEY: &str = "{\"pve_join_host_keys\": [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF\"]}";
-/// What could be left of an ssh login: known hosts, configuration, keys, users.
-const TRACES: &str = "cd /root/.ssh; ls -A | grep -v '^id_rsa\\|^authorized_keys'; cat known_hosts config 2>/dev/null; \
+const WRONG_HOST_KEY: &str = "{\"pve_join_host_keys\": [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAICLVWHPjk1JdyQdmfQXwktDJzhXLQ30QV4N9U9N7zVoF\"]}";
+/// Lists what an SSH login could leave behind: known hosts, configuration, keys and users.
+const LEFTOVERS: &str = "cd /root/.ssh; ls -A | grep -v '^id_rsa\\|^authorized_keys'; cat known_hosts config 2>/dev/null; \
     stat -c %a config 2>/dev/null; cut -d: -f1 /etc/passwd; \
     find /etc/sudoers.d /run/sddc-pve -type f ! -name '*.lock' 2>/dev/null; true";
 const PROGRAM: &str = "/usr/local/lib/sddc-pve/admin/pve";
 
-/// site.yml joins with pvecm add --use_ssh; a wrong host key is refused before anything is sent; nothing is left.
+/// Verifies that site.yml joins with `pvecm add --use_ssh`, refuses a wrong host key before sending anything, and
+/// leaves nothing behind.
 pub fn method(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let check = scene.site("check", &[&METHOD[..], &["--check", "--diff"]].concat())?;
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
     let predicted = check.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
-    same("joins predicted", &2, &predicted)?;
+    ensure_eq("predicted joins", &2, &predicted)?;
 
-    let traces: Vec<String> = traces(scene, &nodes)?;
-    let run = scene.play("site.yml", "other-host-key").args(METHOD).args(["-e", OTHER_KEY]).run()?;
-    ensure!(!run.is_success, "a wrong host key was taken");
-    for word in ["another host key", "nothing was sent"] {
-        ensure!(run.messages().contains(word), "the refusal does not say {word:?}: {}", run.messages());
+    let initial_state: Vec<String> = leftovers(scene, &nodes)?;
+    let run = scene.play("site.yml", "other-host-key").args(METHOD).args(["-e", WRONG_HOST_KEY]).run()?;
+    ensure!(!run.is_success, "a wrong host key was accepted");
+    for fragment in ["another host key", "nothing was sent"] {
+        ensure!(run.messages().contains(fragment), "the refusal does not contain {fragment:?}: {}", run.messages());
     }
-    same("config_version", &1, &scene.config_version(nodes[0])?)?;
+    ensure_eq("config_version", &1, &scene.config_version(nodes[0])?)?;
     let accepted = logins(scene, nodes[0], nodes[1])?;
-    ensure!(accepted.is_empty(), "pve1 let pve2 in all the same: {accepted}");
+    ensure!(accepted.is_empty(), "pve2 logged in to pve1 despite the wrong host key: {accepted}");
     assert_no_credentials(scene, &nodes[..1])?;
 
     let run = join_and_search(scene, &nodes, "ssh")?;
-    ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv has a key");
-    ensure!(!logins(scene, nodes[0], nodes[1])?.is_empty(), "pve2 joined without ssh");
+    ensure!(!run.output.contains("OPENSSH PRIVATE KEY"), "the output at -vvvv contains a private key");
+    ensure!(!logins(scene, nodes[0], nodes[1])?.is_empty(), "pve2 joined without an SSH login");
     let reported = scene.sh(
         nodes[1],
         "journalctl --no-pager -u sddc-pve-operation; cat /var/log/pve/tasks/*/*clusterjoin*",
     )?;
     ensure!(
         reported.contains("copy corosync auth key"),
-        "pvecm add --use_ssh was not what joined: {reported}"
+        "the node did not join through pvecm add --use_ssh: {reported}"
     );
     let again = scene.site("again", &METHOD)?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     assert_no_credentials(scene, &nodes)?;
-    same("traces", &traces, &self::traces(scene, &nodes)?)?;
-    key_serves_one_join(scene, nodes[0], nodes[2])
+    ensure_eq("leftovers", &initial_state, &self::leftovers(scene, &nodes)?)?;
+    key_is_limited_to_its_join(scene, nodes[0], nodes[2])
 }
 
-/// A key of this kind, tried by real ssh for everything but its join.
-fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
+/// Verifies with the real ssh that a join key permits nothing except its join.
+fn key_is_limited_to_its_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
     let address = thief.address(LINKS[0]);
     let key = json!({ "cluster_name": CLUSTER, "type": "ssh_key", "node": "pve9", "from": [address],
         "public_key": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" });
     run_task(scene, "issue", member, "pve_join_credential", &key)?;
-    // The secret is sealed to nobody: a key of the thief's own takes its place on the line.
+    // The secret is encrypted for a dummy key and cannot be read, so authorise the thief's own key with the same
+    // restrictions.
     let public = scene
         .sh(thief, "ssh-keygen -q -t ed25519 -N '' -f /root/stolen; cut -d' ' -f1-2 /root/stolen.pub")?;
     let keys = "/etc/pve/priv/authorized_keys";
@@ -81,20 +83,20 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
         member.address(LINKS[0])
     );
     let output = scene.sh(thief, &format!("{ssh} pvecm apiver </dev/null"))?;
-    same("what it is for", &"1", &output.trim())?;
+    ensure_eq("output of the permitted command", &"1", &output.trim())?;
     let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
     let fetch = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
     for (what, line) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
         ("another command", format!("{ssh} 'id; cat /etc/shadow' </dev/null")),
-        ("a command behind its own", format!("{ssh} 'pvecm apiver; id' </dev/null")),
+        ("a command appended to the permitted one", format!("{ssh} 'pvecm apiver; id' </dev/null")),
         (
-            "another name",
+            "the admission of another node",
             format!("{ssh} 'pvecm addnode pve1 --force 1 --link0 10.9.9.9 --link1 10.9.9.8' </dev/null"),
         ),
-        ("a removal", format!("{ssh} 'pvecm delnode pve2' </dev/null")),
-        ("the authkey before its admission", format!("{ssh} '{fetch}' </dev/null")),
+        ("the removal of a node", format!("{ssh} 'pvecm delnode pve2' </dev/null")),
+        ("the authkey before admission", format!("{ssh} '{fetch}' </dev/null")),
         (
             "another file",
             format!("rsync -e '{}' -q :/etc/shadow /root/stolen.shadow", ssh.replace("root@", "-l root ")),
@@ -110,12 +112,12 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
         let output = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
         ensure!(
             !output.contains("uid=0") && !output.contains("root:") && !output.contains("LET IN"),
-            "it gave {what}: {output}"
+            "the key allowed {what}: {output}"
         );
     }
-    ensure!(scene.sh(thief, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(), "it gave /etc/shadow");
-    same("corosync.conf", &conf, &scene.sh(member, "cat /etc/pve/corosync.conf")?)?;
-    // From another address sshd itself refuses it.
+    ensure!(scene.sh(thief, "ls /root/stolen.shadow 2>/dev/null; true")?.is_empty(), "the key allowed /etc/shadow to be copied");
+    ensure_eq("corosync.conf", &conf, &scene.sh(member, "cat /etc/pve/corosync.conf")?)?;
+    // From another source address, sshd itself rejects the key.
     let second = scene.sh(
         thief,
         &format!(
@@ -123,73 +125,73 @@ fn key_serves_one_join(scene: &Scene<'_>, member: Node, thief: Node) -> Result<(
             ssh.replace(&member.address(LINKS[0]).to_string(), &member.address(LINKS[1]).to_string())
         ),
     )?;
-    ensure!(second.contains("Permission denied"), "from another address: {second}");
+    ensure!(second.contains("Permission denied"), "the key was not rejected from another address: {second}");
     scene.sh(thief, "rm -f /root/stolen*").map(drop)
 }
 
-/// The dedicated user admits nodes, can do nothing else, and goes without a trace.
+/// Verifies that the dedicated user can admit nodes and nothing else, and that its removal leaves nothing behind.
 pub fn user(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    let before = traces(scene, &nodes)?;
+    let before = leftovers(scene, &nodes)?;
     let admin =
         |label: &str, args: &[&str]| scene.play("cluster_admin.yml", label).args(args.iter().copied()).run();
     for state in ["present", "absent"] {
         let state = format!("pve_admin_state={state}");
         let taken = admin("taken", &["-e", "pve_admin_user=backup", "-e", &state])?;
-        ensure!(taken.messages().contains("an account of pve1 already"), "not refused: {}", taken.messages());
+        ensure!(taken.messages().contains("an account of pve1 already"), "an existing account was not refused: {}", taken.messages());
     }
-    same("traces of what was refused", &before, &traces(scene, &nodes)?)?;
+    ensure_eq("leftovers after the refusal", &before, &leftovers(scene, &nodes)?)?;
     ensure!(admin("check", &["--check", "--diff"])?.is_success, "check mode failed");
-    same("traces of check mode", &before, &traces(scene, &nodes)?)?;
-    let cut = admin("cut", &["-e", "pve_admin_keys=ssh-ed25519"])?;
-    ensure!(cut.messages().contains("not a public key"), "not refused: {}", cut.messages());
-    same("traces of a refused key", &before, &traces(scene, &nodes)?)?;
-    // Two keys of one file, saved on Windows: sshd must let each of them do the one thing only.
-    let keys = json!({ "pve_admin_keys": [format!("\u{feff}{FURTHER_KEY} a\r\n\r\n{FURTHER_KEY} b\r\n")] })
+    ensure_eq("leftovers after check mode", &before, &leftovers(scene, &nodes)?)?;
+    let incomplete = admin("cut", &["-e", "pve_admin_keys=ssh-ed25519"])?;
+    ensure!(incomplete.messages().contains("not a public key"), "an incomplete key was not refused: {}", incomplete.messages());
+    ensure_eq("leftovers after a refused key", &before, &leftovers(scene, &nodes)?)?;
+    // Pass two keys in one file that was saved on Windows. sshd must restrict both keys to the one command.
+    let keys = json!({ "pve_admin_keys": [format!("\u{feff}{EXTRA_KEY} a\r\n\r\n{EXTRA_KEY} b\r\n")] })
         .to_string();
     let made = admin("present", &["-e", &keys])?;
     ensure!(made.is_success, "the role failed: {}", made.messages());
-    let free = "grep -c '^restrict,command=.* ssh-ed25519 .* [ab]$' /var/lib/sddc-pve-admin/.ssh/authorized_keys; \
+    let key_lines = "grep -c '^restrict,command=.* ssh-ed25519 .* [ab]$' /var/lib/sddc-pve-admin/.ssh/authorized_keys; \
         grep -v '^restrict,command=\\|^#' /var/lib/sddc-pve-admin/.ssh/authorized_keys; true";
-    same("further keys, and lines without a command", &"2", &scene.sh(nodes[0], free)?.trim())?;
-    same("changes of the second run", &Vec::<String>::new(), &admin("again", &["-e", &keys])?.changed)?;
-    // A second line in what a node reports as its key would be a login without a command.
-    scene.sh(nodes[1], &format!("echo '{FURTHER_KEY} c' >>/etc/sddc-pve/admin/key.pub"))?;
-    same("changes of a second line", &Vec::<String>::new(), &admin("second-line", &["-e", &keys])?.changed)?;
-    same("further keys, and lines without a command", &"2", &scene.sh(nodes[0], free)?.trim())?;
+    ensure_eq("number of extra keys, and lines without a forced command", &"2", &scene.sh(nodes[0], key_lines)?.trim())?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &admin("again", &["-e", &keys])?.changed)?;
+    // If a second line in a node's public key file were copied, it would allow a login without a forced command.
+    scene.sh(nodes[1], &format!("echo '{EXTRA_KEY} c' >>/etc/sddc-pve/admin/key.pub"))?;
+    ensure_eq("changes after adding a second line", &Vec::<String>::new(), &admin("second-line", &["-e", &keys])?.changed)?;
+    ensure_eq("number of extra keys, and lines without a forced command", &"2", &scene.sh(nodes[0], key_lines)?.trim())?;
 
     let check = scene.site("join-check", &[&AS_USER[..], &["--check", "--diff"]].concat())?;
     ensure!(check.is_success, "check mode failed");
     scene.site("join", &AS_USER)?;
-    scene.healthy(&nodes)?;
+    scene.await_healthy(&nodes)?;
     let again = scene.site("join-again", &AS_USER)?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     let audit = scene.sh(nodes[0], "grep -c '\"operation\":\"admit_by_sudo\".*\"sudo_user\":\"clusteradmin\"' /var/log/pve-cluster-audit.jsonl")?;
-    same("admissions in the audit trail", &"2", &audit.trim())?;
+    ensure_eq("admissions in the audit log", &"2", &audit.trim())?;
 
-    escalation(scene, nodes[0])?;
-    doors(scene, nodes[0], nodes[1])?;
+    no_privilege_escalation(scene, nodes[0])?;
+    node_key_is_restricted(scene, nodes[0], nodes[1])?;
 
-    let gone = admin("absent", &["-e", "pve_admin_state=absent"])?;
-    ensure!(gone.is_success, "the removal failed: {}", gone.messages());
-    same("traces", &before, &traces(scene, &nodes)?)?;
+    let removal = admin("absent", &["-e", "pve_admin_state=absent"])?;
+    ensure!(removal.is_success, "the removal failed: {}", removal.messages());
+    ensure_eq("leftovers", &before, &leftovers(scene, &nodes)?)?;
     let left = scene.sh(nodes[1], "ls -d /etc/sddc-pve/admin /var/lib/sddc-pve-admin /usr/local/lib/sddc-pve/admin 2>/dev/null; getent passwd clusteradmin; true")?;
-    ensure!(left.is_empty(), "the removal left {left}");
-    same(
-        "changes of the second removal",
+    ensure!(left.is_empty(), "the removal left behind {left}");
+    ensure_eq(
+        "changes in the second removal",
         &Vec::<String>::new(),
         &admin("absent-again", &["-e", "pve_admin_state=absent"])?.changed,
     )
 }
 
-/// What somebody with the account itself could try, against real sudo.
-fn escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
+/// Verifies with the real sudo that the account cannot be used to gain further privileges.
+fn no_privilege_escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
     let allowed = scene.sh(node, "runuser -u clusteradmin -- sudo -n -l")?;
     let rules: Vec<&str> = allowed.lines().filter(|line| line.trim_start().starts_with('(')).collect();
-    same("rules", &vec![format!("    (root : root) NOPASSWD: {PROGRAM} admit").as_str()], &rules)?;
-    let own =
+    ensure_eq("rules", &vec![format!("    (root : root) NOPASSWD: {PROGRAM} admit").as_str()], &rules)?;
+    let permitted =
         scene.sh(node, &format!("echo '{{}}' | runuser -u clusteradmin -- sudo -n {PROGRAM} admit; true"))?;
-    ensure!(own.contains(FIRST_REFUSAL), "its own command does not run: {own}");
+    ensure!(permitted.contains(EMPTY_REQUEST_ERROR), "the permitted command does not run: {permitted}");
     let module = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": [{ "name": "pve3" }] });
     for attempt in [
         "sudo -n -s".to_owned(),
@@ -226,7 +228,7 @@ fn escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
     ] {
         let line = format!("echo '{module}' | timeout 20 runuser -u clusteradmin -- {attempt} 2>&1 && echo LET IN; true");
         let output = scene.sh(node, &line)?;
-        ensure!(!output.contains("LET IN") && !output.contains("uid=0"), "{attempt} was let through: {output}");
+        ensure!(!output.contains("LET IN") && !output.contains("uid=0"), "{attempt} was allowed: {output}");
     }
     let text = scene.sh(
         node,
@@ -236,21 +238,21 @@ fn escalation(scene: &Scene<'_>, node: Node) -> Result<()> {
     scene.sh(node, "rm -rf /tmp/pve /tmp/usr").map(drop)
 }
 
-/// What somebody with the node's key could try, against real sshd.
-fn doors(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
+/// Verifies with the real sshd that a node's key permits nothing except its forced command.
+fn node_key_is_restricted(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
     let admin = "/etc/sddc-pve/admin";
     let ssh = format!(
         "ssh -i {admin}/key -o IdentitiesOnly=yes -o BatchMode=yes -o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null \
          -o UserKnownHostsFile={admin}/known_hosts clusteradmin@{}",
         member.address(LINKS[0])
     );
-    let own = scene.sh(thief, &format!("echo '{{}}' | {ssh} anything; true"))?;
-    ensure!(own.contains(FIRST_REFUSAL), "the key with its pins does not reach its command: {own}");
+    let permitted = scene.sh(thief, &format!("echo '{{}}' | {ssh} anything; true"))?;
+    ensure!(permitted.contains(EMPTY_REQUEST_ERROR), "the key does not reach its forced command with the pinned host keys: {permitted}");
     for (what, line) in [
         ("a shell", format!("{ssh} </dev/null")),
         ("a terminal", format!("{ssh} -tt </dev/null")),
         ("another command", format!("{ssh} 'id; cat /etc/passwd' </dev/null")),
-        ("a command as input", format!("echo id | {ssh} sh")),
+        ("a command on standard input", format!("echo id | {ssh} sh")),
         (
             "sftp",
             format!(
@@ -263,7 +265,7 @@ fn doors(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
         let output = scene.sh(thief, &format!("timeout 20 {line} 2>&1 && echo LET IN; true"))?;
         ensure!(
             !output.contains("uid=") && !output.contains("root:") && !output.contains("LET IN"),
-            "the key gave {what}: {output}"
+            "the key allowed {what}: {output}"
         );
     }
     let tunnel = format!(
@@ -271,25 +273,25 @@ fn doors(scene: &Scene<'_>, member: Node, thief: Node) -> Result<()> {
         curl -ks --max-time 4 https://127.0.0.1:18006/api2/json/version; echo ended $?; wait; true"
     );
     let output = scene.sh(thief, &tunnel)?;
-    ensure!(output.contains("ended") && !output.contains("ended 0"), "the key gave a tunnel: {output}");
-    // The key of another node, from an address that is not that node's.
+    ensure!(output.contains("ended") && !output.contains("ended 0"), "the key allowed a tunnel: {output}");
+    // Use another node's key from an address that does not belong to that node.
     let copied = scene.sh(member, &format!("base64 -w0 {admin}/key"))?;
     let line = format!(
         "umask 077; echo {copied} | base64 -d >/root/stolen; echo '{{}}' | {} 2>&1; rm /root/stolen; true",
         ssh.replace(&format!("{admin}/key"), "/root/stolen")
     );
     let output = scene.sh(thief, &line)?;
-    ensure!(output.contains("Permission denied"), "another node's key from here: {output}");
+    ensure!(output.contains("Permission denied"), "another node's key was not rejected from this address: {output}");
     Ok(())
 }
 
-fn traces(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
-    nodes.iter().map(|node| scene.sh(*node, TRACES)).collect()
+fn leftovers(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
+    nodes.iter().map(|node| scene.sh(*node, LEFTOVERS)).collect()
 }
 
-/// Lines of a member's sshd that let somebody in from a node.
+/// Returns the lines in a member's sshd journal that record a successful login from a node.
 fn logins(scene: &Scene<'_>, member: Node, from: Node) -> Result<String> {
     let line =
         format!("journalctl --no-pager -u ssh | grep 'Accepted .* from {} '; true", from.address(LINKS[0]));
-    scene.sh(member, &line).context("sshd's journal")
+    scene.sh(member, &line).context("cannot read the journal of sshd")
 }

@@ -1,4 +1,5 @@
-//! Plays of one's own in which all nodes join at once, as Ansible runs every task, and machines that do so without a play.
+//! Tests concurrent joins: user-written plays in which all nodes join at the same time, as Ansible runs any task, and
+//! nodes that join concurrently without a play.
 
 use std::fs;
 use std::path::Path;
@@ -9,32 +10,33 @@ use serde_json::json;
 use super::Scenario;
 use super::credentials::issue;
 use super::play::{Play, Run};
-use super::scene::{PASSWORD, Scene, same};
+use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
 use crate::quorum_watch::{OFTEN, proven, start};
 use crate::second_opinion;
 
-/// What joins that meet must do.
+/// The scenarios for concurrent joins.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "together",
-        what: "the README's play forms a cluster of nine from a role's library/, and keeps quorum",
+        what: "the README's play forms a nine-node cluster from a role's library/ without losing quorum",
         run: nine_from_a_library,
     },
     Scenario {
         name: "together-methods",
-        what: "joins that meet take turns by every method, and by several at once",
+        what: "concurrent joins are serialised with every method, and with a mix of methods",
         run: every_method,
     },
     Scenario {
         name: "together-tokens",
-        what: "the documented play without a password, and machines that use their tokens at the same moment",
+        what: "the documented play joins without a password, and nodes can use their tokens at the same time",
         run: tokens,
     },
     Scenario {
         name: "together-exited",
-        what: "a join whose corosync exits names the cause and leaves the list, and the same play then joins the node",
-        run: exited,
+        what: "a join whose corosync exits reports the cause and is removed from the node list; the same play then \
+             joins the node",
+        run: corosync_exits,
     },
 ];
 
@@ -42,9 +44,10 @@ const WITH_PASSWORD: &str = "molecule/modules/converge.yml";
 const WITH_TOKENS: &str = "lab/proof/together/tokens.yml";
 const BY_METHOD: &str = "lab/proof/together/methods.yml";
 const MODULES: &str = "pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate";
-const OLD_CONF: &str = "/etc/systemd/system/corosync.service.d/old.conf";
-/// corosync compares versions when it leaves its first membership (exec/cmap.c, `cmap_sync_activate`), so it is alone at first.
-const OUTDATE: &str = r#"[Service]
+const DROP_IN_PATH: &str = "/etc/systemd/system/corosync.service.d/old.conf";
+/// A drop-in that starts corosync with an outdated config version. corosync compares versions when it leaves its first
+/// membership (exec/cmap.c, `cmap_sync_activate`), so the node is isolated at first.
+const OUTDATED_DROP_IN: &str = r#"[Service]
 ExecStartPre=sed -i s/config_version:.*/config_version:1/ /etc/corosync/corosync.conf
 ExecStartPre=iptables -w -I INPUT -p udp --dport 5405:5412 -j DROP
 ExecStartPost=sh -c 'until corosync-quorumtool -s | grep -q "^Nodes: *1"; do sleep 0.1; done'
@@ -57,16 +60,16 @@ fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<
         .args(["-e".to_owned(), format!("root_password={PASSWORD}")])
 }
 
-/// One cluster over one link, in which nothing is left of a turn or a credential.
-fn formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Verifies that the nodes form one cluster over one link, with no leftovers of a join lock or a credential.
+fn ensure_formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     second_opinion::await_healthy(&scene.lab, nodes, 1)?;
-    let left =
+    let leftovers =
         "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
-    same("turns and tokens", &String::new(), &scene.sh(nodes[0], left)?)
+    ensure_eq("leftover join locks and tokens", &String::new(), &scene.sh(nodes[0], leftovers)?)
 }
 
-fn unchanged(run: &Run) -> Result<()> {
-    same("changes of the second run", &Vec::<String>::new(), &run.changed)
+fn ensure_no_changes(run: &Run) -> Result<()> {
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &run.changed)
 }
 
 fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
@@ -88,20 +91,21 @@ fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
     };
     start(&scene.lab, &nodes[..1], OFTEN)?;
     run("first")?;
-    formed(scene, &nodes)?;
+    ensure_formed(scene, &nodes)?;
     proven(&scene.lab, &nodes[..1])?;
-    unchanged(&run("again")?)
+    ensure_no_changes(&run("again")?)
 }
 
 fn every_method(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let mixed = json!({ "method": "api", "methods": { "pve2": "token", "pve4": "ssh", "pve5": "ticket" } });
-    // A ticket is used as a password is, and `together` has eight joins by password.
-    let alone = ["brokered", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
-    for (label, count, variables) in alone.into_iter().chain([("mixed", 5, mixed)]) {
+    // Tickets are not tested on their own: a ticket is used like a password, and the `together` scenario has eight
+    // password joins.
+    let single_methods = ["brokered", "expect", "ssh"].map(|method| (method, 3, json!({ "method": method })));
+    for (label, count, variables) in single_methods.into_iter().chain([("mixed", 5, mixed)]) {
         let nodes = scene.fresh(count)?;
         play(scene, BY_METHOD, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
-        formed(scene, &nodes).with_context(|| label)?;
+        ensure_formed(scene, &nodes).with_context(|| label)?;
     }
     Ok(())
 }
@@ -109,14 +113,15 @@ fn every_method(scene: &Scene<'_>) -> Result<()> {
 fn tokens(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let members = scene.fresh(3)?;
-    let before = scene.untouched(&members)?;
+    let before = scene.baseline(&members)?;
     play(scene, WITH_TOKENS, "check").args(["--check"]).succeed()?;
-    scene.still_but(&before, &["/root/.ansible"])?;
+    scene.ensure_unchanged_except(&before, &["/root/.ansible"])?;
     play(scene, WITH_TOKENS, "first").succeed()?;
-    formed(scene, &members)?;
-    unchanged(&play(scene, WITH_TOKENS, "again").succeed()?)?;
+    ensure_formed(scene, &members)?;
+    ensure_no_changes(&play(scene, WITH_TOKENS, "again").succeed()?)?;
 
-    // Four more votes at once would take the quorum of three. Each token names another member first.
+    // Adding four votes at the same time would cost the three members their quorum. Each token lists a different member
+    // first.
     scene.lab.up(7)?;
     let nodes = Node::first(7);
     let mut programs = Vec::new();
@@ -137,12 +142,13 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
             .into_iter()
             .try_for_each(|join| join.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })?;
-    formed(scene, &nodes)?;
+    ensure_formed(scene, &nodes)?;
     proven(&scene.lab, &members).map(drop)
 }
 
-/// pve3 gets a corosync.conf that is older than the cluster's, as beside somebody's `pvecm add`.
-fn exited(scene: &Scene<'_>) -> Result<()> {
+/// Gives pve3 a corosync.conf that is older than the cluster's, as happens when someone runs `pvecm add` at the same
+/// time.
+fn corosync_exits(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     // `expect` runs the same steps as `api`.
     for method in ["api", "token", "ssh"] {
@@ -157,30 +163,30 @@ fn exited(scene: &Scene<'_>) -> Result<()> {
         let outdated = || {
             scene.fresh(3)?;
             ensure!(run("two", "pve1,pve2")?.is_success, "{method}: two nodes did not form a cluster");
-            scene.sh(nodes[2], &format!("mkdir -p $(dirname {OLD_CONF})"))?;
-            scene.lab.write(nodes[2], OLD_CONF, OUTDATE)?;
+            scene.sh(nodes[2], &format!("mkdir -p $(dirname {DROP_IN_PATH})"))?;
+            scene.lab.write(nodes[2], DROP_IN_PATH, OUTDATED_DROP_IN)?;
             scene.sh(nodes[2], "systemctl daemon-reload")?;
             run("exits", "pve1,pve3")
         };
-        // Now and then corosync lets the old version pass, and the node joins.
+        // Occasionally corosync accepts the old version and the node joins, so try several times.
         let mut tries = (0..4).map(|_| outdated());
         let failed = tries.find(|run| !run.as_ref().is_ok_and(|run| run.is_success));
         let failed = failed.with_context(|| format!("{method}: corosync never exited"))??.messages();
-        for words in ["corosync has exited", "different than my config version", "everything was undone"] {
-            ensure!(failed.contains(words), "{method} does not say {words:?}: {failed}");
+        for fragment in ["corosync has exited", "different than my config version", "everything was undone"] {
+            ensure!(failed.contains(fragment), "{method}: the failure message does not contain {fragment:?}: {failed}");
         }
         let conf = scene.sh(nodes[0], "cat /etc/pve/corosync.conf")?;
-        ensure!(!conf.contains("pve3"), "{method}: the cluster lists pve3: {conf}");
-        // The credential of a failed join stays usable, and the play issues another one.
+        ensure!(!conf.contains("pve3"), "{method}: pve3 is still in the node list: {conf}");
+        // The credential of a failed join remains valid, and the play issues a new one, so revoke the old one.
         let ids = "grep -o 'sddc-pve-token-[a-z0-9]*' /etc/pve/priv/authorized_keys | cut -d- -f4";
         for id in scene.sh(nodes[0], ids)?.lines() {
             let revoke =
                 ["-e", "pve_token=revoke", "-e", &format!("pve_token_id={id}"), "-e", "cluster_name=prod"];
             scene.play("token.yml", &format!("{method}-revoke")).args(revoke).succeed()?;
         }
-        scene.sh(nodes[2], &format!("rm {OLD_CONF}; systemctl daemon-reload"))?;
+        scene.sh(nodes[2], &format!("rm {DROP_IN_PATH}; systemctl daemon-reload"))?;
         ensure!(run("joins", "pve1,pve3")?.is_success, "{method}: pve3 did not join afterwards");
-        formed(scene, &nodes)?;
+        ensure_formed(scene, &nodes)?;
     }
     Ok(())
 }
@@ -190,13 +196,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pages_have_the_plays_that_are_run() {
+    fn documentation_contains_the_plays_that_are_tested() {
         let read = |path: &str| {
             fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)).unwrap()
         };
         for (page, play) in [("README.md", WITH_PASSWORD), ("docs/modules.md", WITH_TOKENS)] {
             let block = format!("```yaml\n{}```\n", read(play).trim_start_matches("---\n"));
-            assert!(read(page).contains(&block), "{page} does not have {play}");
+            assert!(read(page).contains(&block), "{page} does not contain {play}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The tutorial, followed from its own page: each file is saved, each command typed, and what the page shows is compared with what
-//! was printed. Knows what the page takes for granted, and none of its steps.
+//! Follows the tutorial directly from its page: saves each file, runs each command, and compares the output with what
+//! the page shows. This file provides the tutorial's prerequisites, but contains none of its steps.
 
 use std::fs;
 
@@ -18,36 +18,38 @@ use xtask::report::Browser;
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "tutorial",
     what: "each command of the tutorial prints what the page shows",
-    // The page shows what is printed at the pace of real nodes.
+    // The page shows the output produced with the timing of real nodes.
     run: |scene| follow(&scene.with_disks(1)?.with_delays()?),
 }];
 
-/// The variable that has the pages and the picture written instead of compared.
+/// If this environment variable is set, the pages and the screenshot are rewritten instead of compared.
 const REWRITE: &str = "SDDC_PVE_REWRITE";
-/// Where the README repeats the end of `site`, and how that begins.
-const IN_README: [&str; 2] = ["<!-- tutorial:begin -->\n```text\n", "```\n<!-- tutorial:end -->"];
+/// The markers between which the README repeats the end of the `site` output. The next constant is the start of that
+/// excerpt.
+const README_MARKERS: [&str; 2] = ["<!-- tutorial:begin -->\n```text\n", "```\n<!-- tutorial:end -->"];
 const SUMMARY: &str = "The cluster prod is healthy";
 
-/// What a fenced block asks of the reader.
+/// The meaning of a fenced code block for the reader.
 #[derive(Debug, PartialEq)]
 enum Block<'p> {
-    /// `ini` or `yaml`, whose first line is a comment with its path.
+    /// An `ini` or `yaml` file to save. Its first line is a comment with its path.
     File { path: &'p str, text: &'p str },
-    /// `sh`: a command on each line.
+    /// An `sh` block with one command per line.
     Commands(&'p str),
-    /// `text`: what the last command printed. After `<!-- from: WORDS -->`, only the message from those words on.
+    /// A `text` block with the output of the last command. After `<!-- from: WORDS -->`, it shows only the message that
+    /// starts with those words.
     Output { from: Option<&'p str> },
-    /// Anything else.
+    /// Any other block, which is ignored.
     Diagram,
 }
 
 impl<'p> Block<'p> {
-    fn read(prose: &'p str, fenced: &'p str) -> Result<Block<'p>> {
-        let (language, text) = fenced.split_once('\n').context("a block of one line")?;
+    fn parse(prose: &'p str, fenced: &'p str) -> Result<Block<'p>> {
+        let (language, text) = fenced.split_once('\n').context("a fenced block has only one line")?;
         Ok(match language {
             "ini" | "yaml" => {
                 let path = text.lines().next().and_then(|line| line.strip_prefix("# "));
-                Block::File { path: path.with_context(|| format!("a file without a name: {text}"))?, text }
+                Block::File { path: path.with_context(|| format!("a file block does not start with its path: {text}"))?, text }
             }
             "sh" => Block::Commands(text),
             "text" => {
@@ -60,19 +62,19 @@ impl<'p> Block<'p> {
 }
 
 fn follow(scene: &Scene<'_>) -> Result<()> {
-    let reader = equipped(scene)?;
+    let reader = prepare_reader(scene)?;
     let directory = reader.user.home().join("cluster");
     fs::create_dir(&directory)?;
-    let places = places();
+    let substitutions = substitutions();
     let in_lab =
-        |text: &str| places.iter().fold(text.to_owned(), |text, (page, lab)| text.replace(page, lab));
-    let on_page = |text: String| places.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
+        |text: &str| substitutions.iter().fold(text.to_owned(), |text, (page, lab)| text.replace(page, lab));
+    let on_page = |text: String| substitutions.iter().fold(text, |text, (page, lab)| text.replace(lab, page));
 
     let mut parts: Vec<String> =
         fs::read_to_string(scene.project.path(TUTORIAL))?.split("```").map(str::to_owned).collect();
     let (mut printed, mut log) = (String::new(), String::new());
-    for at in (1..parts.len()).step_by(2) {
-        match Block::read(&parts[at - 1], &parts[at])? {
+    for index in (1..parts.len()).step_by(2) {
+        match Block::parse(&parts[index - 1], &parts[index])? {
             Block::File { path, text } => fs::write(directory.join(path), in_lab(text))?,
             Block::Commands(lines) => {
                 for line in lines.lines() {
@@ -80,21 +82,21 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
                     printed = on_page(reader.user.run_in(&directory, &in_lab(line))?);
                     log += &format!("$ {line}\n{printed}\n");
                     fs::write(scene.dir().join("terminal.log"), &log)?;
-                    let is_repetition = line.ends_with(" site.yml");
-                    ensure!(!(is_repetition && printed.contains("\nchanged: [")), "{line} changed something");
+                    let is_rerun = line.ends_with(" site.yml");
+                    ensure!(!(is_rerun && printed.contains("\nchanged: [")), "{line} made changes");
                 }
             }
-            Block::Output { from } => parts[at] = format!("text\n{}", excerpt(&printed, from)?),
+            Block::Output { from } => parts[index] = format!("text\n{}", excerpt(&printed, from)?),
             Block::Diagram => {}
         }
     }
-    scene.healthy(&reader.nodes)?;
-    scene.sh(reader.host, "test -s /root/mail && test -s /root/hook").context("a test message is missing")?;
+    scene.await_healthy(&reader.nodes)?;
+    scene.sh(reader.host, "test -s /root/mail && test -s /root/hook").context("a test notification is missing")?;
     let report = scene.dir().join("report.html");
     fs::write(&report, on_page(fs::read_to_string(directory.join("prod-report.html"))?))?;
 
     let readme = fs::read_to_string(scene.project.path("README.md"))?;
-    let readme = page::insert(&readme, IN_README, &excerpt(&log, Some(SUMMARY))?)?;
+    let readme = page::insert(&readme, README_MARKERS, &excerpt(&log, Some(SUMMARY))?)?;
     let pages = [(TUTORIAL, parts.join("```")), ("README.md", readme)];
     if std::env::var_os(REWRITE).is_some() {
         pages.iter().try_for_each(|(name, text)| fs::write(scene.project.path(name), text))?;
@@ -104,15 +106,15 @@ fn follow(scene: &Scene<'_>) -> Result<()> {
     for (name, text) in pages {
         let shown = fs::read_to_string(scene.project.path(name))?;
         let first = shown.lines().zip(text.lines()).find(|(shown, printed)| shown != printed);
-        ensure!(shown == text, "{name} and the terminal differ at {first:?}: {REWRITE}=1 rewrites the page");
+        ensure!(shown == text, "{name} differs from the actual output at {first:?}: set {REWRITE}=1 to rewrite the page");
     }
     Ok(())
 }
 
-/// A reader who has what the page says is needed.
-fn equipped<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
+/// Returns a reader who meets the prerequisites that the page lists.
+fn prepare_reader<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
     let reader = Reader::new(scene, 3)?;
-    // ssh takes its configuration from the account's home, not from HOME.
+    // ssh reads its configuration from the account's home directory and ignores HOME.
     reader.write_file("bin/ssh", "#!/bin/sh\nexec /usr/bin/ssh -F \"$HOME/ssh_config\" \"$@\"\n")?;
     reader.user.run("chmod +x bin/ssh")?;
     scene.lab.provide_packages(&reader.nodes, &NODE_PACKAGES)?;
@@ -121,8 +123,8 @@ fn equipped<'s, 'a>(scene: &'s Scene<'a>) -> Result<Reader<'s, 'a>> {
     Ok(reader)
 }
 
-/// The networks and servers of the page, each with the one of this lab.
-fn places() -> [(&'static str, String); 4] {
+/// Returns the networks and servers used on the page, each paired with its counterpart in this lab.
+fn substitutions() -> [(&'static str, String); 4] {
     let [first, second] = LINKS.map(|link| link.subnet().replace("0/24", ""));
     [
         ("10.88.0.", first),
@@ -132,11 +134,12 @@ fn places() -> [(&'static str, String); 4] {
     ]
 }
 
-/// All that was printed, or the message from the line with these words up to Ansible's next line of its own.
+/// Returns the whole output or, if `from` is given, the message from the line that contains it up to Ansible's next own
+/// line.
 fn excerpt(printed: &str, from: Option<&str>) -> Result<String> {
     let Some(from) = from else { return Ok(format!("{}\n", printed.trim_end())) };
-    let is_over = |line: &str| line.is_empty() || line.starts_with("ok: [") || line.starts_with("changed: [");
-    let lines = printed.lines().skip_while(|line| !line.contains(from)).take_while(|line| !is_over(line));
+    let ends_message = |line: &str| line.is_empty() || line.starts_with("ok: [") || line.starts_with("changed: [");
+    let lines = printed.lines().skip_while(|line| !line.contains(from)).take_while(|line| !ends_message(line));
     let message: String = lines.map(|line| format!("{}\n", line.trim_end())).collect();
     ensure!(!message.is_empty(), "{from:?} was not printed");
     Ok(message)
@@ -147,17 +150,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_is_a_file_commands_or_their_output() {
+    fn block_is_parsed_as_a_file_commands_or_output() {
         let file = Block::File { path: "a/b.yml", text: "# a/b.yml\nc: d\n" };
-        assert_eq!(Block::read("", "yaml\n# a/b.yml\nc: d\n").unwrap(), file);
-        assert!(Block::read("", "yaml\nc: d\n").is_err());
-        assert_eq!(Block::read("", "sh\nls\n").unwrap(), Block::Commands("ls\n"));
-        let output = Block::read("So:\n<!-- from: The plan -->\n", "text\nold\n").unwrap();
+        assert_eq!(Block::parse("", "yaml\n# a/b.yml\nc: d\n").unwrap(), file);
+        assert!(Block::parse("", "yaml\nc: d\n").is_err());
+        assert_eq!(Block::parse("", "sh\nls\n").unwrap(), Block::Commands("ls\n"));
+        let output = Block::parse("So:\n<!-- from: The plan -->\n", "text\nold\n").unwrap();
         assert_eq!(output, Block::Output { from: Some("The plan") });
     }
 
     #[test]
-    fn a_message_is_shown_without_the_tasks_around_it() {
+    fn excerpt_omits_the_surrounding_tasks() {
         let printed = "TASK [a]\nThe plan\n  pve1 joins\nok: [pve1]\n";
         assert_eq!(excerpt(printed, Some("The plan")).unwrap(), "The plan\n  pve1 joins\n");
         assert!(excerpt(printed, Some("healthy")).is_err());

@@ -1,5 +1,6 @@
-//! update.yml and maintenance.yml: three nodes are rebooted one after the other while somebody looks whether quorum and guests are
-//! there; a node does not come back; dpkg is killed. Packages are real ones, of a repository that lies on each node.
+//! Tests update.yml and maintenance.yml. Three nodes are rebooted one after another while a watcher samples quorum and
+//! guests. Further cases are a node that does not come back and a killed dpkg. The packages are real and come from a
+//! local repository on each node.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -8,11 +9,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 
 use super::play::Run;
-use super::scene::{Scene, failed, refused, same};
+use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
 use crate::lab::Node;
 use crate::{stop_at_step, wait};
 
-/// Puts version `$1` of a package into the node's own repository. Updated, it asks for a reboot, and takes some seconds.
+/// Publishes version `$1` of a package in the node's local repository. Updating the package takes a few seconds and
+/// requests a reboot.
 const PUBLISH: &str = r#"
     set -e
     package=/root/package; rm -rf "$package"; mkdir -p "$package/DEBIAN" /srv/repository
@@ -26,19 +28,19 @@ const PUBLISH: &str = r#"
     echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list.d/lab.list
     dpkg -s lab-sample >/dev/null 2>&1 || dpkg --install "$file" >/dev/null
 "#;
-const STARTED: &str = "systemctl show --property=UserspaceTimestamp";
+const BOOT_TIME: &str = "systemctl show --property=UserspaceTimestamp";
 const VERSION: &str = "dpkg-query --showformat='${Version}' --show lab-sample";
 const STORAGE: &str = "printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg";
 
-/// What was seen from outside at one moment.
+/// One observation of the cluster from outside.
 #[derive(Debug)]
-struct View {
+struct Sample {
     at: Duration,
     quorate: usize,
     running: Vec<bool>,
 }
 
-/// One cluster through all of it.
+/// Runs rolling updates on one cluster, first without guests and then with them.
 pub fn rolling(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     without_guests(scene, &nodes)?;
@@ -54,188 +56,192 @@ pub(super) fn publish(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Resul
     Ok(())
 }
 
-fn all_have(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
+fn ensure_version(scene: &Scene<'_>, nodes: &[Node], version: &str) -> Result<()> {
     nodes.iter().try_for_each(|node| {
-        same(&format!("version on {node}"), &version.to_owned(), &scene.sh(*node, VERSION)?)
+        ensure_eq(&format!("version on {node}"), &version.to_owned(), &scene.sh(*node, VERSION)?)
     })
 }
 
-/// No high availability, no guests: a node that does not come back stops the update, dpkg that is killed too, and the next run ends
-/// both.
+/// Tests a cluster without HA or guests. A node that does not come back stops the update, as does a killed dpkg, and
+/// the next run completes it in both cases.
 fn without_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     publish(scene, nodes, "1")?;
     publish(scene, nodes, "2")?;
-    let before = scene.untouched(nodes)?;
+    let before = scene.baseline(nodes)?;
     let predicted = scene.play("update.yml", "check").args(["--check"]).succeed()?;
     ensure!(
         predicted.output.contains("1 package (lab-sample)"),
         "the packages are not reported:\n{}",
         predicted.output
     );
-    scene.still_but(&before, &["/etc/pve"])?;
+    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
 
     scene.lab.set_stays_off(nodes[1], true)?;
     let args = ["-e", "pve_update_boot_timeout=60"];
     let run = scene.play("update.yml", "stays-off").args(args).run()?;
-    failed(&run, &["pve2 did not come back"])?;
+    ensure_failed(&run, &["pve2 did not come back"])?;
     scene.lab.set_stays_off(nodes[1], false)?;
     for node in [nodes[0], nodes[2]] {
         let quorum = scene.sh(node, "corosync-quorumtool -s | grep Quorate:")?;
         ensure!(quorum.contains("Yes"), "{node} is not quorate while pve2 is off: {quorum}");
     }
-    same("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], VERSION)?)?;
+    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], VERSION)?)?;
     let run = scene.play("update.yml", "still-off").run()?;
-    ensure!(!run.is_success, "it goes on while pve2 is off");
-    same("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], VERSION)?)?;
+    ensure!(!run.is_success, "the update continued while pve2 was off");
+    ensure_eq("version on pve3", &"1".to_owned(), &scene.sh(nodes[2], VERSION)?)?;
     scene.lab.start(nodes[1])?;
-    scene.healthy(nodes)?;
+    scene.await_healthy(nodes)?;
 
-    let run = struck(scene, nodes[2])?;
-    ensure!(!run.is_success, "it succeeds though dpkg was killed");
+    let run = kill_during_dpkg(scene, nodes[2])?;
+    ensure!(!run.is_success, "the update succeeded although dpkg was killed");
     scene.play("update.yml", "goes-on").succeed()?;
-    all_have(scene, nodes, "2")?;
+    ensure_version(scene, nodes, "2")?;
     let again = scene.play("update.yml", "again").succeed()?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
-/// Kills the operation of a node, dpkg with it, while it updates.
-fn struck(scene: &Scene<'_>, node: Node) -> Result<Run> {
+/// Runs the update and kills the node's operation, including dpkg, while a package is being configured.
+fn kill_during_dpkg(scene: &Scene<'_>, node: Node) -> Result<Run> {
     let is_configuring = "pgrep -f '[l]ab-sample.postinst' >/dev/null";
     let kill = format!("systemctl kill --signal=KILL {}", stop_at_step::UNIT);
     thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("update.yml", "struck").run());
         wait::catch(&scene.lab, node, is_configuring, &kill)?;
-        play.join().map_err(|_| anyhow!("the play's thread panicked"))?
+        play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })
 }
 
-/// A virtual machine that migrates and a container of high availability, each with its home.
-pub(super) fn guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
+/// Starts a VM that can be migrated on pve2, and an HA-managed container on pve3.
+pub(super) fn start_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     scene.sh(nodes[0], STORAGE)?;
     let vm = "printf 'memory: 64\\nname: web\\nscsi0: shared:100/a.qcow2\\n' >/etc/pve/nodes/pve2/qemu-server/100.conf; qm start 100";
     scene.sh(nodes[1], vm)?;
     let ct = "printf 'hostname: dns\\nmemory: 64\\nrootfs: shared:101/a.raw\\n' >/etc/pve/nodes/pve3/lxc/101.conf; pct start 101; \
               ha-manager add ct:101 --state started";
     scene.sh(nodes[2], ct)?;
-    scene.until(nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
+    scene.wait_until(nodes[0], "ha-manager status | grep -q 'ct:101 (pve3, started)'")
 }
 
 fn with_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    guests(scene, nodes)?;
+    start_guests(scene, nodes)?;
     publish(scene, nodes, "3")?;
-    let started: Vec<String> = nodes.iter().map(|node| scene.sh(*node, STARTED)).collect::<Result<_>>()?;
+    let boot_times: Vec<String> = nodes.iter().map(|node| scene.sh(*node, BOOT_TIME)).collect::<Result<_>>()?;
 
-    let run = undisturbed(scene, nodes, || scene.play("update.yml", "rolling").succeed())?;
-    println!("  three nodes in {:.0} s", run.elapsed.as_secs_f64());
-    // Before the first turn; and in each before guests leave, before the reboot, and before they return.
-    let asked = run.output.matches("inventory : Ask the nodes what they have for guests").count();
-    same("how often the nodes were asked for their room", &10, &asked)?;
-    all_have(scene, nodes, "3")?;
-    for (node, before) in nodes.iter().zip(&started) {
-        ensure!(scene.sh(*node, STARTED)? != *before, "{node} was not rebooted");
+    let run = ensure_available_during(scene, nodes, || scene.play("update.yml", "rolling").succeed())?;
+    println!("  three nodes updated in {:.0} s", run.elapsed.as_secs_f64());
+    // The nodes are queried once at the start, and three times for each node: before its guests leave, before its
+    // reboot, and before the guests return.
+    let queries = run.output.matches("inventory : Ask the nodes what they have for guests").count();
+    ensure_eq("number of capacity queries", &10, &queries)?;
+    ensure_version(scene, nodes, "3")?;
+    for (node, before) in nodes.iter().zip(&boot_times) {
+        ensure!(scene.sh(*node, BOOT_TIME)? != *before, "{node} was not rebooted");
     }
     scene.sh(nodes[1], "qm list | grep -q 'web.*running'")?;
     scene.sh(nodes[2], "pct list | grep -q '101 *running'")?;
-    scene.healthy(nodes)
+    scene.await_healthy(nodes)
 }
 
-/// Does work that reboots nodes. Quorum and the VM must be there throughout, and the container off only while it moves.
-pub(super) fn undisturbed<T: Send>(
+/// Runs `work`, which reboots nodes. Quorum must hold and the VM must run throughout; the container may be stopped only
+/// while it moves.
+pub(super) fn ensure_available_during<T: Send>(
     scene: &Scene<'_>,
     nodes: &[Node],
     work: impl FnOnce() -> Result<T> + Send,
 ) -> Result<T> {
-    let (done, seen) = watched(scene, nodes, work)?;
-    let lost: Vec<&View> = seen.iter().filter(|view| view.quorate < 2).collect();
+    let (result, samples) = sample_during(scene, nodes, work)?;
+    let lost: Vec<&Sample> = samples.iter().filter(|sample| sample.quorate < 2).collect();
     ensure!(lost.is_empty(), "quorum was lost: {lost:?}");
-    ensure!(seen.iter().any(|view| view.quorate == 2), "nobody saw a node away");
-    same("longest time that the VM was off", &Duration::ZERO, &longest_off(&seen, 0))?;
-    let off = longest_off(&seen, 1);
-    // A container is off while it moves. One that stays off until a node is back has not moved.
+    ensure!(samples.iter().any(|sample| sample.quorate == 2), "no sample shows a node as offline");
+    ensure_eq("longest downtime of the VM", &Duration::ZERO, &longest_downtime(&samples, 0))?;
+    let downtime = longest_downtime(&samples, 1);
+    // A container is stopped while it moves. If it stays stopped until a node returns, it was not moved.
     let has_waited =
-        |pair: &[View]| pair[0].quorate < pair[1].quorate && pair.iter().all(|view| !view.running[1]);
-    ensure!(!seen.windows(2).any(has_waited), "the container was off until a node was back: {seen:?}");
-    println!("  {} looks; the container was off for at most {off:.1?}", seen.len());
-    Ok(done)
+        |pair: &[Sample]| pair[0].quorate < pair[1].quorate && pair.iter().all(|sample| !sample.running[1]);
+    ensure!(!samples.windows(2).any(has_waited), "the container was stopped until a node returned: {samples:?}");
+    println!("  {} samples; the container was stopped for at most {downtime:.1?}", samples.len());
+    Ok(result)
 }
 
-/// A guest that can't move stops it, and everything is as it was.
+/// Verifies that a guest that cannot be moved blocks maintenance without any change, unless it may be shut down.
 pub fn maintenance(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
-    guests(scene, &nodes)?;
+    start_guests(scene, &nodes)?;
     let device = "printf 'hostpci0: 0000:01:00.0\\nmemory: 64\\n' >/etc/pve/nodes/pve3/qemu-server/102.conf; qm start 102";
     scene.sh(nodes[2], device)?;
-    let before = scene.untouched(&nodes)?;
+    let before = scene.baseline(&nodes)?;
     let play = |label: &str, args: &[&str]| {
         let own = ["-e", "pve_maintenance=pve3"];
         scene.play("maintenance.yml", label).args(own).args(args.iter().copied()).run()
     };
     let run = play("can-t-move", &[])?;
-    refused(&run, &["[guest-stays]", "VM 102", "hostpci0"])?;
-    scene.still_but(&before, &["/etc/pve"])?;
+    ensure_refused(&run, &["[guest-stays]", "VM 102", "hostpci0"])?;
+    scene.ensure_unchanged_except(&before, &["/etc/pve"])?;
     let run = play("shut-down", &["-e", "pve_maintenance_shutdown=102"])?;
     ensure!(run.is_success, "{}", run.messages());
     let left = scene.sh(nodes[2], "qm list; pct list")?;
-    ensure!(!left.contains("running"), "guests are left on pve3: {left}");
+    ensure!(!left.contains("running"), "guests are still running on pve3: {left}");
     let run = play("back", &["-e", "pve_maintenance_state=absent"])?;
     ensure!(run.is_success, "{}", run.messages());
     scene.sh(nodes[2], "qm list | grep -q '102.*running' && pct list | grep -q '101 *running'")?;
-    same(
-        "what is kept of it",
+    ensure_eq(
+        "leftover maintenance records",
         &String::new(),
         &scene.sh(nodes[0], "ls /etc/pve/priv/sddc-pve/maintenance")?,
     )?;
     scene.lab.down(false)
 }
 
-/// Looks every second from outside who is quorate and whether the guests run, while something is done.
-fn watched<T: Send>(
+/// Runs `work` and meanwhile samples once a second, from outside, how many nodes are quorate and whether the guests are
+/// running.
+fn sample_during<T: Send>(
     scene: &Scene<'_>,
     nodes: &[Node],
     work: impl FnOnce() -> Result<T> + Send,
-) -> Result<(T, Vec<View>)> {
-    let is_over = AtomicBool::new(false);
+) -> Result<(T, Vec<Sample>)> {
+    let is_finished = AtomicBool::new(false);
     thread::scope(|threads| {
         let watcher = threads.spawn(|| {
-            let (begin, mut seen) = (Instant::now(), Vec::new());
-            while !is_over.load(Ordering::Relaxed) {
-                seen.push(view(scene, nodes, begin));
+            let (begin, mut samples) = (Instant::now(), Vec::new());
+            while !is_finished.load(Ordering::Relaxed) {
+                samples.push(take_sample(scene, nodes, begin));
                 thread::sleep(Duration::from_secs(1));
             }
-            seen
+            samples
         });
-        let done = work();
-        is_over.store(true, Ordering::Relaxed);
-        let seen = watcher.join().map_err(|_| anyhow!("the watcher panicked"))?;
-        done.map(|done| (done, seen))
+        let result = work();
+        is_finished.store(true, Ordering::Relaxed);
+        let samples = watcher.join().map_err(|_| anyhow!("the watcher thread panicked"))?;
+        result.map(|result| (result, samples))
     })
 }
 
-fn view(scene: &Scene<'_>, nodes: &[Node], begin: Instant) -> View {
-    let look = "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && echo quorate; ls /var/lib/pve-lab/shared/running/$(hostname)";
+fn take_sample(scene: &Scene<'_>, nodes: &[Node], begin: Instant) -> Sample {
+    let command = "corosync-quorumtool -s | grep -q 'Quorate: *Yes' && echo quorate; ls /var/lib/pve-lab/shared/running/$(hostname)";
     let printed: Vec<String> = nodes
         .iter()
-        .filter_map(|node| scene.lab.exec(*node, &["sh", "-c", look]).ok())
+        .filter_map(|node| scene.lab.exec(*node, &["sh", "-c", command]).ok())
         .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
         .collect();
     let runs = |id: &str| printed.iter().any(|text| text.lines().any(|line| line == id));
-    View {
+    Sample {
         at: begin.elapsed(),
         quorate: printed.iter().filter(|text| text.starts_with("quorate")).count(),
         running: vec![runs("100"), runs("101")],
     }
 }
 
-fn longest_off(seen: &[View], guest: usize) -> Duration {
+fn longest_downtime(samples: &[Sample], guest: usize) -> Duration {
     let (mut since, mut longest) = (None, Duration::ZERO);
-    for view in seen {
-        if view.running[guest] {
+    for sample in samples {
+        if sample.running[guest] {
             since = None;
             continue;
         }
-        let begun = *since.get_or_insert(view.at);
-        // One look that found it between two nodes, which are asked one after the other, does not count.
-        longest = longest.max(view.at.saturating_sub(begun));
+        let begun = *since.get_or_insert(sample.at);
+        // The nodes are queried one after another, so a single sample can miss a moving guest. That counts as no
+        // downtime.
+        longest = longest.max(sample.at.saturating_sub(begun));
     }
     longest
 }

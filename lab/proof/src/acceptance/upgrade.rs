@@ -1,11 +1,12 @@
-//! Users of earlier releases: each has a cluster that their own release has formed, installs today's collection in its place, and
-//! goes on with what they had written. `lab/proof/users` has their files. This file owns the releases and the order of things.
+//! Tests compatibility with earlier releases. Each simulated user has a cluster formed by an earlier release, replaces
+//! that release with the current collection, and keeps using their existing files, which are stored in
+//! `lab/proof/users`. This file defines the releases and the order of the steps.
 
 mod b4dcb61;
 mod c968fe2;
-mod cut_off;
+mod interrupted;
 mod home;
-mod standing;
+mod existing_setup;
 
 use anyhow::{Result, bail};
 
@@ -14,56 +15,58 @@ use super::scene::Scene;
 use crate::lab::Node;
 use home::Home;
 
-/// What is proven of releases.
+/// The scenarios for upgrading from earlier releases.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade",
-        what: "what users of c968fe2 wrote works over the cluster that it formed",
-        run: |scene| play(scene, "c968fe2", c968fe2::USERS),
+        what: "files written by users of c968fe2 still work on a cluster formed by that release",
+        run: |scene| run_users(scene, "c968fe2", c968fe2::USERS),
     },
     Scenario {
         name: "upgrade-b4dcb61",
-        what: "what users of b4dcb61 wrote works over the cluster that it formed",
-        run: |scene| play(scene, "b4dcb61", b4dcb61::USERS),
+        what: "files written by users of b4dcb61 still work on a cluster formed by that release",
+        run: |scene| run_users(scene, "b4dcb61", b4dcb61::USERS),
     },
     Scenario {
         name: "upgrade-cut-off",
-        what: "joins, admissions and removals that releases began and that were cut off are taken up",
-        run: |scene| RELEASES.iter().try_for_each(|release| cut_off::all(scene, release)),
+        what: "interrupted joins, admissions and removals started by an earlier release are resumed",
+        run: |scene| RELEASES.iter().try_for_each(|release| interrupted::all(scene, release)),
     },
     Scenario {
         name: "upgrade-qdevice",
-        what: "a quorum device that a release has set up votes on, and goes without a trace",
-        run: |scene| RELEASES.iter().try_for_each(|release| standing::device(scene, release)),
+        what: "a quorum device set up by an earlier release keeps voting, and its removal leaves nothing behind",
+        run: |scene| RELEASES.iter().try_for_each(|release| existing_setup::device(scene, release)),
     },
     Scenario {
         name: "upgrade-methods",
-        what: "nodes join members of a release by every credential that a member issues, and by its dedicated user",
-        run: |scene| RELEASES.iter().try_for_each(|release| standing::methods(scene, release)),
+        what: "nodes join a cluster of an earlier release with every credential that a member issues, and through its \
+             dedicated user",
+        run: |scene| RELEASES.iter().try_for_each(|release| existing_setup::methods(scene, release)),
     },
 ];
 
 const RELEASES: [&str; 2] = ["c968fe2", "b4dcb61"];
 
-/// Somebody who wrote something over a release.
+/// A user who wrote inventories or playbooks for an earlier release.
 struct User {
     name: &'static str,
-    /// What they count on.
+    /// The behaviour that the user relies on.
     what: &'static str,
-    play: fn(&Home<'_, '_>, &[Node]) -> Result<()>,
+    run: fn(&Home<'_, '_>, &[Node]) -> Result<()>,
 }
 
-/// Two members and two nodes that are no members yet. All users run, whatever becomes of the others.
-fn play(scene: &Scene<'_>, release: &str, users: &[User]) -> Result<()> {
+/// Forms a two-node cluster with the release, upgrades the collection, and runs every user's case, even if an earlier
+/// one fails. Two further nodes start as standalone.
+fn run_users(scene: &Scene<'_>, release: &str, users: &[User]) -> Result<()> {
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(4)?;
     home.succeed("form", "hosts.ini", "sddc.pve.site", &[])?;
-    scene.healthy(&nodes[..2])?;
+    scene.await_healthy(&nodes[..2])?;
     home.upgrade()?;
     let mut failed = Vec::new();
     for user in users {
         let start = std::time::Instant::now();
-        let outcome = (user.play)(&home, &nodes);
+        let outcome = (user.run)(&home, &nodes);
         let took = start.elapsed().as_secs_f64();
         match outcome {
             Ok(()) => println!("  {:20} ok     {took:5.1} s  {}", user.name, user.what),
@@ -73,9 +76,9 @@ fn play(scene: &Scene<'_>, release: &str, users: &[User]) -> Result<()> {
             }
         }
     }
-    // Where one of them is broken, other nodes may be members.
+    // After a failed case the set of members is unpredictable, so skip the final health check.
     if !failed.is_empty() {
         bail!("broken for users of {release}: {}", failed.join(", "));
     }
-    scene.healthy(&nodes[..3])
+    scene.await_healthy(&nodes[..3])
 }

@@ -1,14 +1,15 @@
-//! Waves of joins: nodes that are admitted and started together, while every node writes down all the time what
-//! corosync says of its quorum.
+//! Tests joins in batches, in which several nodes are admitted and started together. Every node continuously records
+//! the quorum state that corosync reports.
 
 use anyhow::{Result, ensure};
 
-use super::scene::{Scene, same};
+use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::quorum_watch::{OFTEN, proven, start};
 
-/// Nine nodes join in three runs: two, then a wave of two that fails as a whole; the two again; four more in one wave.
-pub fn nine(scene: &Scene<'_>) -> Result<()> {
+/// Builds a nine-node cluster in three runs. In the first, two nodes join and then a batch of two fails completely. The
+/// second run joins those two, and the third joins four more in one batch.
+pub fn nine_nodes(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let nodes = scene.fresh(5)?;
     let (members, joiners) = (&nodes[..3], &nodes[3..]);
@@ -22,27 +23,29 @@ pub fn nine(scene: &Scene<'_>) -> Result<()> {
         let output = run.failed.get(&node.name()).map(|reported| reported.join("\n")).unwrap_or_default();
         ensure!(
             output.contains("did not join") && output.contains("were removed from cluster"),
-            "{node} says: {output}"
+            "unexpected failure message for {node}: {output}"
         );
         scene.sh(*node, "chmod 0755 /usr/sbin/corosync")?;
     }
-    scene.healthy(members)?;
-    // Created, a wave admitted, another admitted, its two nodes taken off one by one.
-    same("config_version after the failed wave", &5, &scene.config_version(nodes[0])?)?;
+    scene.await_healthy(members)?;
+    // The five versions are the creation, the admission of two batches, and the removal of the two failed nodes one at
+    // a time.
+    ensure_eq("config_version after the failed batch", &5, &scene.config_version(nodes[0])?)?;
 
-    one_wave(scene, "wave", &nodes, 6)?;
+    join_in_one_batch(scene, "wave", &nodes, 6)?;
 
     scene.lab.up(9)?;
     let nodes = Node::first(9);
     start(&scene.lab, &nodes[5..], OFTEN)?;
-    one_wave(scene, "next-wave", &nodes, 7)?;
+    join_in_one_batch(scene, "next-wave", &nodes, 7)?;
     proven(&scene.lab, &nodes)?;
     let again = scene.site("again", &[])?;
-    same("changes of the next run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the next run", &Vec::<String>::new(), &again.changed)
 }
 
-/// Both nodes of the first wave fail: the one that created the cluster goes on alone, with quorum, and the next run joins them.
-pub fn first_fails(scene: &Scene<'_>) -> Result<()> {
+/// Makes both nodes of the first batch fail. The node that created the cluster must stay quorate on its own, and the
+/// next run must join them.
+pub fn first_batch_fails(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     for node in &nodes[1..] {
         scene.sh(*node, "chmod 0644 /usr/sbin/corosync")?;
@@ -51,23 +54,23 @@ pub fn first_fails(scene: &Scene<'_>) -> Result<()> {
     ensure!(!run.is_success, "two nodes joined without corosync");
     ensure!(
         run.output.contains("is not complete: pve2, pve3 did not join."),
-        "the run ends without its summary"
+        "the run finished without its summary"
     );
     scene.sh(nodes[0], "touch /etc/pve/writable && rm /etc/pve/writable")?;
     let listed = scene.sh(nodes[0], "grep -c 'name: pve' /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
-    same("what is listed", &"1\npve1\n", &listed.as_str())?;
+    ensure_eq("node count and node directories", &"1\npve1\n", &listed.as_str())?;
     for node in &nodes[1..] {
         scene.sh(*node, "chmod 0755 /usr/sbin/corosync")?;
     }
     scene.site("joined", &[])?;
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }
 
-/// All that are missing join in one wave.
-fn one_wave(scene: &Scene<'_>, label: &str, nodes: &[Node], config_version: u64) -> Result<()> {
+/// Verifies that all remaining nodes join in a single batch.
+fn join_in_one_batch(scene: &Scene<'_>, label: &str, nodes: &[Node], config_version: u64) -> Result<()> {
     let run = scene.site(label, &[])?;
-    scene.healthy(nodes)?;
-    same("config_version", &config_version, &scene.config_version(nodes[0])?)?;
+    scene.await_healthy(nodes)?;
+    ensure_eq("config_version", &config_version, &scene.config_version(nodes[0])?)?;
     let admissions = run.changed.iter().filter(|line| line.ends_with("Admit the nodes to the cluster"));
-    same(&format!("admissions of {label}"), &1, &admissions.count())
+    ensure_eq(&format!("admissions in run {label}"), &1, &admissions.count())
 }

@@ -1,14 +1,14 @@
-//! Lone nodes that have guests become one cluster, and the guests keep running.
+//! Forms a cluster from standalone nodes that have guests, and verifies that the guests keep running.
 
 use anyhow::{Result, ensure};
 
-use super::scene::{Scene, refused, same};
+use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
-const ALONG: [&str; 2] = ["-e", "pve_join_with_guests=pve2,pve3"];
+const WITH_GUESTS: [&str; 2] = ["-e", "pve_join_with_guests=pve2,pve3"];
 
-/// A container of that id on a storage of the node's own, with a snapshot, rules and a backup job.
-fn guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
+/// Creates a container with this ID on a local storage of the node, with a snapshot, firewall rules and a backup job.
+fn create_guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
     let lines = format!(
         "set -e; cd /etc/pve; mkdir -p firewall; rm -f local/lxc/* firewall/[0-9]*.fw
          printf 'dir: local\\n\\tpath /var/lib/vz\\n\\ndir: {storage}\\n\\tpath /srv/{node}\\n' >storage.cfg
@@ -21,18 +21,18 @@ fn guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> 
 
 pub fn join(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
-    guest(scene, nodes[0], 101, "one")?;
-    guest(scene, nodes[1], 102, "two")?;
-    guest(scene, nodes[2], 102, "one")?;
-    let before = scene.untouched(&nodes)?;
-    refused(&scene.play("site.yml", "unasked").run()?, &["-e pve_join_with_guests=pve2"])?;
-    let run = scene.play("site.yml", "collides").args(ALONG).run()?;
-    refused(&run, &["guest 102 is in use on pve2", "storage one is defined differently in the cluster"])?;
-    scene.still(&before)?;
+    create_guest(scene, nodes[0], 101, "one")?;
+    create_guest(scene, nodes[1], 102, "two")?;
+    create_guest(scene, nodes[2], 102, "one")?;
+    let before = scene.baseline(&nodes)?;
+    ensure_refused(&scene.play("site.yml", "unasked").run()?, &["-e pve_join_with_guests=pve2"])?;
+    let run = scene.play("site.yml", "collides").args(WITH_GUESTS).run()?;
+    ensure_refused(&run, &["guest 102 is in use on pve2", "storage one is defined differently in the cluster"])?;
+    scene.ensure_unchanged(&before)?;
 
-    guest(scene, nodes[2], 103, "three")?;
+    create_guest(scene, nodes[2], 103, "three")?;
     scene.sh(nodes[2], "echo kept >/etc/pve/local/notes.txt")?;
-    let own = |index: usize| {
+    let guest_state = |index: usize| {
         let vmid = 101 + index;
         scene.sh(
             nodes[index],
@@ -40,22 +40,22 @@ pub fn join(scene: &Scene<'_>) -> Result<()> {
         )
     };
     (0..3).try_for_each(|index| scene.sh(nodes[index], &format!("pct start {}", 101 + index)).map(drop))?;
-    let (guests, before) = ([own(1)?, own(2)?], scene.untouched(&nodes)?);
-    let preview = scene.play("site.yml", "preview").args(ALONG).args(["--check", "--diff"]).succeed()?.output;
-    for words in [
+    let (guests, before) = ([guest_state(1)?, guest_state(2)?], scene.baseline(&nodes)?);
+    let preview = scene.play("site.yml", "preview").args(WITH_GUESTS).args(["--check", "--diff"]).succeed()?.output;
+    for fragment in [
         "pve3 takes along: guests 103; storages local, three; backup jobs nightly",
         "+vzdump: nightly-pve2",
         "/etc/pve/nodes/pve3/notes.txt",
     ] {
-        ensure!(preview.contains(words), "the preview lacks {words:?}");
+        ensure!(preview.contains(fragment), "the preview does not contain {fragment:?}");
     }
-    scene.still(&before)?;
+    scene.ensure_unchanged(&before)?;
 
-    scene.site("join", &ALONG)?;
-    scene.healthy(&nodes)?;
-    same("the guests", &guests, &[own(1)?, own(2)?])?;
+    scene.site("join", &WITH_GUESTS)?;
+    scene.await_healthy(&nodes)?;
+    ensure_eq("state and configuration of the guests", &guests, &[guest_state(1)?, guest_state(2)?])?;
     let restricted =
         scene.sh(nodes[0], "grep -h 'node' /etc/pve/storage.cfg /etc/pve/jobs.cfg | sort | xargs")?;
-    same("restrictions", &"node pve2 node pve3 nodes pve2 nodes pve3", &restricted.trim())?;
-    same("changes of the second run", &Vec::<String>::new(), &scene.site("again", &ALONG)?.changed)
+    ensure_eq("restrictions", &"node pve2 node pve3 nodes pve2 nodes pve3", &restricted.trim())?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &scene.site("again", &WITH_GUESTS)?.changed)
 }

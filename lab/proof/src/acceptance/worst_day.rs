@@ -1,4 +1,5 @@
-//! The cluster, a member, the quorum or the power is gone. Each run is also killed once, and the next one finishes.
+//! Disaster recovery scenarios: the loss of the whole cluster, a member, quorum or power. Each recovery is also
+//! interrupted once, and the next run must complete it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,7 +10,7 @@ use serde_json::json;
 
 use super::form::await_members;
 use super::play::{Play, Run};
-use super::scene::{AT_ONCE, Scene, refused, same};
+use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use super::{Scenario, ceph, ha, qdevice};
 use crate::lab::{LINKS, Lab, Node};
 use crate::{stop_at_step, wait};
@@ -19,38 +20,41 @@ use xtask::tool;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "restore",
-        what: "all nodes are destroyed and restored from an archive that age opens; a token of before works, and no guest starts unasked",
+        what: "all nodes are destroyed and restored from an archive that age can decrypt; an old API token still \
+             works, and no guest starts until requested",
         run: restore,
     },
     Scenario {
         name: "reinstate",
-        what: "a reinstalled member of two comes back with its guests and its quorum device, and its former key is revoked",
+        what: "a reinstalled member of a two-node cluster returns with its guests and quorum device, and its old key \
+             is revoked",
         run: reinstate,
     },
     Scenario {
         name: "reinstate-ceph",
-        what: "a reinstalled member comes back with its monitor, its manager and its OSD, and every object is right",
+        what: "a reinstalled member returns with its Ceph monitor, manager and OSD, and every object is intact",
         run: reinstate_ceph,
     },
     Scenario {
         name: "quorum-lost",
-        what: "two of five go on without the others, and refuse while one of those answers",
+        what: "two of five nodes continue without the others, but refuse to while one of those still responds",
         run: quorum_lost,
     },
     Scenario {
         name: "cold-start",
-        what: "the cluster is shut down by the playbook and by a UPS's command, and starts exactly the same guests",
+        what: "the cluster is shut down by the playbook and by a UPS command, and restarts exactly the guests that \
+             were running",
         run: cold_start,
     },
 ];
 
 pub(super) const PASSWORD: &str = "pve_archive_password=correct-horse-battery";
 const RUNNING: &str = "{ qm list; pct list; } | awk '/running/ { print $1 }' | sort | xargs";
-/// As a UPS's daemon types it.
+/// The shutdown command as a UPS daemon would run it.
 const ON_BATTERY: &str = "/usr/local/lib/sddc-pve/0.1.0/pve shutdown 300";
 
-/// A container that starts at a boot, with its disk on a storage.
-fn guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
+/// Creates and starts a container that starts on boot and has its disk on the given storage.
+fn start_guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> {
     let lines = format!(
         "mkdir -p /var/lib/vz/images/{vmid} && touch /var/lib/vz/images/{vmid}/a.raw && \
          printf 'onboot: 1\\nmemory: 64\\nrootfs: {storage}:{vmid}/a.raw\\n' >/etc/pve/local/lxc/{vmid}.conf && pct start {vmid}"
@@ -58,38 +62,39 @@ fn guest(scene: &Scene<'_>, node: Node, vmid: u32, storage: &str) -> Result<()> 
     scene.sh(node, &lines).map(drop)
 }
 
-fn running(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
+fn running_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
     nodes.iter().map(|node| Ok(scene.sh(*node, RUNNING)?.trim().to_owned())).collect()
 }
 
-/// The play, whose operation on the node is killed at a step.
-fn killed(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: &str) -> Result<Run> {
+/// Runs the playbook and kills its operation on the node at the given step.
+fn kill_at_step(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: &str) -> Result<Run> {
     let ahead = stop_at_step::ahead(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
         let struck = ahead.struck().and_then(|_| stop_at_step::kill(&scene.lab, node));
-        let run = play.join().map_err(|_| anyhow!("the play's thread panicked"))??;
-        ensure!(!run.is_success, "the play succeeded though it was killed at {step:?}");
+        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        ensure!(!run.is_success, "the playbook succeeded although it was killed at {step:?}");
         struck.map(|()| run)
     })
 }
 
-/// Takes an archive into the scenario's directory.
+/// Writes a backup archive to the scenario's directory and returns its path.
 pub(super) fn back_up(scene: &Scene<'_>, play: Play<'_>) -> Result<PathBuf> {
     play.args(["-e", PASSWORD, "-e", &json!({"pve_archive_dir": scene.dir()}).to_string()]).succeed()?;
-    archive(scene)
+    latest_archive(scene)
 }
 
-pub(super) fn archive(scene: &Scene<'_>) -> Result<PathBuf> {
+pub(super) fn latest_archive(scene: &Scene<'_>) -> Result<PathBuf> {
     let files = fs::read_dir(scene.dir())?.flatten().map(|entry| entry.path());
     files
         .filter(|path| path.to_string_lossy().ends_with("Z.tar.gz.age"))
         .max()
-        .context("no archive is written")
+        .context("no archive was written")
 }
 
-/// The page's command, with the password typed at its prompt.
-fn opened_by_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
+/// Decrypts the archive with the documented command, entering the password at its prompt, and returns the content of
+/// two of its files.
+fn decrypt_with_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
     tool::require("age", "age")?;
     let line = format!("age --decrypt {} | tar xz", file.display());
     let password = PASSWORD.split_once('=').unwrap_or_default().1;
@@ -99,10 +104,10 @@ fn opened_by_age(scene: &Scene<'_>, file: &std::path::Path) -> Result<String> {
         + &fs::read_to_string(scene.dir().join("etc/pve/user.cfg"))?)
 }
 
-/// No archive is written with a password that YAML has read as a number, or over a file that exists.
+/// Verifies that a backup is refused if YAML parsed the password as a number, or if the archive file already exists.
 fn refused_backups(scene: &Scene<'_>) -> Result<()> {
     let number = scene.play("backup.yml", "number").args(["-e", "{pve_archive_password: 012345670123456}"]);
-    refused(&number.run()?, &["put pve_archive_password in quotes"])?;
+    ensure_refused(&number.run()?, &["put pve_archive_password in quotes"])?;
     let dir = scene.dir().join("taken");
     fs::create_dir(&dir)?;
     let names = "seq $(date +%s) $(($(date +%s) + 3600)) | sed s/^/@/ | date -uf - +sddc-cluster-%Y%m%dT%H%M%SZ.tar.gz.age";
@@ -113,8 +118,8 @@ fn refused_backups(scene: &Scene<'_>) -> Result<()> {
         "-e",
         &json!({"pve_archive_dir": dir}).to_string(),
     ]);
-    refused(&play.run()?, &["no archive was written"])?;
-    same(
+    ensure_refused(&play.run()?, &["no archive was written"])?;
+    ensure_eq(
         "overwritten files",
         &"",
         &Cmd::new("find").args([".", "-type", "f", "-size", "+0"]).dir(&dir).read()?.trim(),
@@ -127,7 +132,7 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     scene.sh(nodes[0], ha::STORAGE)?;
     for (node, vmid, storage) in [(0, 100, "shared"), (1, 101, "local"), (2, 102, "shared")] {
-        guest(scene, nodes[node], vmid, storage)?;
+        start_guest(scene, nodes[node], vmid, storage)?;
     }
     scene.sh(nodes[0], "ha-manager add ct:102 && pveum user add anna@pve && echo A=1 >/etc/pve/.env")?;
     scene
@@ -135,15 +140,15 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     let token =
         scene.sh(nodes[0], "pveum user token add root@pam before --privsep 0 --output-format json")?;
     let token =
-        serde_json::from_str::<serde_json::Value>(&token)?["value"].as_str().context("no token")?.to_owned();
-    let kept = "cd /etc/pve; sha256sum .env pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
+        serde_json::from_str::<serde_json::Value>(&token)?["value"].as_str().context("pveum printed no token")?.to_owned();
+    let state_command = "cd /etc/pve; sha256sum .env pve-root-ca.pem user.cfg storage.cfg nodes/*/lxc/* /etc/corosync/authkey; pvecm nodes | cut -c-26";
     let (before, old_key) =
-        (scene.sh(nodes[1], kept)?, scene.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
+        (scene.sh(nodes[1], state_command)?, scene.sh(nodes[2], "cut -d' ' -f2 /root/.ssh/id_rsa.pub")?);
     refused_backups(scene)?;
     let file = back_up(scene, scene.play("backup.yml", "backup"))?;
-    let text = opened_by_age(scene, &file)?;
-    ensure!(text.contains("anna@pve") && text.contains("pve2"), "age opens something else: {text}");
-    let from = |file: &PathBuf, label| {
+    let text = decrypt_with_age(scene, &file)?;
+    ensure!(text.contains("anna@pve") && text.contains("pve2"), "the decrypted archive has unexpected content: {text}");
+    let restore_from = |file: &PathBuf, label| {
         scene.play("restore.yml", label).args([
             "-e",
             PASSWORD,
@@ -153,46 +158,46 @@ fn restore(scene: &Scene<'_>) -> Result<()> {
     };
 
     scene.sh(nodes[1], "pct stop 101 && rm /etc/pve/local/lxc/101.conf")?;
-    from(&file, "one-guest").args(["-e", "pve_restore_only=101"]).succeed()?;
-    same("the files", &before, &scene.sh(nodes[1], kept)?)?;
+    restore_from(&file, "one-guest").args(["-e", "pve_restore_only=101"]).succeed()?;
+    ensure_eq("restored files", &before, &scene.sh(nodes[1], state_command)?)?;
     scene.lab.reset(&nodes[..2])?;
-    let untouched = scene.untouched(&nodes[..2])?;
-    refused(&from(&file, "member-lives").run()?, &["pve3 is a member", "sddc.pve.reinstate"])?;
-    let (damaged, whole) = (scene.dir().join("damaged"), fs::read(&file)?);
-    fs::write(&damaged, &whole[..whole.len() / 2])?;
-    refused(&from(&damaged, "damaged").run()?, &["damaged or cut short"])?;
+    let baseline = scene.baseline(&nodes[..2])?;
+    ensure_refused(&restore_from(&file, "member-lives").run()?, &["pve3 is a member", "sddc.pve.reinstate"])?;
+    let (damaged, content) = (scene.dir().join("damaged"), fs::read(&file)?);
+    fs::write(&damaged, &content[..content.len() / 2])?;
+    ensure_refused(&restore_from(&damaged, "damaged").run()?, &["damaged or cut short"])?;
     fs::File::create(&damaged)?.set_len(21 << 20)?;
-    refused(&from(&damaged, "oversized").run()?, &["larger than 20 MiB"])?;
-    scene.still(&untouched)?;
+    ensure_refused(&restore_from(&damaged, "oversized").run()?, &["larger than 20 MiB"])?;
+    scene.ensure_unchanged(&baseline)?;
 
     scene.lab.reset(&nodes)?;
-    let untouched = scene.untouched(&nodes)?;
-    from(&file, "preview").args(["--check", "--diff"]).succeed()?;
-    scene.still(&untouched)?;
-    killed(scene, from(&file, "killed"), nodes[0], "restore", "pvecm updatecerts")?;
-    from(&file, "restore").args(AT_ONCE).succeed()?;
-    scene.healthy(&nodes)?;
-    same("the files", &before, &scene.sh(nodes[1], kept)?)?;
-    let ask = format!(
+    let baseline = scene.baseline(&nodes)?;
+    restore_from(&file, "preview").args(["--check", "--diff"]).succeed()?;
+    scene.ensure_unchanged(&baseline)?;
+    kill_at_step(scene, restore_from(&file, "killed"), nodes[0], "restore", "pvecm updatecerts")?;
+    restore_from(&file, "restore").args(QUICK_ARGS).succeed()?;
+    scene.await_healthy(&nodes)?;
+    ensure_eq("restored files", &before, &scene.sh(nodes[1], state_command)?)?;
+    let verify_access = format!(
         "curl --silent --fail --cacert /etc/pve/pve-root-ca.pem --header 'Authorization: PVEAPIToken=root@pam!before={token}' \
          https://{}:8006/api2/json/version && ! grep -qF {} /etc/pve/priv/authorized_keys",
         nodes[2].address(LINKS[0]),
         old_key.trim()
     );
-    scene.sh(nodes[0], &ask)?;
+    scene.sh(nodes[0], &verify_access)?;
     scene.lab.stop(nodes[0])?;
     scene.lab.start(nodes[0])?;
-    scene.until(nodes[0], "systemctl is-active pve-guests")?;
-    same("guests before the start", &vec![String::new(); 3], &running(scene, &nodes)?)?;
+    scene.wait_until(nodes[0], "systemctl is-active pve-guests")?;
+    ensure_eq("running guests before start.yml", &vec![String::new(); 3], &running_guests(scene, &nodes)?)?;
     scene.sh(nodes[0], "! grep -s nightly /etc/pve/jobs.cfg && ! systemctl is-active pvescheduler")?;
     let started = scene.play("start.yml", "start").succeed()?;
-    scene.until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
+    scene.wait_until(nodes[0], "grep nightly /etc/pve/jobs.cfg && systemctl is-active pvescheduler")?;
     ensure!(
         started.output.contains("container 101 on pve2 stays off"),
-        "the guest without its disk is not named"
+        "the guest whose disk is missing is not reported"
     );
-    scene.until(nodes[2], "pct status 102 | grep running")?;
-    same("guests", &["100", "", "102"].map(String::from).into(), &running(scene, &nodes)?)?;
+    scene.wait_until(nodes[2], "pct status 102 | grep running")?;
+    ensure_eq("guests", &["100", "", "102"].map(String::from).into(), &running_guests(scene, &nodes)?)?;
     scene.lab.down(false)
 }
 
@@ -201,12 +206,12 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.fresh(3)?;
     let (pair, lost) = (&nodes[..2], nodes[1]);
     let inventory = qdevice::inventory(scene, "two", "qnetd", pair, nodes[2])?;
-    let play = |playbook, label| scene.play(playbook, label).inventory(inventory.clone()).args(AT_ONCE);
+    let play = |playbook, label| scene.play(playbook, label).inventory(inventory.clone()).args(QUICK_ARGS);
     play("site.yml", "form").succeed()?;
     play("qdevice.yml", "device").succeed()?;
     scene.sh(lost, ha::STORAGE)?;
-    guest(scene, lost, 100, "shared")?;
-    guest(scene, lost, 101, "local")?;
+    start_guest(scene, lost, 100, "shared")?;
+    start_guest(scene, lost, 101, "local")?;
     let (old_key, version) = (scene.sh(lost, "cat /root/.ssh/id_rsa")?, scene.config_version(lost)?);
     scene.lab.write(nodes[2], "/root/old", &old_key)?;
     let login = format!(
@@ -219,47 +224,47 @@ fn reinstate(scene: &Scene<'_>) -> Result<()> {
     let advice = play("recover.yml", "advice").succeed()?.output;
     ensure!(
         advice.contains("sddc.pve.reinstate -e pve_reinstate=pve2"),
-        "recover does not name the playbook"
+        "recover.yml does not suggest the reinstate playbook"
     );
 
-    let back = |label| play("reinstate.yml", label).args(["-e", "pve_reinstate=pve2"]);
-    let untouched = scene.untouched(pair)?;
-    back("preview").args(["--check"]).succeed()?;
-    scene.still(&untouched)?;
-    killed(scene, back("killed"), lost, "join", "start pve-cluster")?;
-    let run = back("reinstate").succeed()?;
+    let reinstate_play = |label| play("reinstate.yml", label).args(["-e", "pve_reinstate=pve2"]);
+    let baseline = scene.baseline(pair)?;
+    reinstate_play("preview").args(["--check"]).succeed()?;
+    scene.ensure_unchanged(&baseline)?;
+    kill_at_step(scene, reinstate_play("killed"), lost, "join", "start pve-cluster")?;
+    let run = reinstate_play("reinstate").succeed()?;
     ensure!(
         run.output.contains("container 101 on pve2 stays off"),
-        "the guest without its disk is not named"
+        "the guest whose disk is missing is not reported"
     );
-    scene.healthy(pair)?;
-    qdevice::voting(scene, pair)?;
-    same("config_version", &version, &scene.config_version(lost)?)?;
-    same("guests", &vec!["100".to_owned()], &running(scene, &[lost])?)?;
+    scene.await_healthy(pair)?;
+    qdevice::await_voting(scene, pair)?;
+    ensure_eq("config_version", &version, &scene.config_version(lost)?)?;
+    ensure_eq("guests", &vec!["100".to_owned()], &running_guests(scene, &[lost])?)?;
     scene.sh(nodes[2], &format!("! {{ {login}; }}"))?;
-    same("changes of the second run", &Vec::<String>::new(), &back("again").succeed()?.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &reinstate_play("again").succeed()?.changed)?;
     scene.lab.down(false)
 }
 
 fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     let (scene, nodes) = ceph::form_with_disk_count(scene, 3, 1)?;
-    let (lost, wanted) = (nodes[2], ceph::osd_variables(&nodes));
-    scene.play("ceph.yml", "ceph").args(["-e", &wanted]).succeed()?;
+    let (lost, ceph_vars) = (nodes[2], ceph::osd_variables(&nodes));
+    scene.play("ceph.yml", "ceph").args(["-e", &ceph_vars]).succeed()?;
     let identity = "ceph osd dump | awk '/^osd/ { print $1, $NF }'; cat /etc/pve/ceph.conf";
     let before = scene.sh(nodes[0], identity)?;
     scene.lab.reinstall(lost)?;
-    let written = ceph::objects(&scene, nodes[0], "write")?;
-    let back = |label| scene.play("reinstate.yml", label).args(AT_ONCE).args(["-e", "pve_reinstate=pve3"]);
-    killed(&scene, back("killed"), lost, "ceph", "bring mon")?;
-    back("reinstate").succeed()?;
+    let objects_hash = ceph::objects(&scene, nodes[0], "write")?;
+    let reinstate_play = |label| scene.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
+    kill_at_step(&scene, reinstate_play("killed"), lost, "ceph", "bring mon")?;
+    reinstate_play("reinstate").succeed()?;
     ceph::await_ceph_healthy(&scene, lost)?;
-    same("OSDs and ceph.conf", &before, &scene.sh(lost, identity)?)?;
-    same("objects", &written, &ceph::objects(&scene, lost, "read")?)?;
-    same(
-        "changes of ceph",
+    ensure_eq("OSDs and ceph.conf", &before, &scene.sh(lost, identity)?)?;
+    ensure_eq("objects", &objects_hash, &ceph::objects(&scene, lost, "read")?)?;
+    ensure_eq(
+        "changes made by ceph.yml",
         &Vec::<String>::new(),
-        &scene.play("ceph.yml", "again").args(["-e", &wanted]).succeed()?.changed,
+        &scene.play("ceph.yml", "again").args(["-e", &ceph_vars]).succeed()?.changed,
     )?;
     scene.lab.down(false)
 }
@@ -267,31 +272,31 @@ fn reinstate_ceph(scene: &Scene<'_>) -> Result<()> {
 fn quorum_lost(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(5)?;
     let survivors = &nodes[..2];
-    let go_on = |label| {
+    let recover_play = |label| {
         scene.play("recover.yml", label).args(["-e", "pve_recover=apply", "-e", "pve_gone=pve3,pve4,pve5"])
     };
     scene.lab.kill(nodes[2])?;
     scene.lab.kill(nodes[3])?;
     scene.sh(nodes[4], "systemctl stop corosync")?;
     await_members(scene, nodes[0], 2)?;
-    let untouched = scene.untouched(survivors)?;
-    refused(&go_on("answers").run()?, &["pve5 answers"])?;
+    let baseline = scene.baseline(survivors)?;
+    ensure_refused(&recover_play("answers").run()?, &["pve5 answers"])?;
     scene.lab.kill(nodes[4])?;
     scene.play("recover.yml", "unasked").args(["-e", "pve_gone=pve3,pve4,pve5"]).succeed()?;
-    scene.still(&untouched)?;
-    // As a run leaves it that is killed between its two steps.
+    scene.ensure_unchanged(&baseline)?;
+    // Reproduce the state left by a run that is killed between its two steps.
     scene.sh(nodes[1], "systemctl stop corosync")?;
-    go_on("go-on").succeed()?;
-    scene.healthy(survivors)?;
-    same("changes of the second run", &Vec::<String>::new(), &go_on("again").succeed()?.changed)?;
+    recover_play("go-on").succeed()?;
+    scene.await_healthy(survivors)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &recover_play("again").succeed()?.changed)?;
     scene.lab.down(false)
 }
 
-/// Until these nodes have switched themselves off.
+/// Waits until these nodes have powered themselves off.
 pub(super) fn await_off(nodes: &[Node]) -> Result<()> {
-    wait::until("the nodes are off", || {
+    wait::until("the nodes are powered off", || {
         let on = Vec::from_iter(Lab::running()?.into_iter().filter(|node| nodes.contains(node)));
-        Ok(if on.is_empty() { Ok(()) } else { Err(format!("{on:?} run")) })
+        Ok(if on.is_empty() { Ok(()) } else { Err(format!("still running: {on:?}")) })
     })
 }
 
@@ -300,31 +305,31 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
     let nodes = scene.formed(3)?;
     scene.sh(nodes[0], ha::STORAGE)?;
     for (node, vmid) in [(0, 100), (1, 101), (1, 102), (2, 103)] {
-        guest(scene, nodes[node], vmid, "shared")?;
+        start_guest(scene, nodes[node], vmid, "shared")?;
     }
-    let untouched = scene.untouched(&nodes)?;
+    let baseline = scene.baseline(&nodes)?;
     scene.play("shutdown.yml", "preview").args(["--check"]).succeed()?;
-    scene.still(&untouched)?;
+    scene.ensure_unchanged(&baseline)?;
     scene.sh(
         nodes[1],
         "pct stop 102 && sed -i /onboot/d /etc/pve/local/lxc/101.conf && ha-manager add ct:103",
     )?;
-    scene.until(nodes[0], "ha-manager status | grep 'ct:103 (pve3, started)'")?;
-    // Two orders on two nodes, and a lock that a backup has left behind.
+    scene.wait_until(nodes[0], "ha-manager status | grep 'ct:103 (pve3, started)'")?;
+    // Set different start orders on two nodes, and add a lock as if a backup had left it behind.
     scene.sh(nodes[0], "printf 'startup: order=2\\nlock: backup\\n' >>/etc/pve/local/lxc/100.conf")?;
     scene.sh(nodes[1], "echo 'startup: order=1,up=5' >>/etc/pve/local/lxc/101.conf")?;
-    let before = running(scene, &nodes)?;
-    let is_as_before = || {
-        same("guests", &before, &running(scene, &nodes)?)?;
-        scene.until(
+    let before = running_guests(scene, &nodes)?;
+    let ensure_restored = || {
+        ensure_eq("guests", &before, &running_guests(scene, &nodes)?)?;
+        scene.wait_until(
             nodes[0],
             "ha-manager status | grep 'fencing armed' && ha-manager status | grep 'ct:103 (pve3, started)'",
         )?;
-        let left = "! ls /var/lib/pve-lab/resets && ! ls /var/lib/sddc-pve/held.json && ! ls /etc/pve/priv/sddc-pve/outage.json";
-        nodes.iter().try_for_each(|node| scene.sh(*node, left).map(drop))
+        let no_leftovers = "! ls /var/lib/pve-lab/resets && ! ls /var/lib/sddc-pve/held.json && ! ls /etc/pve/priv/sddc-pve/outage.json";
+        nodes.iter().try_for_each(|node| scene.sh(*node, no_leftovers).map(drop))
     };
 
-    killed(scene, scene.play("shutdown.yml", "killed"), nodes[0], "shutdown", "shut the guests down")?;
+    kill_at_step(scene, scene.play("shutdown.yml", "killed"), nodes[0], "shutdown", "shut the guests down")?;
     let output = scene.play("shutdown.yml", "shutdown").succeed()?.output;
     ensure!(
         !output.contains("by force") && !output.contains("order was not kept"),
@@ -333,20 +338,20 @@ fn cold_start(scene: &Scene<'_>) -> Result<()> {
     await_off(&nodes)?;
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
     scene.play("start.yml", "start").args(["--forks", "1"]).succeed()?;
-    is_as_before()?;
+    ensure_restored()?;
     let started = |guest| scene.sh(nodes[0], &format!("stat -c %Y /var/lib/pve-lab/shared/running/{guest}"));
     let (first, second): (u64, u64) =
         (started("pve2/101")?.trim().parse()?, started("pve1/100")?.trim().parse()?);
-    ensure!(second >= first + 4, "100 started at {second}, before the delay of 101 after {first} was over");
+    ensure!(second >= first + 4, "guest 100 started at {second}, before the startup delay of guest 101 (started at {first}) had passed");
 
-    // Neither way needs a controller.
+    // Neither the shutdown nor the start needs a controller.
     scene.play("shutdown.yml", "prepare").args(["-e", "pve_shutdown_prepare=true"]).succeed()?;
     scene.sh(nodes[1], &format!("systemd-run --quiet {ON_BATTERY}"))?;
     await_off(&nodes)?;
     nodes.iter().try_for_each(|node| scene.lab.start(*node))?;
     nodes
         .iter()
-        .try_for_each(|node| scene.until(*node, "! test -e /etc/systemd/system/sddc-pve-start.service"))?;
-    is_as_before()?;
+        .try_for_each(|node| scene.wait_until(*node, "! test -e /etc/systemd/system/sddc-pve-start.service"))?;
+    ensure_restored()?;
     scene.lab.down(false)
 }

@@ -8,7 +8,7 @@ use super::controller::{Controller, last_screen};
 use super::forms::with_lab_addresses;
 use super::members::assert_members;
 use crate::acceptance::play::Run;
-use crate::acceptance::scene::{Scene, same};
+use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use xtask::tree;
 
@@ -98,7 +98,7 @@ fn assert_reports_empty_group(controller: &Controller<'_, '_>, playbook: &str) -
 fn assert_created_by(scene: &Scene<'_>, node: Node) -> Result<()> {
     let first =
         "awk '$1 == \"name:\" {name = $2} $1 == \"nodeid:\" && $2 == 1 {print name}' /etc/pve/corosync.conf";
-    same("node with ID 1", &node.name(), &scene.sh(node, first)?.trim().to_owned())
+    ensure_eq("node with ID 1", &node.name(), &scene.sh(node, first)?.trim().to_owned())
 }
 
 fn assert_reports_unknown_name(
@@ -108,13 +108,13 @@ fn assert_reports_unknown_name(
     playbook: &str,
     variable: &str,
 ) -> Result<()> {
-    let before = scene.untouched(nodes)?;
+    let before = scene.baseline(nodes)?;
     let args = ["-e".to_owned(), format!("{variable}=pve9")];
     let run = controller.play(playbook, &format!("{variable}-unknown"), HOSTS).args(args).run()?;
     // A removal is idempotent, so it only notes that there is no such node, and validates the cluster.
     let is_idempotent = playbook == "remove.yml";
-    scene.still_but(&before, if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] })?;
-    same("success", &is_idempotent, &run.is_success)?;
+    scene.ensure_unchanged_except(&before, if is_idempotent { &["/etc/pve/priv/sddc-pve-seen"] } else { &[] })?;
+    ensure_eq("success", &is_idempotent, &run.is_success)?;
     let note = run.output.lines().find(|line| line.contains("there is no node")).unwrap_or_default();
     let output = if is_idempotent { note.to_owned() } else { run.messages() };
     for word in ["pve9", "pve1", "pve2", "pve3"] {

@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn last_screen_is_limited_to_the_terminal_size() {
-        let screen = |output: String| last_screen(&Run::read(output, false, Duration::ZERO));
+        let screen = |output: String| last_screen(&Run::parse(output, false, Duration::ZERO));
         assert_eq!(
             screen("TASK [x]\nfatal: [a]\n\nPLAY RECAP ***\na : ok=1\n".to_owned()),
             "TASK [x]\nfatal: [a]"

@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use super::controller::{Controller, last_screen};
 use super::members::assert_members;
 use super::on_node;
-use crate::acceptance::scene::{PASSWORD, Scene, same};
+use crate::acceptance::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 /// An inventory as a user would write it. `@1` to `@4` stand for node addresses, and `@net0` and `@net1` for the lab's
@@ -165,21 +165,21 @@ fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let uses_sudo = form.text.contains("ansible_become=true");
     if uses_sudo {
-        let before = scene.untouched(nodes)?;
+        let before = scene.baseline(nodes)?;
         controller.succeed(
             "site.yml",
             "preview",
             form.file,
             &[&args[..], &["--check", "--diff"]].concat(),
         )?;
-        scene.still_but(&before, &["/home/ops"])?;
+        scene.ensure_unchanged_except(&before, &["/home/ops"])?;
     }
     let first = controller.succeed("site.yml", "first", form.file, &args)?;
     assert_members(scene, nodes, form.links)?;
     controller.reaches_all(form.file, &args)?;
     let again = controller.play("site.yml", "again", form.file).args(args.iter().copied()).run()?;
     ensure!(again.is_success, "the second run failed:\n{}", last_screen(&again));
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)?;
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)?;
     ensure!(first.output.contains(" will be created."), "the first run does not announce the cluster that it creates");
     for run in [&first, &again] {
         let end = last_screen(run);
@@ -192,7 +192,7 @@ fn run_form(scene: &Scene<'_>, form: &Form) -> Result<()> {
         controller.succeed("check.yml", "check", form.file, &args)?;
     }
     for node in nodes.iter().filter(|_| form.args.contains(&SCRIPT)) {
-        same(
+        ensure_eq(
             "runs of the script",
             &"ran\n".to_owned(),
             &scene.sh(*node, "cat /root/post-install.log; true")?,

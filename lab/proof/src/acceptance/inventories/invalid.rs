@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use super::builder::InventoryBuilder;
 use super::controller::{Controller, last_screen};
 use super::faults::{self, Fault};
-use crate::acceptance::scene::{Scene, Untouched, has_timed_out};
+use crate::acceptance::scene::{Scene, Baseline, has_timed_out};
 use crate::lab::Node;
 use crate::second_opinion;
 
@@ -71,7 +71,7 @@ fn report_outcome(fault: &Fault, problems: Vec<String>) -> Option<String> {
 struct Fixture<'s, 'a> {
     scene: &'s Scene<'a>,
     nodes: Vec<Node>,
-    untouched: Untouched,
+    untouched: Baseline,
     other_files: BTreeMap<Node, String>,
 }
 
@@ -83,9 +83,9 @@ impl<'s, 'a> Fixture<'s, 'a> {
         // Proxmox VE keeps writing certificates, keys and its database for a while.
         second_opinion::await_healthy(&scene.lab, &[faults::foreign_node()], 0)?;
         // The files in /etc/pve have different modes until pmxcfs learns of the quorum, a moment after corosync does.
-        scene.until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
+        scene.wait_until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
         let other_files = nodes.iter().map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?))).collect::<Result<_>>()?;
-        Ok(Fixture { scene, untouched: scene.untouched(&nodes)?, nodes, other_files })
+        Ok(Fixture { scene, untouched: scene.baseline(&nodes)?, nodes, other_files })
     }
 
     /// Runs site.yml concurrently for the given mistakes, and returns the problems with each run's output.
@@ -101,7 +101,7 @@ impl<'s, 'a> Fixture<'s, 'a> {
 
     /// Describes how the nodes differ from their initial state, if they do.
     fn changed(&self) -> Result<Option<String>> {
-        if let Err(error) = self.scene.still(&self.untouched) {
+        if let Err(error) = self.scene.ensure_unchanged(&self.untouched) {
             return Ok(Some(format!("{error:#}")));
         }
         for (node, before) in &self.other_files {

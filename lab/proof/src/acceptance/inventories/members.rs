@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::acceptance::scene::{Scene, same};
+use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::second_opinion;
 
@@ -16,16 +16,16 @@ pub fn assert_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()
     for node in nodes {
         let listed = "awk '$1 == \"name:\" {name = $2} $1 == \"ring0_addr:\" {at = $2} $1 == \"}\" && name {print name, at; name = \"\"}' \
                       /etc/pve/corosync.conf | sort";
-        same("members in corosync.conf", &expected, &lines(&scene.sh(*node, listed)?))?;
-        same("host name", &node.name(), &scene.sh(*node, "hostname")?.trim().to_owned())?;
+        ensure_eq("members in corosync.conf", &expected, &lines(&scene.sh(*node, listed)?))?;
+        ensure_eq("host name", &node.name(), &scene.sh(*node, "hostname")?.trim().to_owned())?;
         let names: Vec<String> = nodes.iter().map(|node| node.name()).collect();
         let resolved = format!(
             "for name in {}; do getent ahostsv4 $name | awk '{{print $1; exit}}'; done",
             names.join(" ")
         );
-        same(&format!("addresses that the node names resolve to on {node}"), &addresses, &lines(&scene.sh(*node, &resolved)?))?;
+        ensure_eq(&format!("addresses that the node names resolve to on {node}"), &addresses, &lines(&scene.sh(*node, &resolved)?))?;
         let wrong = "awk 'NF && $1 !~ /^#/ && $1 !~ /^[0-9a-fA-F:.]+$/' /etc/hosts";
-        same(
+        ensure_eq(
             &format!("lines without an address in /etc/hosts on {node}"),
             &String::new(),
             &scene.sh(*node, wrong)?,

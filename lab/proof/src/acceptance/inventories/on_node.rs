@@ -9,7 +9,7 @@ use super::controller::{copy, last_screen, ssh_config};
 use super::members::assert_members;
 use crate::acceptance::container::Container;
 use crate::acceptance::play::Run;
-use crate::acceptance::scene::{Scene, same};
+use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use xtask::command::Cmd;
 use xtask::venv;
@@ -42,7 +42,7 @@ pub fn local_first_node(scene: &Scene<'_>) -> Result<()> {
     assert_members(scene, &nodes, 1)?;
     let again = play(scene, first, "again")?;
     ensure!(again.is_success, "the second run failed:\n{}", last_screen(&again));
-    same("changes in the second run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }
 
 fn play(scene: &Scene<'_>, node: Node, label: &str) -> Result<Run> {
@@ -72,5 +72,5 @@ fn play(scene: &Scene<'_>, node: Node, label: &str) -> Result<Run> {
         "playbooks/site.yml",
     ]);
     let status = cmd.log(&File::create(&log)?)?;
-    Ok(Run::read(String::from_utf8_lossy(&fs::read(&log)?).into_owned(), status.success(), start.elapsed()))
+    Ok(Run::parse(String::from_utf8_lossy(&fs::read(&log)?).into_owned(), status.success(), start.elapsed()))
 }

@@ -1,4 +1,5 @@
-//! The stops whose playbooks work on the controller. Some take files from the collection, so all are called by its name.
+//! The stages whose playbooks run on the controller. Some of them read files from the collection, so all are called by
+//! their fully qualified name.
 
 use std::fs;
 
@@ -6,46 +7,46 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::super::play::Play;
-use super::super::scene::same;
-use super::{Visit, has};
+use super::super::scene::ensure_eq;
+use super::{StageContext, ensure_contains};
 use crate::lab::Lab;
 
-pub(super) fn inventory(visit: &Visit<'_>) -> Result<()> {
-    play(visit)?.succeed()?;
-    let example = fs::read_to_string(visit.scene.project.path("inventory.example"))?;
-    same("hosts.ini", &example, &written(visit, "hosts.ini")?)
+pub(super) fn inventory(context: &StageContext<'_>) -> Result<()> {
+    play(context)?.succeed()?;
+    let example = fs::read_to_string(context.scene.project.path("inventory.example"))?;
+    ensure_eq("hosts.ini", &example, &read_output(context, "hosts.ini")?)
 }
 
-pub(super) fn scenario(visit: &Visit<'_>) -> Result<()> {
-    play(visit)?.succeed()?;
-    written(visit, "molecule/default/molecule.yml")?;
-    has(&written(visit, "molecule/default/create.yml")?, "sddc.pve.pve_lab")
+pub(super) fn scenario(context: &StageContext<'_>) -> Result<()> {
+    play(context)?.succeed()?;
+    read_output(context, "molecule/default/molecule.yml")?;
+    ensure_contains(&read_output(context, "molecule/default/create.yml")?, "sddc.pve.pve_lab")
 }
 
-/// The module runs on a standalone node as Ansible would start it, without the collection.
-pub(super) fn library(visit: &Visit<'_>) -> Result<()> {
-    play(visit)?.args(["-e", "pve_modules=pve_cluster_info"]).succeed()?;
-    let node = visit.nodes[2];
-    let module = visit.home().join("library/pve_cluster_info");
+/// Verifies that the exported module runs on a standalone node as Ansible would start it, without the collection.
+pub(super) fn library(context: &StageContext<'_>) -> Result<()> {
+    play(context)?.args(["-e", "pve_modules=pve_cluster_info"]).succeed()?;
+    let node = context.nodes[2];
+    let module = context.home().join("library/pve_cluster_info");
     lab_nodes::engine::client(["cp"]).arg(module).arg(format!("{}:/root/", node.container())).read()?;
     let line =
         "cd /root; echo '{}' >arguments; ./pve_cluster_info arguments && rm pve_cluster_info arguments";
-    visit.prints(node, line, "\"standalone\"")
+    context.ensure_prints(node, line, "\"standalone\"")
 }
 
-/// It takes the nodes down. To start some it would make an image of its own.
-pub(super) fn lab(visit: &Visit<'_>) -> Result<()> {
-    let wanted = json!({"pve_lab_state": "absent", "pve_lab_directory": visit.scene.project.lab(), "pve_lab_number": xtask::lab_number::number()});
-    play(visit)?.args(["-e", &wanted.to_string()]).succeed()?;
-    same("nodes of the lab", &Vec::new(), &Lab::nodes()?)
+/// Tests only the removal of the nodes, because starting nodes would build a separate image.
+pub(super) fn lab(context: &StageContext<'_>) -> Result<()> {
+    let variables = json!({"pve_lab_state": "absent", "pve_lab_directory": context.scene.project.lab(), "pve_lab_number": xtask::lab_number::number()});
+    play(context)?.args(["-e", &variables.to_string()]).succeed()?;
+    ensure_eq("lab nodes", &Vec::new(), &Lab::nodes()?)
 }
 
-fn play<'a>(visit: &Visit<'a>) -> Result<Play<'a>> {
-    let (project, name) = (visit.scene.project, visit.playbook);
-    let play = Play::new(project, format!("sddc.pve.{name}"), visit.scene.dir().join(format!("{name}.log")));
-    Ok(play.dir(visit.home()).env("ANSIBLE_COLLECTIONS_PATH", &project.collections().display().to_string()))
+fn play<'a>(context: &StageContext<'a>) -> Result<Play<'a>> {
+    let (project, name) = (context.scene.project, context.playbook);
+    let play = Play::new(project, format!("sddc.pve.{name}"), context.scene.dir().join(format!("{name}.log")));
+    Ok(play.dir(context.home()).env("ANSIBLE_COLLECTIONS_PATH", &project.collections().display().to_string()))
 }
 
-fn written(visit: &Visit<'_>, file: &str) -> Result<String> {
-    fs::read_to_string(visit.home().join(file)).with_context(|| format!("{file} is not written"))
+fn read_output(context: &StageContext<'_>, file: &str) -> Result<String> {
+    fs::read_to_string(context.home().join(file)).with_context(|| format!("{file} was not written"))
 }

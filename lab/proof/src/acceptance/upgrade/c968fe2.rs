@@ -1,4 +1,5 @@
-//! What users of c968fe2 wrote, and what each of them counts on: what the release said or did, as other tools than ours show it.
+//! The use cases of release c968fe2, each with the behaviour that its user relies on. That is what the release
+//! documented or did, as observed with independent tools.
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -7,83 +8,83 @@ use anyhow::{Context, Result, anyhow, ensure};
 
 use super::User;
 use super::home::Home;
-use crate::acceptance::operator::issued;
-use crate::acceptance::scene::same;
+use crate::acceptance::operator::issued_token_id;
+use crate::acceptance::scene::ensure_eq;
 use crate::lab::{LINKS, Node};
 use crate::second_opinion::OF_A_CLUSTER;
 
-/// What changes little comes first, removals last.
+/// The cases in the order they run: those that change little come first, and removals last.
 pub const USERS: &[User] = &[
     User {
-        name: "own firewall",
-        what: "ports that are open to all let the administrator in",
-        play: own_firewall,
+        name: "custom firewall",
+        what: "the administrator can connect through ports that are open to all",
+        run: custom_firewall,
     },
-    User { name: "packages", what: "packages are named as apt takes them", play: packages },
-    User { name: "group defaults", what: "every module of the group takes a timeout", play: group_defaults },
-    User { name: "two sites", what: "--limit chooses one of the clusters in an inventory", play: two_sites },
-    User { name: "pipeline", what: "the modules' answers are compared as documented", play: pipeline },
+    User { name: "packages", what: "packages can be specified in any form that apt accepts", run: packages },
+    User { name: "group defaults", what: "every module in the action group accepts a timeout", run: group_defaults },
+    User { name: "two sites", what: "--limit selects one of the clusters in an inventory", run: two_sites },
+    User { name: "pipeline", what: "module results can be compared as documented", run: pipeline },
     User {
-        name: "own certificate",
-        what: "the API may show a certificate with a P-521 key",
-        play: own_certificate,
+        name: "custom certificate",
+        what: "the API may present a certificate with a P-521 key",
+        run: custom_certificate,
     },
     User {
         name: "second network",
-        what: "a cluster with link 1 alone continues without another",
-        play: second_network,
+        what: "a cluster that has only link 1 gets no additional link",
+        run: second_network,
     },
-    User { name: "image", what: "the program in an image takes the token of today", play: image },
+    User { name: "image", what: "the old binary in an image accepts a token from the current release", run: image },
     User {
         name: "post-install script",
-        what: "a script supplies what the checks want",
-        play: post_install_script,
+        what: "a script provides what the checks require",
+        run: post_install_script,
     },
-    User { name: "shared storage", what: "a node leaves a cluster that has one", play: shared_storage },
+    User { name: "shared storage", what: "a node leaves a cluster that has shared storage", run: shared_storage },
     User {
-        name: "gone already",
-        what: "what a node left behind is removed when it is gone",
-        play: gone_already,
+        name: "already removed",
+        what: "the leftovers of an already removed node are cleaned up",
+        run: already_removed,
     },
 ];
 
-/// Nodes of `hosts.ini`, and of `hosts-with-bridges.ini`.
-const FEW: usize = 2;
+/// Number of nodes in `hosts.ini`.
+const INITIAL_MEMBERS: usize = 2;
 
 const SITE: &str = "sddc.pve.site";
 const HOSTS: &str = "hosts.ini";
-const GROWN: &str = "hosts-with-bridges.ini";
+const ALL_HOSTS: &str = "hosts-with-bridges.ini";
 
-/// One of the nodes drops what nobody allows, and counts on the chain that comes first.
-fn own_firewall(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
+/// One node drops all traffic that is not explicitly allowed, and relies on the chain that is evaluated first.
+fn custom_firewall(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (scene, node) = (home.scene, nodes[1]);
     scene.sh(
         node,
         "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT; \
          iptables -P INPUT DROP",
     )?;
-    let kept = gets_in(home, node).context("before the upgrade").and_then(|()| {
+    let outcome = ensure_reachable(home, node).context("before the upgrade").and_then(|()| {
         home.succeed("own-firewall", HOSTS, SITE, &[])?;
-        gets_in(home, node)
+        ensure_reachable(home, node)
     });
     scene.sh(node, "iptables -P INPUT ACCEPT")?;
-    kept
+    outcome
 }
 
-/// By new connections from here, over ssh and to the API.
-fn gets_in(home: &Home<'_, '_>, node: Node) -> Result<()> {
-    home.scene.lab.verify_root_login(&[node], "with a firewall that drops")?;
+/// Verifies that new connections from this host reach the node's sshd and API.
+fn ensure_reachable(home: &Home<'_, '_>, node: Node) -> Result<()> {
+    home.scene.lab.verify_root_login(&[node], "with a default-drop firewall")?;
     let api = format!("{}:8006", node.address(LINKS[0])).parse()?;
     TcpStream::connect_timeout(&api, Duration::from_secs(5))
         .map(drop)
-        .with_context(|| format!("the API at {api}"))
+        .with_context(|| format!("cannot connect to the API at {api}"))
 }
 
 fn packages(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
-    // The first run of a later release takes over the ports of this one.
+    // The first run of a later release takes over the port rules of this release.
     home.succeed("packages-first", HOSTS, "packages.yml", &[])?;
     let run = home.succeed("packages", HOSTS, "packages.yml", &[])?;
-    same("changes where all packages are there", &Vec::<String>::new(), &run.changed)
+    ensure_eq("changes when all packages are installed", &Vec::<String>::new(), &run.changed)
 }
 
 fn group_defaults(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
@@ -98,15 +99,15 @@ fn pipeline(home: &Home<'_, '_>, _: &[Node]) -> Result<()> {
     home.succeed("pipeline", HOSTS, "gate.yml", &[]).map(drop)
 }
 
-/// The emulator can't serve such a key, so a web server answers in its place.
-fn own_certificate(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
+/// The emulator cannot serve a certificate with such a key, so a web server responds in its place.
+fn custom_certificate(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (scene, node) = (home.scene, nodes[1]);
     scene.lab.write(node, "/root/api.py", SERVER)?;
-    scene.sh(node, SERVE)?;
+    scene.sh(node, START_SERVER)?;
     scene
-        .until(node, "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1")?;
+        .wait_until(node, "openssl s_client -connect localhost:8006 </dev/null 2>/dev/null | grep -q secp521r1")?;
     let run = home.succeed("own-certificate", HOSTS, "sddc.pve.check", &[]);
-    scene.sh(node, SERVE_NO_MORE)?;
+    scene.sh(node, STOP_SERVER)?;
     run.map(drop)
 }
 
@@ -122,43 +123,45 @@ context.load_cert_chain('/etc/pve/local/pveproxy-ssl.pem', '/etc/pve/local/pvepr
 server = http.server.ThreadingHTTPServer(('', 8006), Answer)
 server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
 server.serve_forever()";
-const SERVE: &str = "cd /etc/pve/local && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:secp521r1 -nodes -days 365 \
+const START_SERVER: &str = "cd /etc/pve/local && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:secp521r1 -nodes -days 365 \
     -subj /CN=$(hostname) -keyout /root/api.key -out /root/api.pem 2>/dev/null \
     && cat /root/api.key >pveproxy-ssl.key && cat /root/api.pem >pveproxy-ssl.pem \
     && mkdir -p /run/systemd/system/pveproxy.service.d && cd /run/systemd/system/pveproxy.service.d \
     && printf '[Service]\\nType=simple\\nExecStartPre=\\nExecStart=\\nExecStart=/usr/bin/python3 /root/api.py\\n' >api.conf \
     && systemctl daemon-reload && systemctl restart pveproxy";
-const SERVE_NO_MORE: &str = "rm -r /run/systemd/system/pveproxy.service.d /etc/pve/local/pveproxy-ssl.*; systemctl daemon-reload; \
+const STOP_SERVER: &str = "rm -r /run/systemd/system/pveproxy.service.d /etc/pve/local/pveproxy-ssl.*; systemctl daemon-reload; \
     systemctl restart pveproxy";
 
-/// Whose cluster the release has formed so: it stays as it is, whatever a new one would get.
+/// A cluster that the release formed with only link 1 must stay that way, regardless of the links that a new cluster
+/// would get.
 fn second_network(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (inventory, last) = ("second-network.ini", nodes[3]);
-    home.by_release(|| home.succeed("second-network-before", inventory, SITE, &[]))?;
+    home.using_release(|| home.succeed("second-network-before", inventory, SITE, &[]))?;
     home.succeed("second-network", inventory, SITE, &[])?;
     let conf = home.scene.sh(last, "cat /etc/corosync/corosync.conf")?;
-    ensure!(conf.contains("ring1_addr") && !conf.contains("ring0_addr"), "corosync uses other links: {conf}");
+    ensure!(conf.contains("ring1_addr") && !conf.contains("ring0_addr"), "corosync does not use only link 1: {conf}");
     home.scene.lab.reset(&[last])
 }
 
-/// A node is installed from an image with the release's program and the unit of its documentation.
+/// Joins a node that was installed from an image containing the release's binary and the systemd unit from its
+/// documentation.
 pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let (scene, newcomer) = (home.scene, nodes[2]);
     let args = ["-e", "pve_token=issue", "-e", "pve_token_node=pve3"];
     let run = home.succeed("token", HOSTS, "sddc.pve.token", &args)?;
-    let id = issued(&run)?;
+    let id = issued_token_id(&run)?;
     let token = run.output.split('"').find(|text| text.starts_with(&format!("proxmox.{id}.")));
-    let token = token.with_context(|| format!("no line is the token {id}"))?;
-    let program = home.released("plugins/plugin_utils/_bin/x86_64/pve");
+    let token = token.with_context(|| format!("the output does not contain token {id}"))?;
+    let program = home.release_path("plugins/plugin_utils/_bin/x86_64/pve");
     scene.lab.install(newcomer, &program, "/usr/local/bin/pve")?;
     scene.lab.write(newcomer, "/etc/systemd/system/pve-join.service", &home.text("pve-join.service")?)?;
     let names: Vec<String> = nodes.iter().map(|node| format!("{} {node}", node.address(LINKS[0]))).collect();
     scene.lab.write(newcomer, "/root/names", &names.join("\n"))?;
     scene.sh(newcomer, "cat /root/names >>/etc/hosts; chmod 0755 /usr/local/bin/pve")?;
     scene.sh(newcomer, &format!("umask 077; echo '{token}' >/root/join-token; systemctl daemon-reload"))?;
-    let begun = scene
+    let started = scene
         .sh(newcomer, "systemctl start pve-join || { journalctl --no-pager -o cat -u pve-join; exit 1; }");
-    let joined = begun.and_then(|_| scene.healthy(&nodes[..=FEW]));
+    let joined = started.and_then(|_| scene.await_healthy(&nodes[..=INITIAL_MEMBERS]));
     scene.sh(
         newcomer,
         "systemctl stop pve-join; rm -f /root/join-token /etc/systemd/system/pve-join.service",
@@ -166,31 +169,31 @@ pub fn image(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     joined
 }
 
-/// The nodes that are missing join, once the script has made the bridge that the inventory asks for.
+/// Verifies that the remaining nodes join after the script has created the bridge that the inventory requires.
 fn post_install_script(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let run = home.play("post-install-script", GROWN, SITE, &[])?;
+    let run = home.play("post-install-script", ALL_HOSTS, SITE, &[])?;
     if run.is_success {
         home.scene.sh(nodes[0], "ip link show vmbr1")?;
-        return home.scene.healthy(nodes);
+        return home.scene.await_healthy(nodes);
     }
-    // Who comes after this one needs the nodes.
-    home.succeed("grown", GROWN, SITE, &["-e", "{pve_bridges: [vmbr0]}"])?;
+    // The later cases need these nodes as members.
+    home.succeed("grown", ALL_HOSTS, SITE, &["-e", "{pve_bridges: [vmbr0]}"])?;
     Err(anyhow!("{}", run.messages()))
 }
 
-/// The cluster's storages stay as they are, and are no reason to keep a node.
+/// Verifies that shared storage does not prevent a node's removal, and that the cluster's storages stay unchanged.
 fn shared_storage(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     let scene = home.scene;
     let before = add_shared_storage(home, nodes[0])?;
-    home.succeed("shared-storage", GROWN, "sddc.pve.remove", &["-e", "pve_remove=pve4"])?;
-    scene.healthy(&nodes[..3])?;
-    same("storages of the cluster", &before, &scene.sh(nodes[0], STORAGES)?)?;
-    same("what the node that left has of a cluster", &String::new(), &scene.sh(nodes[3], OF_A_CLUSTER)?)
+    home.succeed("shared-storage", ALL_HOSTS, "sddc.pve.remove", &["-e", "pve_remove=pve4"])?;
+    scene.await_healthy(&nodes[..3])?;
+    ensure_eq("storages of the cluster", &before, &scene.sh(nodes[0], STORAGES)?)?;
+    ensure_eq("cluster leftovers on the removed node", &String::new(), &scene.sh(nodes[3], OF_A_CLUSTER)?)
 }
 
 const STORAGES: &str = "cat /etc/pve/storage.cfg";
 
-/// Returns all storages of the cluster.
+/// Adds an NFS storage to the cluster and returns the whole storage configuration.
 pub fn add_shared_storage(home: &Home<'_, '_>, member: Node) -> Result<String> {
     let server = LINKS[0].address(30);
     let entry = format!(
@@ -200,17 +203,17 @@ pub fn add_shared_storage(home: &Home<'_, '_>, member: Node) -> Result<String> {
     home.scene.sh(member, STORAGES)
 }
 
-/// As `pvecm delnode` leaves it.
-fn gone_already(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
-    let left = "/etc/pve/nodes/pve9";
-    home.scene.sh(nodes[0], &format!("mkdir -p {left}/qemu-server && echo x >{left}/pve-ssl.pem"))?;
+/// Removes the directory of a former node, as left behind by `pvecm delnode`.
+fn already_removed(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
+    let node_dir = "/etc/pve/nodes/pve9";
+    home.scene.sh(nodes[0], &format!("mkdir -p {node_dir}/qemu-server && echo x >{node_dir}/pve-ssl.pem"))?;
     let args = ["-e", "pve_remove=pve9"];
     home.succeed("gone-already", HOSTS, "sddc.pve.remove", &args)?;
-    same(
-        "what is left of pve9",
+    ensure_eq(
+        "leftovers of pve9",
         &String::new(),
-        &home.scene.sh(nodes[0], &format!("ls -d {left} 2>/dev/null; true"))?,
+        &home.scene.sh(nodes[0], &format!("ls -d {node_dir} 2>/dev/null; true"))?,
     )?;
     let again = home.succeed("gone-again", HOSTS, "sddc.pve.remove", &args)?;
-    same("changes of the second run", &Vec::<String>::new(), &again.changed)
+    ensure_eq("changes in the second run", &Vec::<String>::new(), &again.changed)
 }

@@ -1,5 +1,5 @@
-//! The directory of somebody who uses a release: what they wrote, with the lab's addresses in place of the documentation's, and
-//! the collection that they have installed. Knows nothing of what they expect.
+//! The working directory of a user of an earlier release. It contains the user's files, with the lab's addresses in
+//! place of those from the documentation, and the installed collection. The user's expectations are defined elsewhere.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -13,89 +13,90 @@ use crate::against;
 use crate::lab::{LINKS, Node};
 use xtask::tree;
 
-/// Where users of each release are kept.
+/// The directory that holds the users' files for each release.
 const USERS: &str = "lab/proof/users";
-/// What `ansible.cfg` of each of them names.
+/// The collections path that each user's `ansible.cfg` specifies.
 const COLLECTIONS: &str = "collections";
-/// The documentation's networks, whose hosts 21, 22, … are the first nodes of the lab.
-const DOCUMENTED: [&str; 2] = ["10.10.1.2", "10.10.2.2"];
+/// Address prefixes from the documentation. Its hosts 21, 22, … correspond to the first lab nodes.
+const DOCUMENTED_PREFIXES: [&str; 2] = ["10.10.1.2", "10.10.2.2"];
 
-/// A release that waits for itself where Proxmox VE's firewall is as it comes, and what its users say to that.
-const HANGING: (&str, [&str; 2]) = ("b4dcb61", ["-e", "pve_firewall_manage=false"]);
+/// A release that hangs when the Proxmox VE firewall has its default settings, and the arguments that its users pass to
+/// avoid that.
+const WORKAROUND: (&str, [&str; 2]) = ("b4dcb61", ["-e", "pve_firewall_manage=false"]);
 
-/// A user's directory.
+/// A user's working directory.
 pub struct Home<'s, 'p> {
     pub scene: &'s Scene<'p>,
     dir: PathBuf,
-    released: PathBuf,
-    /// What users add while they have the release.
-    with_release: &'static [&'static str],
+    release_path: PathBuf,
+    /// Extra arguments that the user passes while the earlier release is installed.
+    release_args: &'static [&'static str],
 }
 
 impl<'s, 'p> Home<'s, 'p> {
-    /// A user who has installed a release.
+    /// Creates the directory of a user who has installed `release`.
     pub fn new(scene: &'s Scene<'p>, release: &str) -> Result<Home<'s, 'p>> {
         let dir = scene.dir().join("home");
         let written = scene.project.path(USERS).join(release);
         for path in tree::list(&written)? {
-            let text = fs::read_to_string(&path).with_context(|| format!("can't read {}", path.display()))?;
+            let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
             let to = dir.join(path.strip_prefix(&written)?);
             fs::create_dir_all(to.parent().unwrap_or(&dir))?;
-            fs::write(&to, in_lab(&text)).with_context(|| format!("can't write {}", to.display()))?;
+            fs::write(&to, with_lab_addresses(&text)).with_context(|| format!("cannot write {}", to.display()))?;
         }
-        let with_release = if release == HANGING.0 { &HANGING.1[..] } else { &[] };
-        let home = Home { scene, dir, released: against::collections(scene.project, release)?, with_release };
-        home.go_back()?;
+        let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
+        let home = Home { scene, dir, release_path: against::collections(scene.project, release)?, release_args };
+        home.downgrade()?;
         Ok(home)
     }
 
-    /// Puts today's collection in the place of the release.
+    /// Replaces the earlier release with the current collection.
     pub fn upgrade(&self) -> Result<()> {
         self.install(&self.scene.project.collections())
     }
 
-    /// Puts the release back.
-    pub fn go_back(&self) -> Result<()> {
-        self.install(&self.released)
+    /// Reinstalls the earlier release.
+    pub fn downgrade(&self) -> Result<()> {
+        self.install(&self.release_path)
     }
 
-    /// Runs with the release, whichever is installed.
-    pub fn by_release<T>(&self, play: impl FnOnce() -> Result<T>) -> Result<T> {
+    /// Runs `play` with the earlier release installed, then restores the previous installation.
+    pub fn using_release<T>(&self, play: impl FnOnce() -> Result<T>) -> Result<T> {
         let installed = fs::read_link(self.dir.join(COLLECTIONS))?;
-        self.go_back()?;
-        let played = play();
+        self.downgrade()?;
+        let result = play();
         self.install(&installed)?;
-        played
+        result
     }
 
-    /// A file of the release's own collection.
-    pub fn released(&self, file: &str) -> PathBuf {
-        self.released.join("ansible_collections/sddc/pve").join(file)
+    /// Returns the path of a file in the earlier release's collection.
+    pub fn release_path(&self, file: &str) -> PathBuf {
+        self.release_path.join("ansible_collections/sddc/pve").join(file)
     }
 
-    /// What the user wrote into a file.
+    /// Returns the content of one of the user's files.
     pub fn text(&self, file: &str) -> Result<String> {
-        fs::read_to_string(self.dir.join(file)).with_context(|| format!("the user has no {file}"))
+        fs::read_to_string(self.dir.join(file)).with_context(|| format!("cannot read the user's file {file}"))
     }
 
-    /// `ansible-playbook -i INVENTORY PLAYBOOK ARGS…`, typed in this directory.
+    /// Runs `ansible-playbook -i INVENTORY PLAYBOOK ARGS…` in this directory.
     pub fn play(&self, label: &str, inventory: &str, playbook: &str, args: &[&str]) -> Result<Run> {
-        let reached = format!("-F {}", self.scene.ssh_config(&self.dir)?.display());
-        let has_release = fs::read_link(self.dir.join(COLLECTIONS))? == self.released;
-        let added = if has_release { self.with_release } else { &[] };
+        let ssh_args = format!("-F {}", self.scene.ssh_config(&self.dir)?.display());
+        let has_release = fs::read_link(self.dir.join(COLLECTIONS))? == self.release_path;
+        let added = if has_release { self.release_args } else { &[] };
         Play::new(self.scene.project, playbook, self.scene.dir().join(format!("{label}.log")))
             .dir(self.dir.clone())
             .inventory(inventory.into())
             .args(args.iter().chain(added).copied())
-            .env("ANSIBLE_SSH_COMMON_ARGS", &reached)
+            .env("ANSIBLE_SSH_COMMON_ARGS", &ssh_args)
             .env("ANSIBLE_SSH_CONTROL_PATH_DIR", &self.scene.project.lab().join("cp").display().to_string())
             .run()
     }
 
-    /// The same, which must end well.
+    /// Like `play`, but returns an error if the playbook fails.
     pub fn succeed(&self, label: &str, inventory: &str, playbook: &str, args: &[&str]) -> Result<Run> {
         let run = self.play(label, inventory, playbook, args)?;
-        ensure!(run.is_success, "{playbook} fails: {}", reason(&run));
+        ensure!(run.is_success, "{playbook} failed: {}", reason(&run));
         Ok(run)
     }
 
@@ -104,11 +105,11 @@ impl<'s, 'p> Home<'s, 'p> {
         if at.is_symlink() {
             fs::remove_file(&at)?;
         }
-        symlink(collections, &at).with_context(|| format!("can't install {}", collections.display()))
+        symlink(collections, &at).with_context(|| format!("cannot install {}", collections.display()))
     }
 }
 
-/// Why a play ended badly; where no task failed, it is the end of what was printed.
+/// Returns why a run failed: the messages of the failed tasks, or the end of the output if no task failed.
 fn reason(run: &Run) -> String {
     match run.messages() {
         output if output.is_empty() => xtask::command::tail(&run.output),
@@ -116,9 +117,9 @@ fn reason(run: &Run) -> String {
     }
 }
 
-fn in_lab(text: &str) -> String {
+fn with_lab_addresses(text: &str) -> String {
     let first = Node::first(1)[0];
-    let networks = DOCUMENTED.iter().zip(LINKS);
+    let networks = DOCUMENTED_PREFIXES.iter().zip(LINKS);
     networks.fold(text.to_owned(), |text, (documented, link)| {
         let address = first.address(link);
         text.replace(documented, address.strip_suffix('1').unwrap_or(&address))
@@ -130,9 +131,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documented_addresses_become_those_of_the_lab() {
+    fn documented_addresses_are_mapped_to_lab_addresses() {
         assert_eq!(
-            in_lab("pve2 ansible_host=10.10.1.22 pve_link1=10.10.2.22"),
+            with_lab_addresses("pve2 ansible_host=10.10.1.22 pve_link1=10.10.2.22"),
             "pve2 ansible_host=10.88.0.12 pve_link1=10.89.0.12"
         );
     }

@@ -1,17 +1,18 @@
-//! What a release has set up beside the cluster itself, under today's collection: a quorum device, the user that admits nodes, and
-//! the members' side of every way to join.
+//! Tests the current collection against what an earlier release set up in addition to the cluster itself: a quorum
+//! device, the user that admits nodes, and the member side of every join method.
 
 use anyhow::{Context, Result, ensure};
 
 use super::home::Home;
 use crate::acceptance::qdevice;
-use crate::acceptance::scene::{AT_ONCE, Scene, same};
+use crate::acceptance::scene::{QUICK_ARGS, Scene, ensure_eq};
 
 const SITE: &str = "sddc.pve.site";
 const DEVICE: &str = "sddc.pve.qdevice";
 const ADMIN: &str = "sddc.pve.cluster_admin";
 const REMOVE: [&str; 2] = ["-e", "pve_remove=pve3"];
-/// Arguments of `site.yml` for each method in which a member issues something. With root's own password only Proxmox VE answers.
+/// Arguments to `site.yml` for each method in which a member issues a credential. A join with root's own password
+/// involves only Proxmox VE on the member.
 const METHODS: [&[&str]; 5] = [
     &["pve_join_method=ssh", "pve_join_ssh_user=clusteradmin"],
     &["pve_join_method=ssh"],
@@ -20,7 +21,7 @@ const METHODS: [&[&str]; 5] = [
     &["pve_join_method=auto"],
 ];
 
-/// The device votes on, is left as it is, and goes without a trace.
+/// Verifies that the device keeps voting, is left unchanged, and can be removed without leftovers.
 pub fn device(scene: &Scene<'_>, release: &str) -> Result<()> {
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(4)?;
@@ -28,19 +29,20 @@ pub fn device(scene: &Scene<'_>, release: &str) -> Result<()> {
     let hosts = "hosts-with-qnetd.ini";
     home.succeed("form", hosts, SITE, &[])?;
     home.succeed("device", hosts, DEVICE, &[])?;
-    qdevice::voting(scene, pair)?;
+    qdevice::await_voting(scene, pair)?;
     home.upgrade()?;
     home.succeed("site", hosts, SITE, &[])?;
     home.succeed("check", hosts, "sddc.pve.check", &[])?;
     let again = home.succeed("device-again", hosts, DEVICE, &[])?;
-    same("changes of a device that is set up", &Vec::<String>::new(), &again.changed)?;
-    qdevice::voting(scene, pair)?;
+    ensure_eq("changes to an existing device", &Vec::<String>::new(), &again.changed)?;
+    qdevice::await_voting(scene, pair)?;
     home.succeed("device-absent", hosts, DEVICE, &["-e", "pve_qdevice_state=absent"])?;
-    qdevice::gone(scene, pair, host)?;
-    scene.healthy(pair)
+    qdevice::ensure_removed(scene, pair, host)?;
+    scene.await_healthy(pair)
 }
 
-/// A node comes by each method and goes again. The first comes by the release's dedicated user, which goes in the end.
+/// Joins and removes a node with each method. The first join uses the release's dedicated user, which is removed at the
+/// end.
 pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
     let home = Home::new(scene, release)?;
     let nodes = scene.fresh(3)?;
@@ -50,9 +52,9 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
     let mut failed = Vec::new();
     for (number, method) in METHODS.iter().enumerate() {
         let mut args: Vec<&str> = method.iter().flat_map(|arg| ["-e", arg]).collect();
-        args.extend(AT_ONCE);
+        args.extend(QUICK_ARGS);
         let joined = home.succeed(&format!("{number}-join"), "hosts-three.ini", SITE, &args);
-        match joined.and_then(|_| scene.healthy(&nodes)).with_context(|| method.join(" ")) {
+        match joined.and_then(|_| scene.await_healthy(&nodes)).with_context(|| method.join(" ")) {
             Ok(()) => println!("  {release}, {}: joined", method.join(" ")),
             Err(error) => failed.push(format!("{error:#}")),
         }
@@ -63,7 +65,7 @@ pub fn methods(scene: &Scene<'_>, release: &str) -> Result<()> {
     home.succeed("admin-absent", "hosts-three.ini", ADMIN, &["-e", "pve_admin_state=absent"])?;
     let left =
         scene.sh(nodes[0], "getent passwd clusteradmin; grep -rl clusteradmin /etc/sudoers.d; true")?;
-    same("what is left of the user", &String::new(), &left)?;
+    ensure_eq("leftovers of the dedicated user", &String::new(), &left)?;
     ensure!(failed.is_empty(), "{}", failed.join("\n"));
-    scene.healthy(&nodes)
+    scene.await_healthy(&nodes)
 }

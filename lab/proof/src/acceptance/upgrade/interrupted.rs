@@ -1,0 +1,98 @@
+//! Verifies that the current collection resumes operations that an earlier release started and that were killed
+//! together with their controller. One node repeatedly joins and leaves the same cluster. The release runs each
+//! operation until it is killed, and the current collection takes over from there.
+
+use std::thread;
+
+use anyhow::{Context, Result, anyhow, ensure};
+
+use super::home::Home;
+use crate::acceptance::killed::kill_controller;
+use crate::acceptance::scene::{Scene, ensure_eq};
+use crate::lab::Node;
+use crate::stop_at_step;
+
+/// An operation and the step at which it is killed.
+struct Interruption {
+    /// Whether the operation runs on the first member rather than on the joining or leaving node.
+    is_on_member: bool,
+    kind: &'static str,
+    /// The beginning of the step name.
+    step: &'static str,
+    /// The playbook that is interrupted and then run again.
+    playbook: &'static str,
+    args: &'static [&'static str],
+    /// The expected number of members afterwards.
+    members: usize,
+}
+
+const SITE: &str = "sddc.pve.site";
+const REMOVE: &str = "sddc.pve.remove";
+const REMOVE_ARGS: &[&str] = &["-e", "pve_remove=pve3"];
+const INTERRUPTIONS: &[Interruption] = &[
+    Interruption { is_on_member: true, kind: "admit", step: "admit pve3", playbook: SITE, args: &[], members: 3 },
+    Interruption {
+        is_on_member: true,
+        kind: "remove",
+        step: "take pve3",
+        playbook: REMOVE,
+        args: REMOVE_ARGS,
+        members: 2,
+    },
+    Interruption {
+        is_on_member: false,
+        kind: "join",
+        step: "start pve-cluster",
+        playbook: SITE,
+        args: &[],
+        members: 3,
+    },
+    Interruption { is_on_member: false, kind: "reset", step: "separate", playbook: REMOVE, args: REMOVE_ARGS, members: 2 },
+    Interruption {
+        is_on_member: false,
+        kind: "join",
+        step: "pvecm updatecerts",
+        playbook: SITE,
+        args: &[],
+        members: 3,
+    },
+];
+
+/// Runs every interruption on a cluster of two members and a third node that joins and leaves.
+pub fn all(scene: &Scene<'_>, release: &str) -> Result<()> {
+    let scene = &scene.with_delays()?;
+    let home = Home::new(scene, release)?;
+    let nodes = scene.fresh(3)?;
+    home.succeed("form", "hosts.ini", SITE, &[])?;
+    scene.await_healthy(&nodes[..2])?;
+    for (number, interruption) in INTERRUPTIONS.iter().enumerate() {
+        let what = format!("{release}: {} at {:?}", interruption.kind, interruption.step);
+        interrupt_and_resume(&home, &nodes, number, interruption).with_context(|| what.clone())?;
+        println!("  {what}: resumed");
+    }
+    let again = home.succeed("again", "hosts-three.ini", SITE, &[])?;
+    ensure_eq("changes in the last run", &Vec::<String>::new(), &again.changed)
+}
+
+fn interrupt_and_resume(home: &Home<'_, '_>, nodes: &[Node], number: usize, interruption: &Interruption) -> Result<()> {
+    let lab = &home.scene.lab;
+    let on = if interruption.is_on_member { nodes[0] } else { nodes[2] };
+    // The marker distinguishes this controller from other processes on this host.
+    let marker = format!("controller={}", home.scene.dir().display());
+    let args = [interruption.args, &["-e", &marker]].concat();
+    home.downgrade()?;
+    let ahead = stop_at_step::ahead(on, interruption.kind, interruption.step)?;
+    thread::scope(|threads| {
+        let label = format!("{number}-{}", interruption.kind);
+        let play = threads.spawn(move || home.play(&label, "hosts-three.ini", interruption.playbook, &args));
+        ahead.struck()?.context("the operation finished before it could be killed")?;
+        kill_controller(nodes, &marker)?;
+        stop_at_step::kill(lab, on)?;
+        let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
+        ensure!(!run.is_success, "the playbook succeeded although it was killed");
+        Ok(())
+    })?;
+    home.upgrade()?;
+    home.succeed(&format!("{number}-taken-up"), "hosts-three.ini", interruption.playbook, interruption.args)?;
+    home.scene.await_healthy(&nodes[..interruption.members])
+}
