@@ -1,5 +1,5 @@
-//! `cargo xtask acceptance [SCENARIO…]`: what users are promised, proven on the lab one scenario at a time with
-//! other tools than our own modules. This file owns the list and its running.
+//! `cargo xtask acceptance [SCENARIO…]`: verifies the collection's promises to its users in the lab, one scenario at
+//! a time, using tools other than our own modules. This file lists the scenarios and runs them.
 
 mod access;
 mod announced;
@@ -82,7 +82,7 @@ use xtask::project::Project;
 use xtask::cannot_run::CannotRun;
 use xtask::{stage, venv};
 
-/// A promise and its proof.
+/// A promised behaviour and the function that verifies it.
 pub struct Scenario {
     name: &'static str,
     what: &'static str,
@@ -92,258 +92,267 @@ pub struct Scenario {
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "delivery",
-        what: "the same result by every way a module can come, with and without pipelining",
+        what: "every way of delivering a module gives the same result, with and without pipelining",
         run: delivery::every_method,
     },
     Scenario {
         name: "delivery-cache",
-        what: "the same result from every state of the kept binary",
+        what: "every state of the cached binary gives the same result",
         run: delivery::every_cache_state,
     },
     Scenario {
         name: "fresh",
-        what: "--check --diff shows the plan and touches nothing, fresh nodes become one cluster, the second run changes nothing",
+        what: "--check --diff shows the plan without changing anything, fresh nodes form one cluster, and a second run \
+             changes nothing",
         run: form::fresh,
     },
     Scenario {
         name: "firewall",
-        what: "who reached a node before it was prepared reaches it afterwards, whoever filters it, and after a boot",
+        what: "clients that could reach a node still can after its preparation and after a reboot, whichever firewall \
+             it uses",
         run: firewall::access_is_preserved,
     },
     Scenario {
         name: "firewall-undone",
-        what: "a node that lets no new connection in since its ports were changed undoes that",
+        what: "a firewall change that blocks new connections to the node is rolled back",
         run: firewall::lockout_is_rolled_back,
     },
     Scenario {
         name: "fourth",
-        what: "a node added to the inventory joins, nobody else changes",
+        what: "a node added to the inventory joins, and the existing members do not change",
         run: form::fourth,
     },
     Scenario {
         name: "waves",
-        what: "nine nodes in waves cost quorum at the second only, a wave that fails is undone",
+        what: "nine nodes join in batches and lose quorum only while the second node joins, and a failed batch is \
+             rolled back",
         run: waves::nine_nodes,
     },
     Scenario {
         name: "first-wave",
-        what: "the first node keeps quorum when all that were to join it fail, and the next run joins them",
+        what: "the first node keeps quorum when all joining nodes fail, and they join in the next run",
         run: waves::first_batch_fails,
     },
     Scenario {
         name: "links-by-network",
-        what: "each node takes its one address in the network of a link",
+        what: "each node selects its only address in a link's network",
         run: networks::links_by_network,
     },
     Scenario {
         name: "health",
-        what: "check.yml names a stopped node, a cut link, a frozen clock, a stopped service, a login that no migration passes",
+        what: "check.yml reports a stopped node, a cut link, a frozen clock, a stopped service, and a login that \
+             breaks migration",
         run: health::faults_are_reported,
     },
     Scenario {
         name: "report",
-        what: "report.yml writes the truth of a healthy, a sick and a hostile cluster, and one without quorum",
+        what: "report.yml describes a cluster accurately when it is healthy, unhealthy, hostile or without quorum",
         run: report::every_cluster_state,
     },
     Scenario {
         name: "link-probe",
-        what: "delay, jitter, loss, blocks and a short MTU are named before any change, a corosync that runs is left alone",
+        what: "delay, jitter, packet loss, blocked traffic and a small MTU are reported before any change, and a \
+             running corosync is left alone",
         run: link_probe::all,
     },
     Scenario {
         name: "never-two",
-        what: "no second cluster with --limit or a host down",
+        what: "neither --limit nor a host that is down leads to a second cluster",
         run: form::no_second_cluster,
     },
     Scenario {
         name: "refused",
-        what: "what must be refused is, brokered and over the API",
+        what: "joins that must be refused are refused, both brokered and over the API",
         run: refusals::all,
     },
     Scenario {
         name: "keys-survive",
-        what: "the joiner's own ssh keys work throughout, and only there",
+        what: "the joining node's own SSH keys work throughout the join, and only on that node",
         run: access::keys_survive,
     },
     Scenario {
         name: "controller-dies",
-        what: "a join outlives its controller, the next run attaches",
+        what: "a join continues when its controller dies, and the next run attaches to it",
         run: access::controller_dies,
     },
     Scenario {
         name: "join-killed",
-        what: "a join that is asked to end undoes, and after kill -9 the next run ends well",
+        what: "a terminated join rolls back, and the next run succeeds after kill -9",
         run: access::join_is_killed,
     },
     Scenario {
         name: "join-power-lost",
-        what: "a joiner that loses its power is named, and one more run joins it",
+        what: "a joining node that loses power is reported, and it joins in the next run",
         run: power::lost_during_join,
     },
     Scenario {
         name: "ticket",
-        what: "tickets join where root has a second factor and no password",
+        what: "nodes join with tickets when root has a second factor and no password",
         run: credentials::ticket,
     },
-    Scenario { name: "auto", what: "temporary passwords join, and go by themselves", run: passwords::auto },
+    Scenario { name: "auto", what: "nodes join with temporary passwords, which are removed automatically", run: passwords::auto },
     Scenario {
         name: "odd-passwords",
-        what: "a password may hold anything, at a terminal too",
+        what: "a password may contain any character, also when it is entered at a terminal",
         run: passwords::special_characters,
     },
     Scenario {
         name: "token",
-        what: "tokens join, also without a controller, and leave nothing",
+        what: "nodes join with tokens, even without a controller, and nothing is left behind",
         run: credentials::token,
     },
     Scenario {
         name: "token-attacks",
-        what: "a token serves one node, once, in time, for a join only",
+        what: "a token is valid only for one node, one use, a limited time and a join",
         run: credentials::token_attacks,
     },
     Scenario {
         name: "ssh",
-        what: "pvecm add --use_ssh joins under host pins, its key serves that only",
+        what: "pvecm add --use_ssh joins with pinned host keys, and its key allows nothing else",
         run: ssh::method,
     },
     Scenario {
         name: "ssh-user",
-        what: "a user whose sudo rule admits nodes, and nothing else",
+        what: "a user's sudo rule allows admitting nodes and nothing else",
         run: ssh::user,
     },
     Scenario {
         name: "token-registry",
-        what: "a token holds when a member is cut off, is down, has another time",
+        what: "a token's guarantees hold when a member is isolated, is down or has a different time",
         run: registry::survives_faults,
     },
     Scenario {
         name: "man-in-the-middle",
-        what: "who is not the member gets no secret; tickets that are over let nobody in",
+        what: "a host that impersonates the member receives no secret, and expired tickets grant no access",
         run: middle::leaks_no_secret,
     },
     Scenario {
         name: "audit-trail",
-        what: "the trail holds over logrotate, and no trail is no join",
+        what: "the audit log survives logrotate, and a join is refused if it cannot be logged",
         run: trail::stays_verifiable,
     },
     Scenario {
         name: "operator",
-        what: "token.yml and audit.yml do what they say, and say why they don't",
+        what: "token.yml and audit.yml work as documented, and explain their failures",
         run: operator::playbooks,
     },
     Scenario {
         name: "terminated",
-        what: "a module that is asked to end says so, its operation goes on",
+        what: "a terminated module reports its termination, and its operation continues",
         run: access::module_is_terminated,
     },
     Scenario {
         name: "reset",
-        what: "a cluster taken apart leaves nodes that form one again",
+        what: "the nodes of a dissolved cluster can form a cluster again",
         run: form::reset,
     },
     Scenario {
         name: "remove",
-        what: "a node without power is removed, nothing of it is left, and every reason against it is seen",
+        what: "a powered-off node is removed without leftovers, and every reason to refuse a removal is detected",
         run: leave::remove,
     },
     Scenario {
         name: "rejoin",
-        what: "a node leaves and joins again under its name, the others stay quorate",
+        what: "a node leaves and rejoins under the same name while the other members stay quorate",
         run: leave::rejoin,
     },
     Scenario {
         name: "qdevice",
-        what: "a quorum device votes for two nodes, is missed when it does not, and goes without a trace",
+        what: "a quorum device votes for two nodes, is reported when it stops voting, and is removed without leftovers",
         run: qdevice::all,
     },
     Scenario {
         name: "qdevice-grows",
-        what: "two nodes with a quorum device become four, three and two again, each in one run",
+        what: "a cluster with a quorum device changes from two nodes to four, three and two again, each in one run",
         run: qdevice::grows,
     },
     Scenario {
         name: "links",
-        what: "a cluster is written down, and its links are removed, moved and added without a new membership",
+        what: "a cluster's inventory is exported, and links are removed, moved and added without a membership change",
         run: links::change,
     },
     Scenario {
         name: "links-undone",
-        what: "a link that does not connect is refused, or undone without the controller",
+        what: "a link that does not connect is refused, or is rolled back without the controller",
         run: links::rolled_back,
     },
     Scenario {
         name: "with-guests",
-        what: "nodes join with their running guests, once nothing collides",
+        what: "nodes join with their running guests once all conflicts are resolved",
         run: with_guests::join,
     },
     Scenario {
         name: "two-node",
-        what: "two nodes with two_node get a device or a third node, and no part of the cluster goes on beside another",
+        what: "a two_node cluster gains a quorum device or a third node without a split brain",
         run: votes::two_node,
     },
     Scenario {
         name: "member-absent",
-        what: "a node joins while a member is off, which comes back by site.yml or recover.yml",
+        what: "a node joins while a member is offline, and site.yml or recover.yml brings that member back",
         run: votes::member_offline,
     },
     Scenario {
         name: "update",
-        what: "three nodes are updated and rebooted without a loss of quorum or a guest, a node that stays off stops it, it goes on",
+        what: "three nodes are updated and rebooted without losing quorum or a guest; a node that stays offline stops \
+             the update, which then resumes",
         run: update::rolling,
     },
     Scenario {
         name: "maintenance",
-        what: "a guest that can't move keeps a node in service, one that may is shut down, and comes back with the node",
+        what: "a guest that cannot migrate keeps its node in service; a guest that may be shut down is restarted with \
+             the node",
         run: update::maintenance,
     },
     Scenario {
         name: "guests",
-        what: "snippets, replicas and storages are asked of each node, a backup is waited for, and a copied disk comes back",
+        what: "snippets, replicas and storages are checked on each node, a running backup is awaited, and a copied \
+             disk is moved back",
         run: guests::all,
     },
     Scenario {
         name: "recover",
-        what: "each stuck state is named, what is safe is brought back, nothing else is touched",
+        what: "each stuck state is diagnosed, the safe repairs are applied, and nothing else is changed",
         run: recover::all,
     },
     Scenario {
         name: "trust",
-        what: "wrong host keys, bad certificates and root's keys are repaired, nobody else's are touched",
+        what: "wrong host keys, bad certificates and root's keys are repaired, and other keys are left alone",
         run: trust::all,
     },
     Scenario {
         name: "full-disk",
-        what: "a join that finds no room is undone, the next run joins",
+        what: "a join that runs out of disk space is rolled back, and the node joins in the next run",
         run: access::disk_is_full,
     },
     Scenario {
         name: "secrets",
-        what: "brokered joins and joins by password leave no secret in output, journal, processes or files",
+        what: "brokered joins and password joins leave no secret in output, journal, processes or files",
         run: secrets::never_leak,
     },
     Scenario {
         name: "examples",
-        what: "every example runs the same by the collection and from a role's library/",
+        what: "every example behaves the same from the collection and from a role's library/",
         run: examples::all,
     },
     Scenario {
         name: "packages",
-        what: "wheel, tarball, git URL and checkout each form a cluster by the README's lines, replace b4dcb61, and go without a trace",
+        what: "wheel, tarball, git URL and checkout each form a cluster with the README's commands, replace b4dcb61, \
+             and uninstall cleanly",
         run: packages::every_method,
     },
     Scenario {
         name: "runner",
-        what: "site.yml runs by ansible-runner: transmit, worker, process",
+        what: "site.yml runs under ansible-runner: transmit, worker, process",
         run: controllers::runner,
     },
     Scenario {
         name: "newer-cores",
-        what: "newer versions of ansible-core, Debian 13 as controller",
+        what: "the collection works with newer ansible-core versions and with Debian 13 as the controller",
         run: controllers::newer_cores,
     },
 ];
 
-/// Some files list their own.
+/// All scenario lists: the one above, and those that submodules define themselves.
 const LISTS: &[&[Scenario]] = &[
     playbooks::SCENARIOS,
     SCENARIOS,
@@ -384,16 +393,17 @@ fn scenarios() -> impl Iterator<Item = &'static Scenario> {
     LISTS.iter().copied().flatten()
 }
 
-/// The command.
+/// Runs the scenarios given in `args`, or all scenarios if there are none.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let chosen = choose(args)?;
+    let chosen = select(args)?;
     stage::for_tests(project)?;
     venv::ensure(project)?;
     let logs = project.target().join("acceptance");
-    let play = |scenario: &Scenario| {
+    let run_scenario = |scenario: &Scenario| {
         let scene = Scene::open(project, scenario.name)?;
         let outcome = (scenario.run)(&scene);
-        // Benchmarks and the demo expect the delays. This fails if a node is off, which is not a failure of the scenario.
+        // The benchmarks and the demo expect the delays to be on. Enabling them fails if a node is powered off, which
+        // must not fail the scenario.
         if scene.lab.set_delays(true).is_err() {
             eprintln!(
                 "the emulator's delays may still be off: run `cargo xtask lab delays on` before a benchmark"
@@ -402,7 +412,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         outcome
     };
     if let [scenario] = chosen[..] {
-        return match play(scenario) {
+        return match run_scenario(scenario) {
             Err(error) if !error.is::<CannotRun>() => {
                 Err(error.context(format!("see {}", logs.join(scenario.name).display())))
             }
@@ -412,7 +422,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let mut failed = Vec::new();
     for scenario in chosen {
         let start = Instant::now();
-        let (word, reason) = match play(scenario) {
+        let (status, reason) = match run_scenario(scenario) {
             Ok(()) => ("ok", String::new()),
             Err(error) if error.is::<CannotRun>() => ("not run", format!("\n{error:#}")),
             Err(error) => {
@@ -420,7 +430,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
                 ("FAILED", format!("\n{error:#}"))
             }
         };
-        println!("{:24} {word:7} {:>8}  {}{reason}", scenario.name, format_duration(start.elapsed()), scenario.what);
+        println!("{:24} {status:7} {:>8}  {}{reason}", scenario.name, format_duration(start.elapsed()), scenario.what);
     }
     if !failed.is_empty() {
         bail!("failed: {}; logs in {}", failed.join(", "), logs.display());
@@ -428,7 +438,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     Ok(())
 }
 
-fn choose(args: &[String]) -> Result<Vec<&'static Scenario>> {
+fn select(args: &[String]) -> Result<Vec<&'static Scenario>> {
     if args.is_empty() {
         return Ok(scenarios().collect());
     }
@@ -436,7 +446,7 @@ fn choose(args: &[String]) -> Result<Vec<&'static Scenario>> {
         Some(scenario) => Ok(scenario),
         None => {
             let names: Vec<&str> = scenarios().map(|scenario| scenario.name).collect();
-            bail!("no scenario {name:?}: there are {}", names.join(", "))
+            bail!("unknown scenario {name:?}: choose one of {}", names.join(", "))
         }
     };
     args.iter().map(find).collect()
@@ -447,7 +457,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_scenario_is_a_long_test_unless_ci_runs_it() {
+    fn every_scenario_is_a_long_test_unless_ci_runs_it() {
         let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
         let missing = scenarios()
             .map(|scenario| scenario.name)

@@ -1,5 +1,5 @@
-//! `cargo xtask measure --against COMMIT [ROUNDS]`: this checkout and another commit run `site.yml` in turn on nodes of the same
-//! lab. Knows what to run and how to compare; where a play's time went is reported by `steps`.
+//! `cargo xtask measure --against COMMIT [ROUNDS]`: compares this checkout with another commit by running `site.yml`
+//! from each in turn on the same lab. The breakdown of each run's time comes from `steps`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -11,31 +11,32 @@ use anyhow::{Context, Result};
 
 use crate::lab::{LINKS, Lab, Node};
 use crate::steps::{self, Step};
-use crate::{calm, second_opinion};
+use crate::{idle_host, second_opinion};
 use xtask::command::Cmd;
 use xtask::package::Packages;
 use xtask::project::Project;
 use xtask::cannot_run::CannotRun;
 use xtask::{build, stage, tree, venv};
 
-/// Rounds by default.
+/// Default number of rounds.
 pub const ROUNDS: usize = 3;
-const FEW: u8 = 3;
-const MANY: u8 = 9;
-/// What is run in this order, the last in the first round only: it takes as long as all others.
-const JOBS: [&str; 4] = ["three fresh nodes", "again, nothing to do", "a fourth node", "nine fresh nodes"];
+const SMALL_CLUSTER: u8 = 3;
+const LARGE_CLUSTER: u8 = 9;
+/// The timed jobs, in the order in which they run. The last one runs only in the first round because it takes as long
+/// as all the others together.
+const JOBS: [&str; 4] = ["three fresh nodes", "second run, nothing to do", "a fourth node", "nine fresh nodes"];
 
-/// A checkout whose playbooks are run.
+/// One of the two checkouts being compared, with its measurements.
 struct Side {
     name: String,
     root: PathBuf,
-    /// For each job, how long it took in each round.
-    took: [Vec<Duration>; JOBS.len()],
-    /// For each job, where the time of the last round went.
+    /// For each job, its duration in each round.
+    durations: [Vec<Duration>; JOBS.len()],
+    /// For each job, the task timings of the last round.
     steps: [Vec<Step>; JOBS.len()],
 }
 
-/// The command.
+/// Runs the comparison and prints the results.
 pub fn run(project: &Project, commit: &str, rounds: usize) -> Result<()> {
     stage::run(project, &[])?;
     venv::ensure(project)?;
@@ -47,7 +48,7 @@ pub fn run(project: &Project, commit: &str, rounds: usize) -> Result<()> {
     for round in 1..=rounds {
         for side in &mut sides {
             eprintln!("== round {round} of {rounds}: {}", side.name);
-            side.round(project, &lab, round == 1)?;
+            side.run_round(project, &lab, round == 1)?;
         }
         print!("{}", table(&sides));
     }
@@ -59,18 +60,19 @@ pub fn run(project: &Project, commit: &str, rounds: usize) -> Result<()> {
     Ok(())
 }
 
-/// Another commit, checked out and built as its own users did.
+/// Checks out another commit, builds it the way its users did, and returns the checkout's path.
 fn checkout(project: &Project, commit: &str) -> Result<PathBuf> {
     let root = sources(project, commit)?;
     Cmd::cargo().args(["xtask", "stage"]).env_remove("CARGO_TARGET_DIR").dir(&root).run()?;
     Ok(root)
 }
 
-/// The collection of another commit with a binary that does the same, and takes a fraction of the time to build.
+/// Builds the collection of another commit and returns its collections path. The binary behaves like the released one
+/// but takes a fraction of the time to build.
 pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
-    // Two labs may ask at once.
+    // Two labs may request the build concurrently.
     let _lock = lab_nodes::lock::acquire(&project.target().join("against"))?;
-    // Releases have most of their dependencies in common.
+    // Releases share most of their dependencies, so they share a build directory.
     let other = Project::at(sources(project, commit)?).with_cargo_target(project.target().join("against/compiled"));
     if !other.staged().exists() {
         stage::assemble(&other, vec![build::for_earlier_release(&other)?])?;
@@ -78,13 +80,13 @@ pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
     Ok(other.collections())
 }
 
-/// Wheel and tarball of that collection, packed by the commit's own recipe.
+/// Packages the collection of another commit as a wheel and a tarball, using that commit's own build configuration.
 pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
     let (staged, root) =
         (collections(project, commit)?.join("ansible_collections/sddc/pve"), sources(project, commit)?);
-    let place = root.join("target/packages");
-    tree::remove(&place)?;
-    // The recipe would compile it again.
+    let output_dir = root.join("target/packages");
+    tree::remove(&output_dir)?;
+    // Replace cargo with a no-op, because the wheel build would otherwise compile the binary again.
     let programs = root.join("target/no-cargo");
     tree::remove(&programs)?;
     fs::create_dir_all(&programs)?;
@@ -97,22 +99,22 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
         "wheel",
         "--directory",
     ]);
-    wheel.arg(&place).env("PATH", &programs).dir(&root).read()?;
+    wheel.arg(&output_dir).env("PATH", &programs).dir(&root).read()?;
     let tarball = venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
-    tarball.arg(&place).arg(staged).read()?;
-    let made = tree::list(&place)?;
+    tarball.arg(&output_dir).arg(staged).read()?;
+    let built = tree::list(&output_dir)?;
     let find =
-        |ending: &str| made.iter().find(|file| file.extension().is_some_and(|end| end == ending)).cloned();
-    Ok(Packages { wheel: find("whl").context("no wheel")?, tarball: find("gz").context("no tarball")? })
+        |extension: &str| built.iter().find(|file| file.extension().is_some_and(|end| end == extension)).cloned();
+    Ok(Packages { wheel: find("whl").context("the build produced no wheel")?, tarball: find("gz").context("the build produced no tarball")? })
 }
 
-/// The files of another commit, below `target`, where the next one who asks finds them.
+/// Checks out another commit below `target`, where later calls reuse it, and returns the path.
 fn sources(project: &Project, commit: &str) -> Result<PathBuf> {
     let git = || Cmd::new("git").arg("-C").arg(project.root());
     let id =
         git().args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).read();
-    let id = id.context(CannotRun(format!("this clone has no {commit}: try \"git fetch --unshallow\"")))?;
-    let short = id.get(..12).context("git names no commit")?;
+    let id = id.context(CannotRun(format!("commit {commit} is not in this clone: try \"git fetch --unshallow\"")))?;
+    let short = id.get(..12).context("git returned no commit ID")?;
     let root = project.target().join("against").join(short);
     if !root.join("Cargo.toml").exists() {
         git().args(["worktree", "prune"]).run()?;
@@ -123,30 +125,31 @@ fn sources(project: &Project, commit: &str) -> Result<PathBuf> {
 
 impl Side {
     fn new(name: &str, root: PathBuf) -> Side {
-        Side { name: name.to_owned(), root, took: Default::default(), steps: Default::default() }
+        Side { name: name.to_owned(), root, durations: Default::default(), steps: Default::default() }
     }
 
-    fn round(&mut self, project: &Project, lab: &Lab<'_>, with_many: bool) -> Result<()> {
+    fn run_round(&mut self, project: &Project, lab: &Lab<'_>, with_large_cluster: bool) -> Result<()> {
         lab.down(false)?;
-        lab.up(FEW)?;
+        lab.up(SMALL_CLUSTER)?;
         lab.set_delays(true)?;
-        self.play(project, lab, 0, FEW)?;
-        self.play(project, lab, 1, FEW)?;
-        lab.add(&Node::first(FEW + 1)[usize::from(FEW)..])?;
+        self.run_job(project, lab, 0, SMALL_CLUSTER)?;
+        self.run_job(project, lab, 1, SMALL_CLUSTER)?;
+        lab.add(&Node::first(SMALL_CLUSTER + 1)[usize::from(SMALL_CLUSTER)..])?;
         lab.set_delays(true)?;
-        self.play(project, lab, 2, FEW + 1)?;
-        if !with_many {
+        self.run_job(project, lab, 2, SMALL_CLUSTER + 1)?;
+        if !with_large_cluster {
             return Ok(());
         }
         lab.down(false)?;
-        lab.up(MANY)?;
+        lab.up(LARGE_CLUSTER)?;
         lab.set_delays(true)?;
-        self.play(project, lab, 3, MANY)
+        self.run_job(project, lab, 3, LARGE_CLUSTER)
     }
 
-    /// Runs `site.yml` as this side's users do, with its own `ansible.cfg`, and has corosync confirm the result.
-    fn play(&mut self, project: &Project, lab: &Lab<'_>, job: usize, nodes: u8) -> Result<()> {
-        let idle = calm::wait()?;
+    /// Runs and times `site.yml` as a user of this checkout would, with its own `ansible.cfg`, then verifies the result
+    /// with corosync's tools.
+    fn run_job(&mut self, project: &Project, lab: &Lab<'_>, job: usize, nodes: u8) -> Result<()> {
+        let idle = idle_host::wait()?;
         let play = venv::program(project, "ansible-playbook").arg("-i").arg(project.lab_inventory());
         let play = play.arg("playbooks/site.yml").dir(&self.root);
         let start = Instant::now();
@@ -154,27 +157,27 @@ impl Side {
         let took = start.elapsed();
         second_opinion::await_healthy(lab, &Node::first(nodes), LINKS.len() as u8)?;
         eprintln!(
-            "== {}, {}: {:.1} s, begun {:.0} % idle",
+            "== {}, {}: {:.1} s, CPU {:.0} % idle at the start",
             self.name,
             JOBS[job],
             took.as_secs_f64(),
             idle * 1e2
         );
-        self.took[job].push(took);
+        self.durations[job].push(took);
         Ok(())
     }
 }
 
 fn table([new, old]: &[Side; 2]) -> String {
     let mut table = format!("| `site.yml` | {} | {} | ratio |\n|---|---|---|---|\n", new.name, old.name);
-    for (job, (new, old)) in JOBS.iter().zip(new.took.iter().zip(&old.took)) {
+    for (job, (new, old)) in JOBS.iter().zip(new.durations.iter().zip(&old.durations)) {
         let (new, old) = (median(new), median(old));
         let _ = writeln!(table, "| {job} | {new:.1} s | {old:.1} s | {:.2} |", new / old);
     }
     table
 }
 
-/// In seconds; of an even number, the later of the two in the middle.
+/// Returns the median in seconds. For an even number of values, this is the larger of the two middle values.
 fn median(times: &[Duration]) -> f64 {
     let mut times: Vec<f64> = times.iter().map(Duration::as_secs_f64).collect();
     times.sort_by(f64::total_cmp);
@@ -186,10 +189,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_medians_are_compared() {
+    fn table_compares_the_medians() {
         let side = |name: &str, seconds: &[u64]| {
             let mut side = Side::new(name, PathBuf::new());
-            side.took = std::array::from_fn(|_| seconds.iter().copied().map(Duration::from_secs).collect());
+            side.durations = std::array::from_fn(|_| seconds.iter().copied().map(Duration::from_secs).collect());
             side
         };
         let table = table(&[side("now", &[30, 90, 20]), side("then", &[60, 59, 61])]);

@@ -1,5 +1,5 @@
-//! `cargo xtask demo`: from a checkout to three nodes that playbooks/site.yml made one cluster, every step said
-//! and timed, the result confirmed by corosync's own tools.
+//! `cargo xtask demo`: starts from a checkout and forms a three-node cluster with playbooks/site.yml. Every step is
+//! announced and timed, and the result is verified with corosync's own tools.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use xtask::{lab_number, stage, venv};
 const NODES: u8 = 3;
 const LINKS: u8 = 2;
 
-/// The command.
+/// Runs the demo, then prints the timings and suggested next commands.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     if !args.is_empty() {
         bail!("usage: cargo xtask demo");
@@ -25,7 +25,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let mut steps = Steps::default();
     let lab = lab::open(project)?;
     steps.run(
-        "side by side: build the collection, install ansible-core, make Debian for the nodes",
+        "in parallel: build the collection, install ansible-core, build the nodes' Debian image",
         || {
             thread::scope(|threads| {
                 let others = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
@@ -36,12 +36,12 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             })
         },
     )?;
-    steps.run("three Proxmox VE nodes in containers", || {
+    steps.run("start three Proxmox VE nodes in containers", || {
         lab::run(project, &["up".to_owned(), "--nodes".to_owned(), NODES.to_string()])
     })?;
     steps.run("form the cluster", || playbook(project, "site.yml", &[]).run())?;
-    steps.run("ask every node", || playbook(project, "check.yml", &[]).run())?;
-    steps.run("ask corosync itself", || {
+    steps.run("check every node", || playbook(project, "check.yml", &[]).run())?;
+    steps.run("verify the cluster with corosync's tools", || {
         let nodes = Node::first(NODES);
         let views = second_opinion::await_healthy(&lab, &nodes, LINKS)?;
         for (node, view) in views {
@@ -50,39 +50,40 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         Ok(())
     })?;
     steps.print();
-    print!("{}", next(&inventory(project), lab_number::number()));
+    print!("{}", next_commands(&inventory(project), lab_number::number()));
     Ok(())
 }
 
-/// A playbook over the lab's inventory, as the README runs it over the user's.
+/// Builds the command that runs a playbook against the lab's inventory, the same way the README runs it against the
+/// user's.
 pub fn playbook(project: &Project, name: &str, args: &[&str]) -> Cmd {
     let cmd = venv::program(project, "ansible-playbook").arg("-i").arg(inventory(project));
     cmd.arg(format!("playbooks/{name}")).args(args)
 }
 
-/// The lab's inventory, as somebody in the checkout names it.
+/// Returns the path of the lab's inventory, relative to the checkout if possible.
 fn inventory(project: &Project) -> PathBuf {
     let path = project.lab_inventory();
     path.strip_prefix(project.root()).map(Path::to_owned).unwrap_or(path)
 }
 
-/// What to type next, in this lab.
-fn next(inventory: &Path, lab: u8) -> String {
+/// Returns the commands to try next, adapted to the given lab.
+fn next_commands(inventory: &Path, lab: u8) -> String {
     let lab = if lab == 0 { String::new() } else { format!("{}={lab} ", lab_number::VARIABLE) };
     let inventory = inventory.display();
     format!(
         "
-What to look at next
+What to try next
   {lab}cargo xtask lab status
-      the nodes
+      lists the nodes
   {lab}cargo xtask lab ssh pve1 pvecm status
-      the cluster, as Proxmox VE's own tool shows it
+      shows the cluster with Proxmox VE's own tool
   . target/venv/bin/activate
       then, as on your own nodes:
   ansible-playbook -i {inventory} playbooks/site.yml --check --diff
-      nothing to do: the cluster is as the inventory says
+      no changes: the cluster matches the inventory
   ansible-playbook -i {inventory} playbooks/check.yml
-      the status of every node
+      shows the status of every node
   {lab}cargo xtask lab down
       removes nodes and networks
 "
@@ -91,7 +92,7 @@ What to look at next
 
 #[derive(Default)]
 struct Steps {
-    taken: Vec<(&'static str, Duration)>,
+    durations: Vec<(&'static str, Duration)>,
 }
 
 impl Steps {
@@ -99,17 +100,17 @@ impl Steps {
         eprintln!("\n== {what}");
         let start = Instant::now();
         step()?;
-        self.taken.push((what, start.elapsed()));
+        self.durations.push((what, start.elapsed()));
         Ok(())
     }
 
     fn print(&self) {
         println!();
-        for (what, elapsed) in &self.taken {
+        for (what, elapsed) in &self.durations {
             println!("{:>10}  {what}", format_duration(*elapsed));
         }
-        let all = self.taken.iter().map(|(_, elapsed)| *elapsed).sum();
-        println!("{:>10}  in all", format_duration(all));
+        let all = self.durations.iter().map(|(_, elapsed)| *elapsed).sum();
+        println!("{:>10}  total", format_duration(all));
     }
 }
 
@@ -118,10 +119,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_to_type_next_is_about_the_lab_that_was_made() {
-        let first = next(Path::new("target/lab/inventory.ini"), 0);
+    fn suggested_commands_refer_to_the_lab_that_was_created() {
+        let first = next_commands(Path::new("target/lab/inventory.ini"), 0);
         assert!(first.contains("  cargo xtask lab down") && !first.contains("SDDC_PVE_LAB"));
-        let second = next(Path::new("target/lab2/inventory.ini"), 2);
+        let second = next_commands(Path::new("target/lab2/inventory.ini"), 2);
         assert!(second.contains("  SDDC_PVE_LAB=2 cargo xtask lab down"));
         assert_eq!(second.matches("-i target/lab2/inventory.ini").count(), 2);
     }

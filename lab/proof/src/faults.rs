@@ -1,14 +1,14 @@
-//! `cargo xtask faults [--write] [--workers N] [CELL…]`: the fault matrix. Each step of each operation is met by each
-//! fault, on groups of lab nodes side by side; what was run is remembered, and `--write` puts the sums into docs/crash-safety.md.
-//! This file owns which cells are run by whom.
+//! `cargo xtask faults [--write] [--workers N] [CELL…]`: the fault matrix. Every fault is injected at every step of
+//! every operation, on several groups of lab nodes in parallel. The results are stored, and `--write` puts the totals
+//! into docs/crash-safety.md. This file selects the cells and distributes them among the workers.
 
 mod cell;
 mod column;
 mod controller;
-mod proof;
+mod verify;
 mod record;
 mod rows;
-mod stage;
+mod group;
 mod table;
 
 use std::fs;
@@ -20,11 +20,11 @@ use anyhow::{Context, Result, bail, ensure};
 use sha2::{Digest, Sha256};
 
 use crate::lab::Lab;
-use cell::play;
+use cell::run_cell;
 use column::Column;
 use record::{Cell, Outcome, Record};
 use rows::{Operation, Row};
-use stage::Group;
+use group::Group;
 use xtask::command::Cmd;
 use xtask::duration::format_duration;
 use xtask::project::Project;
@@ -32,46 +32,47 @@ use xtask::project::Project;
 const USAGE: &str = "\
 usage: cargo xtask faults [--write] [--workers N] [--binary FILE] [CELL…]
 
-A CELL is the beginning of a cell's name, as join-second, join-second-4/ or join-second-4/link-cut, or /link-cut for
-a column. Cells that are named are run again; without a name all that have not ended well yet are run.
---workers 0 runs none; --binary FILE is run in place of one that is built first.";
-/// Groups of three nodes that one machine carries side by side: most of a cell is waiting.
+CELL is a cell name prefix (join-second, join-second-4/, join-second-4/link-cut) or a column (/link-cut).
+The specified cells are always run. Without CELL, all cells that have not passed yet are run.
+--workers 0 runs no cells. --binary FILE tests that binary instead of building one.";
+/// Default number of three-node groups that run in parallel. One host can handle them because a cell spends most of its
+/// time waiting.
 const WORKERS: usize = 4;
 
-/// What the user asked for.
+/// The command-line options.
 #[derive(Default)]
-struct Choice {
-    is_write: bool,
+struct Options {
+    should_write: bool,
     workers: usize,
     binary: Option<PathBuf>,
     cells: Vec<String>,
 }
 
-/// What is still to be run, and what came of the rest.
+/// The cells that remain to be run, and counts of the completed ones.
 struct Queue {
     cells: Vec<(Row, Column)>,
-    played: usize,
+    completed: usize,
     failed: usize,
 }
 
-/// The command.
+/// Runs the selected cells and fails if any of them fails.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let choice = parse(args)?;
+    let options = parse(args)?;
     let record = Record::open(project)?;
-    let is_named = |name: &str| {
-        choice.cells.iter().any(|cell| match cell.strip_prefix('/') {
+    let is_selected = |name: &str| {
+        options.cells.iter().any(|cell| match cell.strip_prefix('/') {
             Some(column) => name.ends_with(&format!("/{column}")),
             None => name == cell || name.starts_with(cell.as_str()),
         })
     };
-    let is_open = |(row, column): &(Row, Column)| match choice.cells.is_empty() {
-        true => record.of(*row, *column).is_none_or(|cell| cell.outcome == Outcome::Failed),
-        false => is_named(&record::name(*row, *column)),
+    let is_pending = |(row, column): &(Row, Column)| match options.cells.is_empty() {
+        true => record.get(*row, *column).is_none_or(|cell| cell.outcome == Outcome::Failed),
+        false => is_selected(&record::name(*row, *column)),
     };
-    let cells: Vec<(Row, Column)> = every().into_iter().filter(is_open).collect();
-    ensure!(choice.cells.is_empty() || !cells.is_empty(), "no such cell\n\n{USAGE}");
-    let failed = if choice.workers == 0 { 0 } else { play_all(project, &record, cells, &choice)? };
-    if choice.is_write {
+    let cells: Vec<(Row, Column)> = all_cells().into_iter().filter(is_pending).collect();
+    ensure!(options.cells.is_empty() || !cells.is_empty(), "no cell matches\n\n{USAGE}");
+    let failed = if options.workers == 0 { 0 } else { run_cells(project, &record, cells, &options)? };
+    if options.should_write {
         table::write(project, &record)?;
     }
     if failed > 0 {
@@ -81,20 +82,20 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
 }
 
-/// Every cell that there can be.
-fn every() -> Vec<(Row, Column)> {
+/// Returns all cells of the matrix that are possible.
+fn all_cells() -> Vec<(Row, Column)> {
     let of = |row: Row| Column::ALL.into_iter().map(move |column| (row, column));
     Row::all().into_iter().flat_map(of).filter(|(row, column)| column.is_possible(row.operation)).collect()
 }
 
-/// Runs cells on so many groups of nodes side by side; reports how many failed.
-fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choice: &Choice) -> Result<usize> {
-    let workers = choice.workers;
+/// Runs the cells in parallel, with one group of nodes per worker. Returns the number of failed cells.
+fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, options: &Options) -> Result<usize> {
+    let workers = options.workers;
     if cells.is_empty() {
-        println!("every cell has run");
+        println!("all cells have already been run");
         return Ok(0);
     }
-    let program = match &choice.binary {
+    let program = match &options.binary {
         Some(binary) => binary.clone(),
         None => {
             xtask::stage::for_tests(project)?;
@@ -103,14 +104,14 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
     };
     let mut lab = crate::lab::open(project)?;
     lab.uses_nsenter = true;
-    // Builds the image; what a run that was cut off left without power is switched on.
+    // Build the image, then start any nodes that an interrupted run left powered off.
     lab.up(1)?;
     for node in Lab::nodes()?.into_iter().filter(|node| lab.exec(*node, &["true"]).is_err()) {
         lab.start(node)?;
     }
     lab.set_delays(false)?;
     let (total, product, date) = (cells.len(), product(&program)?, Cmd::new("date").arg("+%F").read()?);
-    let queue = Mutex::new(Queue { cells, played: 0, failed: 0 });
+    let queue = Mutex::new(Queue { cells, completed: 0, failed: 0 });
     let start = Instant::now();
     std::thread::scope(|threads| -> Result<()> {
         let running: Vec<_> = (0..workers)
@@ -118,23 +119,23 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
                 let (lab, queue, product, date, program) = (&lab, &queue, &product, date.trim(), &program);
                 threads.spawn(move || -> Result<()> {
                     let mut group = Group::new(program, lab, number);
-                    group.recognise()?;
+                    group.adopt_existing()?;
                     while let Some((row, column)) = next_cell(queue, group.members(), number, workers) {
-                        let began = Instant::now();
-                        let mut cell = played(&mut group, row, column);
+                        let started = Instant::now();
+                        let mut cell = run_with_retries(&mut group, row, column);
                         (cell.product, cell.date) = (product.clone(), date.to_owned());
                         record.add(&cell)?;
                         let mut state = queue.lock().unwrap_or_else(PoisonError::into_inner);
-                        state.played += 1;
+                        state.completed += 1;
                         state.failed += usize::from(cell.outcome == Outcome::Failed);
                         println!(
                             "[{}/{total} {}] {:40} {:28} {:12} {:>6} {}",
-                            state.played,
+                            state.completed,
                             format_duration(start.elapsed()),
                             cell.name,
                             cell.step,
-                            table::word(cell.outcome),
-                            format_duration(began.elapsed()),
+                            table::label(cell.outcome),
+                            format_duration(started.elapsed()),
                             cell.error
                         );
                     }
@@ -146,11 +147,12 @@ fn play_all(project: &Project, record: &Record, cells: Vec<(Row, Column)>, choic
     })?;
     lab.set_delays(true)?;
     let failed = queue.lock().unwrap_or_else(PoisonError::into_inner).failed;
-    println!("{} of {total} cells ended well", total - failed);
+    println!("{} of {total} cells passed", total - failed);
     Ok(failed)
 }
 
-/// The next cell: one that begins as the last one ended, if there is any. Every other group plays with two nodes first.
+/// Takes the next cell from the queue, preferring one that starts from the state in which the previous cell left the
+/// group. Even-numbered groups run the cells with up to two nodes first.
 fn next_cell(
     queue: &Mutex<Queue>,
     members: Option<usize>,
@@ -172,44 +174,45 @@ fn next_cell(
     (!state.cells.is_empty()).then(|| state.cells.remove(at))
 }
 
-/// A cell, and if it was the machine's fault once more.
-fn played(group: &mut Group<'_>, row: Row, column: Column) -> Cell {
-    let mut tries = 0;
+/// Runs a cell, and retries it if the fault was injected too late because the host was busy.
+fn run_with_retries(group: &mut Group<'_>, row: Row, column: Column) -> Cell {
+    let mut attempts = 0;
     loop {
-        tries += 1;
-        match play(group, row, column) {
+        attempts += 1;
+        match run_cell(group, row, column) {
             Ok(cell) => return cell,
             Err(error) => {
-                group.spoil();
+                group.invalidate();
                 let error = format!("{error:#}");
-                if tries == 3 || !error.contains("too late") {
-                    return Cell { error, ..Cell::of(row, column) };
+                if attempts == 3 || !error.contains("too late") {
+                    return Cell { error, ..Cell::new(row, column) };
                 }
             }
         }
     }
 }
 
-fn parse(args: &[String]) -> Result<Choice> {
-    let mut choice = Choice { is_write: false, workers: WORKERS, binary: None, cells: Vec::new() };
+fn parse(args: &[String]) -> Result<Options> {
+    let mut options = Options { should_write: false, workers: WORKERS, binary: None, cells: Vec::new() };
     let mut words = args.iter();
     while let Some(word) = words.next() {
         match word.as_str() {
-            "--write" => choice.is_write = true,
-            "--binary" => choice.binary = Some(words.next().context(USAGE)?.into()),
-            "--workers" => choice.workers = words.next().context(USAGE)?.parse().context(USAGE)?,
+            "--write" => options.should_write = true,
+            "--binary" => options.binary = Some(words.next().context(USAGE)?.into()),
+            "--workers" => options.workers = words.next().context(USAGE)?.parse().context(USAGE)?,
             other if other.starts_with('-') => bail!(USAGE),
-            other => choice.cells.push(other.to_owned()),
+            other => options.cells.push(other.to_owned()),
         }
     }
-    ensure!(choice.workers <= 12, "12 groups have 36 nodes: no more");
-    Ok(choice)
+    ensure!(options.workers <= 12, "at most 12 workers (36 nodes) are supported");
+    Ok(options)
 }
 
-/// Version of the product, and the beginning of its binary's hash: a commit may say nothing of what was given.
+/// Returns the product version and a prefix of the binary's hash. A commit ID would not identify a binary passed with
+/// `--binary`.
 fn product(program: &Path) -> Result<String> {
     let hash =
-        Sha256::digest(fs::read(program).with_context(|| format!("can't read {}", program.display()))?);
+        Sha256::digest(fs::read(program).with_context(|| format!("cannot read {}", program.display()))?);
     let hash: String = hash.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
     Ok(format!("{} ({hash})", env!("CARGO_PKG_VERSION")))
 }
@@ -219,10 +222,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_long_tests_list_each_row_and_no_other() {
+    fn long_tests_list_exactly_the_matrix_rows() {
         let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
         let mut listed = Vec::from_iter(long.iter().filter_map(|test| test.name.strip_prefix("faults-")));
-        let mut rows = Vec::from_iter(every().iter().map(|(row, _)| row.word()));
+        let mut rows = Vec::from_iter(all_cells().iter().map(|(row, _)| row.id()));
         listed.sort_unstable();
         rows.sort();
         rows.dedup();
@@ -230,9 +233,9 @@ mod tests {
     }
 
     #[test]
-    fn names_of_cells_are_each_one_cell() {
+    fn cell_names_are_unique() {
         let mut names: Vec<String> =
-            every().iter().map(|(row, column)| record::name(*row, *column)).collect();
+            all_cells().iter().map(|(row, column)| record::name(*row, *column)).collect();
         let count = names.len();
         names.sort();
         names.dedup();

@@ -1,5 +1,6 @@
-//! `cargo xtask lab`: the lab of a checkout, with the emulator as it is now. Reads the command line; what it does is in the crate
-//! `lab-nodes`, and what only the project's tests need in `lab/`.
+//! `cargo xtask lab`: manages the checkout's lab, using the current build of the emulator. This file parses the command
+//! line. The commands are implemented in the `lab-nodes` crate, and the parts that only this project's tests need are
+//! in `lab/`.
 
 mod bad_networks;
 mod machine;
@@ -7,7 +8,7 @@ mod rack;
 mod selftest;
 mod server;
 mod status;
-mod wired;
+mod vm_network;
 
 use std::path::Path;
 use std::process::ExitStatus;
@@ -23,7 +24,7 @@ pub use lab_nodes::layout::{CLUSTER, LINKS, Node};
 pub use lab_nodes::{Lab, layout};
 pub use machine::Machine;
 pub use rack::Rack;
-pub use server::{Make, Server};
+pub use server::{ServerKind, Server};
 
 use xtask::project::Project;
 use xtask::{build, tool};
@@ -32,40 +33,39 @@ const HELP: &str = "\
 cargo xtask lab COMMAND
 
   up [--nodes N] [--disks N]
-                            build the image, start N nodes (3), wait until they are ready;
-                            with disks each has so many of its own, and Ceph's packages
-  base                      only make Debian for the nodes, which needs no emulator
-  down [--images]           remove nodes, networks and volumes; and the images
-  status                    what runs, and how
-  add NODE [--disks N]      one more node
-  reset [NODE…] [--disks N] recreate nodes, as freshly installed (all, when none is named)
-  start|stop|kill NODE      switch on, shut down, take the power away
-  cut|heal NODE [--link N]  unplug or plug the network (of every link, when none is named)
-  disk fail|heal NODE N     have disk N of a node answer with I/O errors, or work again
-  slow NODE FACTOR|off      PVE's own slowness, as a multiple of what was measured
-  fault NODE JSON|off       faults of PVE's layer (lab/emulator/src/faults.rs names them)
-  delays on|off             the same for all nodes: as measured, or none
-  exec NODE [--] COMMAND…   run a command on a node without ssh
+                            build the image, start N nodes (default 3), wait until they are ready;
+                            --disks gives each node N disks and the Ceph packages
+  base                      build only the Debian image, which needs no emulator
+  down [--images]           remove nodes, networks, volumes and optionally the images
+  status                    show each node's state
+  add NODE [--disks N]      add a node
+  reset [NODE…] [--disks N] recreate nodes as freshly installed (default: all)
+  start|stop|kill NODE      power on, shut down, or cut the power
+  cut|heal NODE [--link N]  disconnect or reconnect the network (default: all links)
+  disk fail|heal NODE N     make disk N return I/O errors, or work again
+  slow NODE FACTOR|off      set PVE's delays as a multiple of the measured ones
+  fault NODE JSON|off       inject faults into the PVE layer (see lab/emulator/src/faults.rs)
+  delays on|off             turn the measured delays on or off on all nodes
+  exec NODE [--] COMMAND…   run a command on a node without SSH
   ssh NODE [COMMAND…]       log in to a node
-  login [NODE…]             prove that root gets in by a new ssh connection (to all, when none is named)
-  logs NODE [ARGS…]         the journal of a node, with arguments of journalctl
-  snapshot NODE             files of /etc and /root/.ssh with mode, owner and content's hash, to compare
-  selftest                  prove nodes, networks, corosync and faults (recreates the nodes)
+  login [NODE…]             verify that root can open a new SSH connection (default: all)
+  logs NODE [ARGS…]         show a node's journal, passing ARGS to journalctl
+  snapshot NODE             list the files in /etc and /root/.ssh with mode, owner and hash
+  selftest                  test nodes, networks, corosync and faults (recreates the nodes)
 
-Nodes are pve1, pve2, … on 10.88.0.11, … (link 0) and 10.89.0.11, … (link 1); with SDDC_PVE_LAB=1 a second lab
-runs beside them on 10.90.0.11 and 10.91.0.11, and so on to 9. up, add, reset
-and selftest take --emulator FILE in place of building pve-lab. Key, known hosts and inventory are under target/lab,
-with the number behind it where there is one.
+The nodes are pve1, pve2, … at 10.88.0.11, … (link 0) and 10.89.0.11, … (link 1). SDDC_PVE_LAB=1 selects a second
+lab at 10.90.0.11 and 10.91.0.11, and so on up to 9. up, add, reset and selftest accept --emulator FILE instead of
+building pve-lab. The key, known hosts and inventory are in target/lab, followed by the lab's number if it has one.
 ";
 
-/// The command.
+/// Runs a `lab` subcommand.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let (command, rest) = match args.split_first() {
         Some((command, rest)) => (command.as_str(), rest),
         None => ("help", args),
     };
     let words: Vec<&str> = rest.iter().map(String::as_str).collect();
-    // Two of these at once would pull each other's cables.
+    // These commands would interfere with each other if they ran concurrently.
     let changes = ["up", "down", "add", "reset", "start", "stop", "kill", "cut", "heal", "disk", "selftest"];
     let _lock = if changes.contains(&command) { Some(lock::acquire(&project.lab())?) } else { None };
     match (command, words.as_slice()) {
@@ -77,7 +77,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             lab.disks = options.number("--disks")?;
             options.emulator(&mut lab)?;
             for node in lab.up(count.unwrap_or(layout::DEFAULT_NODES))? {
-                log_progress(&format!("{node} has an older image or other disks: `cargo xtask lab reset` renews it"));
+                log_progress(&format!("{node} has an outdated image or different disks: recreate it with `cargo xtask lab reset`"));
             }
             status::print()?;
         }
@@ -87,7 +87,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             lab.disks = options.number("--disks")?;
             options.emulator(&mut lab)?;
             match (command, options.nodes()?.as_slice()) {
-                ("add", []) => bail!("name the node to add: cargo xtask lab add pve4"),
+                ("add", []) => bail!("specify the node to add, for example: cargo xtask lab add pve4"),
                 ("add", nodes) => lab.add(nodes)?,
                 (_, []) => lab.reset(&Lab::nodes()?)?,
                 (_, nodes) => lab.reset(nodes)?,
@@ -114,14 +114,14 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         ("delays", ["on"]) => open(project)?.set_delays(true)?,
         ("delays", ["off"]) => open(project)?.set_delays(false)?,
         ("exec", [node, "--", argv @ ..] | [node, argv @ ..]) if !argv.is_empty() => {
-            leave_with(open(project)?.attach(node.parse()?, argv)?)
+            exit_on_failure(open(project)?.attach(node.parse()?, argv)?)
         }
-        ("ssh", [node, argv @ ..]) => leave_with(open(project)?.log_in(node.parse()?, argv)?),
+        ("ssh", [node, argv @ ..]) => exit_on_failure(open(project)?.log_in(node.parse()?, argv)?),
         ("login", []) => open(project)?.verify_root_login(&Lab::nodes()?, "now")?,
         ("login", nodes) => open(project)?.verify_root_login(&Options::parse(nodes, &[])?.nodes()?, "now")?,
         ("logs", [node, options @ ..]) => {
             let argv = [&["journalctl", "--no-pager"], options].concat();
-            leave_with(open(project)?.attach(node.parse()?, &argv)?)
+            exit_on_failure(open(project)?.attach(node.parse()?, &argv)?)
         }
         ("snapshot", [node]) => print!("{}", open(project)?.snapshot(node.parse()?)?),
         ("selftest", options) => {
@@ -130,22 +130,22 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             options.emulator(&mut lab)?;
             selftest::run(&lab)?;
         }
-        _ => bail!("cargo xtask lab {} is not understood\n\n{HELP}", args.join(" ")),
+        _ => bail!("invalid command: cargo xtask lab {}\n\n{HELP}", args.join(" ")),
     }
     Ok(())
 }
 
-/// The checkout's lab, whatever runs of it.
+/// Opens the checkout's lab, whether or not any of its nodes are running.
 pub fn open(project: &Project) -> Result<Lab<'_>> {
     tool::require_docker()?;
     tool::require("ssh", "openssh-client")?;
-    // With these an image is made without a registry.
+    // These two are needed to build an image without a registry.
     tool::require("mmdebstrap", "mmdebstrap")?;
     tool::ensure_installed("Debian's keyring", "debian-archive-keyring", || Path::new(KEYRING).is_file())?;
     Lab::open(&project.lab(), recipe(project))
 }
 
-/// With the emulator of the development build.
+/// Returns the image recipe, which uses the development build of the emulator.
 fn recipe(project: &Project) -> Recipe<'_> {
     Recipe::new(|| {
         build::ensure_dev_build(project)?;
@@ -153,43 +153,43 @@ fn recipe(project: &Project) -> Recipe<'_> {
     })
 }
 
-/// What a command took for itself ends with its own exit status.
-fn leave_with(status: ExitStatus) {
+/// If a command run on a node failed, exits with that command's status.
+fn exit_on_failure(status: ExitStatus) {
     if !status.success() {
         std::process::exit(status.code().unwrap_or(1));
     }
 }
 
-/// Options with a value, and what stands between them.
+/// Parsed arguments: options with their values, and positional arguments.
 struct Options {
-    given: Vec<(String, String)>,
-    words: Vec<String>,
+    values: Vec<(String, String)>,
+    positional: Vec<String>,
 }
 
 impl Options {
     fn parse(args: &[&str], known: &[&str]) -> Result<Options> {
-        let mut options = Options { given: Vec::new(), words: Vec::new() };
+        let mut options = Options { values: Vec::new(), positional: Vec::new() };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             if known.contains(arg) {
-                let value = args.next().with_context(|| format!("{arg} takes a value"))?;
-                options.given.push((arg.to_string(), value.to_string()));
+                let value = args.next().with_context(|| format!("{arg} requires a value"))?;
+                options.values.push((arg.to_string(), value.to_string()));
             } else if arg.starts_with('-') {
                 bail!("unknown option {arg:?}\n\n{HELP}");
             } else {
-                options.words.push(arg.to_string());
+                options.positional.push(arg.to_string());
             }
         }
         Ok(options)
     }
 
     fn take(&mut self, name: &str) -> Option<String> {
-        let at = self.given.iter().position(|(given, _)| given == name)?;
-        Some(self.given.remove(at).1)
+        let at = self.values.iter().position(|(given, _)| given == name)?;
+        Some(self.values.remove(at).1)
     }
 
     fn number(&mut self, name: &str) -> Result<Option<u8>> {
-        self.take(name).map(|word| word.parse().with_context(|| format!("{name} takes a number"))).transpose()
+        self.take(name).map(|word| word.parse().with_context(|| format!("{name} requires a number"))).transpose()
     }
 
     fn emulator(&mut self, lab: &mut Lab<'_>) -> Result<()> {
@@ -197,7 +197,7 @@ impl Options {
     }
 
     fn nodes(&self) -> Result<Vec<Node>> {
-        self.words.iter().map(|word| word.parse()).collect()
+        self.positional.iter().map(|word| word.parse()).collect()
     }
 }
 

@@ -1,5 +1,6 @@
-//! `cargo xtask large [--write]`: `site.yml`, run by Ansible itself for more nodes than a machine carries, and what each node
-//! costs the controller. The nodes are `modules/programs/examples/simulated.rs`. Then [`sizes`], for single modules.
+//! `cargo xtask large [--write]`: runs `site.yml` with real Ansible for more nodes than one host could run, and
+//! measures the controller's cost per node. The nodes are simulated by `modules/programs/examples/simulated.rs`.
+//! Afterwards, [`sizes`] measures individual modules.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,61 +15,61 @@ use xtask::tree::{self, Tree};
 use xtask::{build, stage, venv};
 
 const SIZES: [u32; 5] = [3, 9, 17, 33, 50];
-const MARKS: [&str; 2] = ["<!-- large:begin -->\n", "<!-- large:end -->"];
-/// `getconf CLK_TCK` on Linux.
-const TICKS: f64 = 100.0;
+const MARKERS: [&str; 2] = ["<!-- large:begin -->\n", "<!-- large:end -->"];
+/// Clock ticks per second, as reported by `getconf CLK_TCK` on Linux.
+const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Simulated nodes, and a collection that has their program.
+/// A set of simulated nodes, and a copy of the collection in which the simulator replaces the `pve` binary.
 pub struct Simulation<'a> {
     project: &'a Project,
     dir: PathBuf,
 }
 
-/// What a play has cost.
+/// The cost of one playbook run.
 struct Cost {
-    /// Of the controller's processor.
+    /// CPU time used by the controller.
     seconds: f64,
-    /// Arguments and results.
+    /// Total size of the module arguments and results.
     bytes: u64,
     tasks: usize,
 }
 
-/// The command.
+/// Measures each size and prints the tables. With `--write`, also updates BENCHMARKS.md.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let is_write = match args {
+    let should_write = match args {
         [] => false,
         [flag] if flag == "--write" => true,
         _ => bail!("usage: cargo xtask large [--write]"),
     };
     let simulation = Simulation::new(project, &project.target().join("large"))?;
-    let mut table = "| nodes | tasks | first run, s | for each node, s | | kB for each node | again, s |\n\
+    let mut table = "| nodes | tasks | first run, s | per node, s | | kB per node | second run, s |\n\
                      |--:|--:|--:|--:|---|--:|--:|\n"
         .to_owned();
     for count in SIZES {
         simulation.fresh(count)?;
-        let (first, again) = (simulation.cost(count, "first")?, simulation.cost(count, "again")?);
-        let each = first.seconds / f64::from(count);
+        let (first, second) = (simulation.cost(count, "first")?, simulation.cost(count, "again")?);
+        let per_node = first.seconds / f64::from(count);
         let (bar, kilobytes) =
-            ("█".repeat((each * 10.0).round() as usize), first.bytes / 1000 / u64::from(count));
+            ("█".repeat((per_node * 10.0).round() as usize), first.bytes / 1000 / u64::from(count));
         let row = format!(
-            "| {count} | {} | {:.1} | {each:.2} | {bar} | {kilobytes} | {:.1} |",
-            first.tasks, first.seconds, again.seconds
+            "| {count} | {} | {:.1} | {per_node:.2} | {bar} | {kilobytes} | {:.1} |",
+            first.tasks, first.seconds, second.seconds
         );
         println!("{row}");
         writeln!(table, "{row}")?;
     }
-    let of_modules = sizes::table(project)?;
-    print!("{of_modules}");
-    if is_write {
+    let module_table = sizes::table(project)?;
+    print!("{module_table}");
+    if should_write {
         let path = project.path("BENCHMARKS.md");
-        let text = page::insert(&fs::read_to_string(&path)?, MARKS, &table)?;
-        fs::write(&path, page::insert(&text, sizes::MARKS, &of_modules)?)?;
+        let text = page::insert(&fs::read_to_string(&path)?, MARKERS, &table)?;
+        fs::write(&path, page::insert(&text, sizes::MARKERS, &module_table)?)?;
     }
     Ok(())
 }
 
 impl<'a> Simulation<'a> {
-    /// Builds it in a directory.
+    /// Sets up the simulation in `dir`.
     pub fn new(project: &'a Project, dir: &Path) -> Result<Self> {
         stage::for_tests(project)?;
         venv::ensure(project)?;
@@ -78,7 +79,7 @@ impl<'a> Simulation<'a> {
         copy.put_directory(Path::new(""), &project.staged())?;
         copy.install(&collection)?;
         for binary in tree::list(&collection.join("plugins/plugin_utils/_bin"))? {
-            fs::copy(&program, &binary).with_context(|| format!("can't write {}", binary.display()))?;
+            fs::copy(&program, &binary).with_context(|| format!("cannot write {}", binary.display()))?;
         }
         Ok(Simulation { project, dir: dir.to_owned() })
     }
@@ -87,16 +88,16 @@ impl<'a> Simulation<'a> {
         self.dir.join("state").join(file)
     }
 
-    /// So many nodes, which are in no cluster.
+    /// Resets the simulation to `count` standalone nodes.
     pub fn fresh(&self, count: u32) -> Result<()> {
         tree::remove(&self.state(""))?;
         ["nodes", "members", "claims"]
             .iter()
-            .try_for_each(|folder| fs::create_dir_all(self.state(folder)))?;
+            .try_for_each(|name| fs::create_dir_all(self.state(name)))?;
         self.grow(count)
     }
 
-    /// Puts new nodes into the inventory until it has so many.
+    /// Adds new nodes to the inventory until it has `count` nodes.
     pub fn grow(&self, count: u32) -> Result<()> {
         let mut inventory = "[proxmox_nodes]\n".to_owned();
         for number in 1..=count {
@@ -111,62 +112,62 @@ impl<'a> Simulation<'a> {
         Ok(fs::write(self.state("hosts.ini"), inventory)?)
     }
 
-    /// Has the cluster use high availability.
+    /// Enables HA in the simulated cluster.
     pub fn use_ha(&self) -> Result<()> {
         Ok(fs::write(self.state("ha"), "")?)
     }
 
-    /// Has a call fail: `HOST MODULE`, and its state if it has one.
+    /// Makes a module call fail. `call` is `HOST MODULE`, followed by the module's state if it has one.
     pub fn fail(&self, call: &str) -> Result<()> {
         Ok(fs::write(self.state(call), "")?)
     }
 
-    /// What was last done to the claim on each node that had one.
+    /// Returns the last action on the lock of each node that was locked.
     pub fn claims(&self) -> Result<Vec<String>> {
         tree::list(&self.state("claims"))?.iter().map(|claim| Ok(fs::read_to_string(claim)?)).collect()
     }
 
-    /// Edits the cluster's corosync.conf.
+    /// Replaces text in the cluster's corosync.conf.
     pub fn edit(&self, from: &str, to: &str) -> Result<()> {
         let conf = fs::read_to_string(self.state("corosync.conf"))?;
-        ensure!(conf.contains(from), "corosync.conf has no {from:?}");
+        ensure!(conf.contains(from), "corosync.conf does not contain {from:?}");
         Ok(fs::write(self.state("corosync.conf"), conf.replace(from, to))?)
     }
 
-    /// How many nodes have come up in the cluster.
+    /// Returns the number of nodes that are running as cluster members.
     pub fn members(&self) -> Result<u32> {
         Ok(u32::try_from(fs::read_dir(self.state("members"))?.count())?)
     }
 
     /// Runs `site.yml`.
     pub fn site(&self, label: &str) -> Result<Run> {
-        let shown = |path: PathBuf| path.display().to_string();
+        let to_string = |path: PathBuf| path.display().to_string();
         Play::new(self.project, "sddc.pve.site", self.dir.join(format!("{label}.log")))
             .inventory(self.state("hosts.ini"))
-            .env("SIMULATED", &shown(self.state("")))
-            .env("ANSIBLE_COLLECTIONS_PATH", &shown(self.dir.join("collections")))
-            .env("ANSIBLE_REMOTE_TMP", &shown(self.dir.join("tmp")))
+            .env("SIMULATED", &to_string(self.state("")))
+            .env("ANSIBLE_COLLECTIONS_PATH", &to_string(self.dir.join("collections")))
+            .env("ANSIBLE_REMOTE_TMP", &to_string(self.dir.join("tmp")))
             .env("ANSIBLE_NO_TARGET_SYSLOG", "1")
             .run()
     }
 
     fn cost(&self, count: u32, label: &str) -> Result<Cost> {
         fs::write(self.state("calls"), "")?;
-        let before = ticks_of_children()?;
+        let before = child_ticks()?;
         let run = self.site(&format!("{count}-{label}"))?;
-        let (mut ticks, mut bytes) = (ticks_of_children()? - before, 0);
+        let (mut ticks, mut bytes) = (child_ticks()? - before, 0);
         ensure!(run.is_success && self.members()? == count, "{count} nodes, {label}: {}", run.messages());
         for call in fs::read_to_string(self.state("calls"))?.lines() {
-            let (sent, of_node) = call.split_once(' ').context("a call has two figures")?;
+            let (sent, node_ticks) = call.split_once(' ').context("expected two numbers for each call")?;
             bytes += sent.parse::<u64>()?;
-            ticks = ticks.saturating_sub(of_node.parse()?);
+            ticks = ticks.saturating_sub(node_ticks.parse()?);
         }
-        Ok(Cost { seconds: ticks as f64 / TICKS, bytes, tasks: run.output.matches("\nTASK [").count() })
+        Ok(Cost { seconds: ticks as f64 / TICKS_PER_SECOND, bytes, tasks: run.output.matches("\nTASK [").count() })
     }
 }
 
-/// The processor's time of the programs that we have waited for: `cutime` and `cstime` of proc_pid_stat(5).
-fn ticks_of_children() -> Result<u64> {
+/// Returns the CPU time of the child processes that have been waited for: `cutime` plus `cstime` in proc_pid_stat(5).
+fn child_ticks() -> Result<u64> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     let fields = stat.rsplit_once(") ").context("/proc/self/stat")?.1.split(' ');
     fields.skip(13).take(2).map(|field| Ok(field.parse::<u64>()?)).sum()

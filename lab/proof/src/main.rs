@@ -1,11 +1,11 @@
-//! The lab, and what is proven and measured on it: dispatches the commands that `cargo xtask` leaves to this program, and nothing
-//! else. One file a command; several of them stop an operation with `stop_at_step`, and ask corosync itself with
-//! `second_opinion` and `quorum_watch`.
+//! The lab, and the tests and benchmarks that run on it. This file only dispatches the commands that `cargo xtask`
+//! delegates to this program; each command has its own file. Several commands pause an operation with `stop_at_step`,
+//! and query corosync directly with `second_opinion` and `quorum_watch`.
 
 mod acceptance;
 mod against;
 mod bench;
-mod calm;
+mod idle_host;
 mod demo;
 mod exposure;
 mod faults;
@@ -48,8 +48,8 @@ fn run(args: &[String]) -> Result<()> {
         ["large", ..] => large::run(&project, rest),
         ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
-        // What the test command plays of it.
+        // The short soak run that the test command uses.
         ["layer", "soak"] => soak::layer(&project),
-        _ => bail!("{args:?} is not understood: `cargo xtask` lists the commands"),
+        _ => bail!("invalid arguments {args:?}: run `cargo xtask` to list the commands"),
     }
 }

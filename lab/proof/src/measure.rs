@@ -1,5 +1,6 @@
-//! `cargo xtask measure [--write]`: the table of durations in BENCHMARKS.md, measured in the lab with PVE's delays on, and where the time went.
-//! Knows what to run and what to time; what is healthy is `second_opinion`'s, and `against` compares with another commit.
+//! `cargo xtask measure [--write]`: measures the durations for BENCHMARKS.md in the lab, with PVE's delays on, and
+//! reports where the time is spent. `second_opinion` decides whether the cluster is healthy, and `against` compares
+//! with another commit.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -19,17 +20,17 @@ use xtask::project::Project;
 use xtask::{build, stage, venv};
 
 const NODES: u8 = 3;
-/// Where the table goes in BENCHMARKS.md.
-const MARKS: [&str; 2] = ["<!-- measured:begin -->\n", "<!-- measured:end -->"];
-/// root's on every node of the lab; `brokered` does not ask for it.
+/// The markers around the table in BENCHMARKS.md.
+const MARKERS: [&str; 2] = ["<!-- measured:begin -->\n", "<!-- measured:end -->"];
+/// The root password on every lab node. The `brokered` method does not need it.
 const PASSWORD: &str = "Secret123!";
-/// Times a quick thing is run for its median.
+/// The number of runs from which the median of a short duration is taken.
 const RUNS: usize = 51;
-/// What all checks together may take, the link probe apart.
-const PREFLIGHT: Duration = Duration::from_secs(1);
-/// Starts the module so often with nothing but the shell between two looks at the clock, in microseconds. At last
-/// a line with the processor's time of all runs, that of the programs they started included, in seconds.
-const LOOK: &str = r#"TIMEFORMAT='%3U %3S'
+/// Time limit for all preflight checks together, excluding the link probe.
+const PREFLIGHT_LIMIT: Duration = Duration::from_secs(1);
+/// Script that runs a module repeatedly and prints each duration in microseconds, with only shell overhead between the
+/// two clock readings. The last line is the CPU time of all runs in seconds, including their child processes.
+const TIMING_SCRIPT: &str = r#"TIMEFORMAT='%3U %3S'
 look() { /root/pve "$2" - </root/pve.args >/root/pve.out; }
 all() {
   for i in $(seq "$1"); do
@@ -42,17 +43,17 @@ all() {
 { time all "$@"; } 2>&1
 grep -q '"changed"' /root/pve.out"#;
 
-/// A line of the table: what, its value, how it was measured.
+/// A table row: what was measured, the value, and the method.
 struct Row(&'static str, String, String);
 
-/// The command.
+/// Takes the measurements and prints the table. With `--write`, also updates BENCHMARKS.md.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let is_write = match args {
+    let should_write = match args {
         [] => false,
         [flag] if flag == "--write" => true,
         [flag, commit] if flag == "--against" => return against::run(project, commit, against::ROUNDS),
         [flag, commit, rounds] if flag == "--against" => {
-            return against::run(project, commit, rounds.parse().context("ROUNDS is a number")?);
+            return against::run(project, commit, rounds.parse().context("ROUNDS must be a number")?);
         }
         _ => bail!("usage: cargo xtask measure [--write | --against COMMIT [ROUNDS]]"),
     };
@@ -67,100 +68,100 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let mut rows = vec![Row(
         "size of the binary",
         format!("{:.2} MB", binary.size as f64 / 1e6),
-        "one file, static".into(),
+        "one statically linked file".into(),
     )];
-    eprintln!("== before: prepared nodes in no cluster");
+    eprintln!("== before joining: prepared standalone nodes");
     lab.reset(&nodes)?;
     formation::prepare(project, NODES)?;
-    place(&binary.path, &nodes)?;
+    copy_binary(&binary.path, &nodes)?;
     let args = preflight_args(&lab, &nodes)?;
-    let names = ["`pve_preflight` before a join, process time", "`pve_preflight` before a join, wall clock"];
-    rows.extend(looks(&lab, nodes[2], "pve_preflight", "a prepared node", names, &args, Some(PREFLIGHT))?);
+    let names = ["`pve_preflight` before a join, CPU time", "`pve_preflight` before a join, elapsed time"];
+    rows.extend(module_rows(&lab, nodes[2], "pve_preflight", "a prepared node", names, &args, Some(PREFLIGHT_LIMIT))?);
     for method in ["brokered", "api"] {
         eprintln!("== {method}: fresh nodes");
         lab.reset(&nodes)?;
-        let (fresh, steps) = site(project, method)?;
+        let (fresh, steps) = run_site(project, method)?;
         eprintln!(
-            "== {method}: where the {} went, by file and step\n{}",
+            "== {method}: breakdown of the {} by file and step\n{}",
             seconds(fresh),
             steps::report(&steps)
         );
         second_opinion::await_healthy(&lab, &nodes, LINKS.len() as u8)?;
-        let joins = joins(&lab, &nodes, method)?;
+        let joins = join_durations(&lab, &nodes, method)?;
         let (what, join) = match method {
             "brokered" => {
                 ("`site.yml`, three fresh nodes to a validated cluster", "join of one node, `brokered`")
             }
             _ => ("the same with `pve_join_method: api`", "join of one node, `api`"),
         };
-        rows.push(Row(what, seconds(fresh), "wall clock of `ansible-playbook`".into()));
+        rows.push(Row(what, seconds(fresh), "elapsed time of `ansible-playbook`".into()));
         let each: Vec<String> = joins.iter().map(|join| seconds(*join)).collect();
         let how = match method {
             "brokered" => {
-                "the audit log's duration on each joiner; its API restarts while the next wave joins"
+                "duration in each joining node's audit log; its API restarts while the next batch joins"
             }
-            _ => "the audit log's duration on each joiner, the API's restart included",
+            _ => "duration in each joining node's audit log, including the API restart",
         };
         rows.push(Row(join, each.join(", "), how.into()));
         if method == "brokered" {
-            let (again, _) = site(project, method)?;
+            let (again, _) = run_site(project, method)?;
             rows.push(Row(
-                "`site.yml` again, nothing to do",
+                "`site.yml`, second run with nothing to do",
                 seconds(again),
-                "wall clock of `ansible-playbook`".into(),
+                "elapsed time of `ansible-playbook`".into(),
             ));
         }
     }
-    place(&binary.path, &nodes)?;
+    copy_binary(&binary.path, &nodes)?;
     let preflight = preflight_args(&lab, &nodes)?;
     for (module, names, args, limit) in [
         (
             "pve_cluster_info",
-            ["`pve_cluster_info`, process time", "`pve_cluster_info`, wall clock"],
+            ["`pve_cluster_info`, CPU time", "`pve_cluster_info`, elapsed time"],
             json!({}),
             None,
         ),
         (
             "pve_preflight",
-            ["`pve_preflight`, process time", "`pve_preflight`, wall clock"],
+            ["`pve_preflight`, CPU time", "`pve_preflight`, elapsed time"],
             preflight,
-            Some(PREFLIGHT),
+            Some(PREFLIGHT_LIMIT),
         ),
     ] {
-        rows.extend(looks(&lab, nodes[0], module, "a member of three", names, &args, limit)?);
+        rows.extend(module_rows(&lab, nodes[0], module, "a member of a three-node cluster", names, &args, limit)?);
     }
 
     let table = table(&rows, &conditions()?);
     print!("{table}");
-    if is_write {
+    if should_write {
         let path = project.path("BENCHMARKS.md");
         let page =
-            insert_or_append(&fs::read_to_string(&path)?, MARKS, "\n## Durations in the lab\n\n", &table)?;
-        fs::write(&path, page).with_context(|| format!("can't write {}", path.display()))?;
+            insert_or_append(&fs::read_to_string(&path)?, MARKERS, "\n## Durations in the lab\n\n", &table)?;
+        fs::write(&path, page).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
 }
 
-fn site(project: &Project, method: &str) -> Result<(Duration, Vec<Step>)> {
-    // A file, since a command line is for all to read.
+fn run_site(project: &Project, method: &str) -> Result<(Duration, Vec<Step>)> {
+    // Pass the variables in a file, because every user can read a command line.
     let vars = project.lab().join("measure.json");
     let content = json!({"pve_join_method": method, "pve_join_password": PASSWORD});
-    fs::write(&vars, content.to_string()).with_context(|| format!("can't write {}", vars.display()))?;
+    fs::write(&vars, content.to_string()).with_context(|| format!("cannot write {}", vars.display()))?;
     let play = playbook(project, "site.yml", &["-e", &format!("@{}", vars.display())]);
     let start = Instant::now();
     let steps = steps::timed(project, play, Cmd::run)?;
     Ok((start.elapsed(), steps))
 }
 
-fn place(binary: &Path, nodes: &[Node]) -> Result<()> {
+fn copy_binary(binary: &Path, nodes: &[Node]) -> Result<()> {
     nodes.iter().try_for_each(|node| {
         let to = format!("{}:/root/pve", node.container());
         Cmd::new("docker").arg("cp").arg(binary).arg(to).read().map(drop)
     })
 }
 
-/// The two rows of a module; fails where its wall clock is beyond the limit.
-fn looks(
+/// Measures a module and returns its two table rows. Fails if the elapsed time exceeds `limit`.
+fn module_rows(
     lab: &Lab<'_>,
     node: Node,
     module: &str,
@@ -169,11 +170,11 @@ fn looks(
     args: &Value,
     limit: Option<Duration>,
 ) -> Result<[Row; 2]> {
-    let (process, wall) = look(lab, node, module, args)?;
+    let (process, wall) = time_module(lab, node, module, args)?;
     if let Some(limit) = limit {
-        ensure!(wall <= limit, "{module} took {wall:?} on {on}, more than {limit:?}");
+        ensure!(wall <= limit, "{module} took {wall:?} on {on}, which exceeds the limit of {limit:?}");
     }
-    let how = format!("user and system, with the programs it asks; mean of {RUNS} runs on {on}");
+    let how = format!("user and system time, including child processes; mean of {RUNS} runs on {on}");
     let milliseconds = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1e3);
     Ok([
         Row(names[0], milliseconds(process), how),
@@ -181,10 +182,10 @@ fn looks(
     ])
 }
 
-/// Process time and wall clock of a module, without Ansible and without ssh.
-fn look(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<(Duration, Duration)> {
+/// Returns the CPU time and the elapsed time of a module, run without Ansible or SSH.
+fn time_module(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<(Duration, Duration)> {
     lab.write(node, "/root/pve.args", &json!({ "ANSIBLE_MODULE_ARGS": args }).to_string())?;
-    let output = lab.exec_checked(node, &["bash", "-c", LOOK, "look", &RUNS.to_string(), module])?;
+    let output = lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "look", &RUNS.to_string(), module])?;
     let (runs, total) = output.trim_end().rsplit_once('\n').context("no run was timed")?;
     let wall = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
     let wall = median(wall.collect::<Result<_>>()?).context("no run was timed")?;
@@ -192,44 +193,45 @@ fn look(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<(Durati
     Ok((Duration::from_secs_f64(process / RUNS as f64), wall))
 }
 
-/// All checks, with what a play knows of the other nodes.
+/// Returns `pve_preflight` arguments that run all checks, including the facts about the other nodes that a play would
+/// supply.
 fn preflight_args(lab: &Lab<'_>, nodes: &[Node]) -> Result<Value> {
     let mut known = Vec::new();
     for node in nodes {
-        let look = "echo '{}' | /root/pve pve_cluster_info -";
-        let output: Value = serde_json::from_str(&lab.exec_checked(*node, &["sh", "-c", look])?)?;
+        let command = "echo '{}' | /root/pve pve_cluster_info -";
+        let output: Value = serde_json::from_str(&lab.exec_checked(*node, &["sh", "-c", command])?)?;
         let links: Vec<Value> =
             LINKS.iter().map(|link| json!({ "number": link.0, "address": node.address(*link) })).collect();
         let address = node.address(LINKS[0]);
         known
             .push(json!({ "name": node.name(), "address": address, "links": links, "info": output["info"] }));
     }
-    // The lab's nodes have no repository of Proxmox VE, which is reported and is no fault.
+    // The lab nodes have no Proxmox VE repository. A check reports this, but it must not fail the module.
     Ok(json!({ "cluster_name": CLUSTER, "nodes": known, "bridges": [LINKS[0].nic()], "report_only": true }))
 }
 
-/// How long each join took by the node's own record.
-fn joins(lab: &Lab<'_>, nodes: &[Node], method: &str) -> Result<Vec<Duration>> {
+/// Returns the duration of each join, as recorded in the node's audit log.
+fn join_durations(lab: &Lab<'_>, nodes: &[Node], method: &str) -> Result<Vec<Duration>> {
     let mut found = Vec::new();
     for node in nodes {
         let log = lab.exec(*node, &["cat", "/var/log/pve-cluster-audit.jsonl"])?;
         for line in String::from_utf8_lossy(&log.stdout).lines() {
-            found.extend(join_in(line, method)?);
+            found.extend(parse_join_duration(line, method)?);
         }
     }
     ensure!(
         found.len() + 1 == nodes.len(),
-        "{} {method} joins recorded on {} nodes",
+        "unexpected number of joins: {} {method} joins are recorded on {} nodes",
         found.len(),
         nodes.len()
     );
     Ok(found)
 }
 
-fn join_in(line: &str, method: &str) -> Result<Option<Duration>> {
-    let entry: Value = serde_json::from_str(line).with_context(|| format!("audit line {line:?}"))?;
-    let is_it = entry["operation"] == "join" && entry["method"] == method && entry["result"] == "succeeded";
-    let duration = entry["duration"].as_f64().filter(|_| is_it);
+fn parse_join_duration(line: &str, method: &str) -> Result<Option<Duration>> {
+    let entry: Value = serde_json::from_str(line).with_context(|| format!("invalid audit log line {line:?}"))?;
+    let is_match = entry["operation"] == "join" && entry["method"] == method && entry["result"] == "succeeded";
+    let duration = entry["duration"].as_f64().filter(|_| is_match);
     Ok(duration.map(Duration::from_secs_f64))
 }
 
@@ -264,11 +266,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_join_that_succeeded_by_the_method_counts() {
+    fn only_successful_joins_with_the_given_method_are_counted() {
         let line = |operation: &str, method: &str, result: &str| {
             format!(r#"{{"operation":"{operation}","method":"{method}","result":"{result}","duration":1.5}}"#)
         };
-        let counted = |line: &str| join_in(line, "api").unwrap();
+        let counted = |line: &str| parse_join_duration(line, "api").unwrap();
         assert_eq!(counted(&line("join", "api", "succeeded")), Some(Duration::from_millis(1500)));
         for other in [
             line("admit", "api", "succeeded"),
@@ -277,11 +279,11 @@ mod tests {
         ] {
             assert_eq!(counted(&other), None);
         }
-        assert!(join_in("half a li", "api").is_err());
+        assert!(parse_join_duration("half a li", "api").is_err());
     }
 
     #[test]
-    fn the_median_is_the_middle() {
+    fn median_is_the_middle_value() {
         let milliseconds = |values: &[u64]| values.iter().copied().map(Duration::from_millis).collect();
         assert_eq!(median(milliseconds(&[9, 1, 2])), Some(Duration::from_millis(2)));
         assert_eq!(median(Vec::new()), None);

@@ -1,4 +1,4 @@
-//! A watcher on each node that writes down all the time what corosync says of its quorum, and the verdict on it.
+//! Runs a watcher on each node that continuously records corosync's quorum state, and evaluates the samples.
 
 use std::time::Duration;
 
@@ -6,19 +6,21 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::lab::{Lab, Node};
 
-/// Often enough to meet what lasts as long as corosync needs for a new membership.
-pub const OFTEN: Duration = Duration::from_millis(200);
-/// Writes down time, votes and quorum until the flag is gone: seconds since boot, nodes, expected votes, quorate. A corosync
-/// that does not answer twice has no quorum.
-const WATCH: &str = "while [ -e /run/watching ]; do \
+/// A sampling interval short enough to catch a state that lasts only as long as corosync needs to form a new
+/// membership.
+pub const FAST_INTERVAL: Duration = Duration::from_millis(200);
+/// Script that records samples until the flag file is removed. A sample has the seconds since boot, the node count, the
+/// expected votes and the quorate flag. If corosync fails to respond twice in a row, the sample counts as not quorate.
+const WATCH_SCRIPT: &str = "while [ -e /run/watching ]; do \
                      said=$(corosync-quorumtool -s 2>/dev/null); [ -n \"$said\" ] || said=$(corosync-quorumtool -s 2>/dev/null); \
                      read up idle </proc/uptime; \
                      echo \"$said\" | awk -v up=\"$up\" '/^Nodes:/ {n = $2} /^Quorate:/ {q = $2} /^Expected votes:/ {print up, n, $3, q; \
                      reported = 1} END {if (!reported) print up, 0, 0, \"down\"}' >>/run/seen; sleep \"$1\"; done";
-/// A watcher that sees nothing for longer has not watched; many nodes on few processors are slow.
-const BLIND: f64 = 30.0;
+/// The gap between samples, in seconds, at which the watcher is considered to have failed. It is generous because many
+/// nodes on few CPUs are slow.
+const MAX_GAP_SECONDS: f64 = 30.0;
 
-/// A sample of the watch.
+/// The quorum state of a node at one point in time.
 #[derive(Debug, PartialEq)]
 pub struct Sample {
     at: f64,
@@ -27,10 +29,10 @@ pub struct Sample {
     is_quorate: bool,
 }
 
-/// Starts the watch on every node.
+/// Starts the watcher on each of the nodes.
 pub fn start(lab: &Lab<'_>, nodes: &[Node], interval: Duration) -> Result<()> {
     for node in nodes {
-        lab.write(*node, "/run/watch.sh", WATCH)?;
+        lab.write(*node, "/run/watch.sh", WATCH_SCRIPT)?;
         let line = format!(
             "rm -f /run/seen; touch /run/watching /run/seen; setsid sh /run/watch.sh {} </dev/null >/dev/null 2>&1 &",
             interval.as_secs_f64()
@@ -40,30 +42,30 @@ pub fn start(lab: &Lab<'_>, nodes: &[Node], interval: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Ends the watch on a node; what it wrote down. A node that was without power meanwhile has nothing.
-pub fn end(lab: &Lab<'_>, node: Node) -> Result<String> {
+/// Stops the watcher on a node and returns its log. The log is empty if the node lost power in the meantime.
+pub fn stop(lab: &Lab<'_>, node: Node) -> Result<String> {
     lab.exec_checked(node, &["sh", "-c", "rm -f /run/watching; cat /run/seen 2>/dev/null; true"])
 }
 
-/// What was written down.
-pub fn samples(seen: &str) -> Result<Vec<Sample>> {
-    seen.lines().map(read).collect()
+/// Parses a watcher's log.
+pub fn samples(log: &str) -> Result<Vec<Sample>> {
+    log.lines().map(parse_sample).collect()
 }
 
-/// Ends the watch on every node, each of which was watched throughout: none that was quorate ever lost it, but for the
-/// second node of the cluster. Reports how many samples that says.
-pub fn proven(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
+/// Stops the watchers and verifies that each node was watched throughout and never lost quorum once it had it, except
+/// while the cluster's second node was joining. Returns the total number of samples.
+pub fn stop_and_verify(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
     let mut count = 0;
     for node in nodes {
-        let samples = samples(&end(lab, *node)?)?;
+        let samples = samples(&stop(lab, *node)?)?;
         let quorate = samples.iter().filter(|sample| sample.is_quorate).count();
-        ensure!(quorate > 3, "{node} was seen quorate {quorate} times only: {samples:?}");
+        ensure!(quorate > 3, "{node} was quorate in only {quorate} samples: {samples:?}");
         let lost = losses(&samples);
-        ensure!(lost.is_empty(), "{node} lost quorum: {lost:?} of {samples:?}");
-        let blind = longest_gap(&samples);
-        ensure!(blind < BLIND, "{node} was not watched for {blind:.0} s");
+        ensure!(lost.is_empty(), "{node} lost quorum in the samples {lost:?}; all samples: {samples:?}");
+        let gap = longest_gap(&samples);
+        ensure!(gap < MAX_GAP_SECONDS, "{node} was not watched for {gap:.0} s");
         println!(
-            "  {node}: {} samples, {quorate} of them quorate, {blind:.1} s apart at most",
+            "  {node}: {} samples, {quorate} of them quorate, at most {gap:.1} s apart",
             samples.len()
         );
         count += samples.len();
@@ -71,20 +73,20 @@ pub fn proven(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
     Ok(count)
 }
 
-fn read(line: &str) -> Result<Sample> {
+fn parse_sample(line: &str) -> Result<Sample> {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let [at, members, expected, verdict] = words[..] else { bail!("no sample: {line:?}") };
-    let number = |word: &str| word.parse().with_context(|| format!("no number in {line:?}"));
-    let at = at.parse().with_context(|| format!("no time in {line:?}"))?;
+    let [at, members, expected, verdict] = words[..] else { bail!("invalid sample: {line:?}") };
+    let number = |word: &str| word.parse().with_context(|| format!("invalid number in {line:?}"));
+    let at = at.parse().with_context(|| format!("invalid time in {line:?}"))?;
     Ok(Sample { at, members: number(members)?, expected: number(expected)?, is_quorate: verdict == "Yes" })
 }
 
-/// Samples without quorum after the first with it. A first node, until then alone in its cluster, waits without quorum for
-/// a second: the first wave has two.
+/// Returns the samples without quorum that follow the first quorate one. The exception is the first node while it is
+/// still alone in its cluster: it has no quorum while it waits for the first batch, which has two nodes.
 fn losses(samples: &[Sample]) -> Vec<&Sample> {
     let is_first = |index: usize| {
         let mut earlier = samples[..index].iter().filter(|sample| sample.is_quorate);
-        // For a moment corosync expects the second vote and calls itself quorate still.
+        // For a moment, corosync already expects the second vote but still reports quorum.
         earlier.all(|sample| sample.members == 1)
     };
     let is_waiting = |index, sample: &Sample| sample.members == 1 && sample.expected <= 3 && is_first(index);
@@ -93,7 +95,7 @@ fn losses(samples: &[Sample]) -> Vec<&Sample> {
     lost.map(|(_, sample)| sample).collect()
 }
 
-/// Samples without quorum, of a node that had it all the time.
+/// Returns all samples without quorum, for a node that should have been quorate throughout.
 pub fn without_quorum(samples: &[Sample]) -> Vec<&Sample> {
     samples.iter().filter(|sample| !sample.is_quorate).collect()
 }
@@ -107,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_step_to_two_nodes_may_cost_quorum() {
+    fn quorum_may_only_be_lost_while_the_second_node_joins() {
         let samples = |text: &str| {
             let timed = text.lines().enumerate().map(|(second, line)| format!("{second}.5 {line}\n"));
             samples(&timed.collect::<String>()).unwrap()
@@ -119,17 +121,17 @@ mod tests {
         assert!(losses(&samples("1 5 No\n3 5 Yes")).is_empty());
         assert_eq!(losses(&samples("3 3 Yes\n3 6 No\n6 6 Yes")).len(), 1);
         assert_eq!(losses(&samples("0 0 down\n3 3 Yes\n0 0 down\n3 3 Yes")).len(), 1);
-        // The other one of two has gone, or one of three.
+        // The node is left alone after the cluster has had a second member.
         assert_eq!(losses(&samples("2 2 Yes\n1 2 No\n2 2 Yes")).len(), 1);
         assert_eq!(losses(&samples("1 1 Yes\n1 2 No\n2 2 Yes\n1 2 No")).len(), 1);
         assert_eq!(without_quorum(&samples("0 0 down\n0 0 down")).len(), 2);
-        assert!(read("Quorate: Yes").is_err() && read("1 1 Yes").is_err());
+        assert!(parse_sample("Quorate: Yes").is_err() && parse_sample("1 1 Yes").is_err());
     }
 
     #[test]
-    fn a_watcher_that_slept_is_seen() {
+    fn gap_between_samples_is_detected() {
         let gap = longest_gap(&samples("10.5 1 1 Yes\n11.0 1 1 Yes\n52.0 1 1 Yes\n52.5 1 1 Yes\n").unwrap());
-        assert!(gap == 41.0 && gap > BLIND, "{gap}");
+        assert!(gap == 41.0 && gap > MAX_GAP_SECONDS, "{gap}");
         assert!(longest_gap(&samples("10.5 1 1 Yes\n").unwrap()) == 0.0);
     }
 }

@@ -1,5 +1,5 @@
-//! What the lab's nodes say of their cluster, asked with corosync's own tools and by reading files, never with
-//! our modules: the second opinion of the demo and the tests.
+//! An independent view of the lab's cluster for the demo and the tests. It uses corosync's own tools and reads files,
+//! and never calls our modules.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,26 +9,26 @@ use anyhow::{Context, Result};
 use crate::lab::{Lab, Node};
 use crate::wait;
 
-/// Every regular file below /etc/pve as one checksum, but those that pmxcfs makes up for each node, and those that high availability writes
-/// every few seconds.
-const DIGEST: &str = "cd /etc/pve && find . -type f ! -name '.*' ! -name 'lrm_status*' ! -name 'manager_status*' -print0 \
+/// Command that computes one checksum over all regular files below /etc/pve. It excludes the files that pmxcfs
+/// generates on each node and those that HA rewrites every few seconds.
+const DIGEST_COMMAND: &str = "cd /etc/pve && find . -type f ! -name '.*' ! -name 'lrm_status*' ! -name 'manager_status*' -print0 \
      | sort -z | xargs -0 -r sha256sum | sha256sum";
 
-/// Shell line that prints what a node in no cluster may not have. Every lab node is a quorum device's host, too, as its
-/// packages make it: that is not of a cluster.
-pub const OF_A_CLUSTER: &str = "find /etc/corosync /var/lib/corosync -type f -not -path '*/qnetd/*' 2>/dev/null; \
+/// Command that lists the cluster files that a standalone node must not have. It excludes the qnetd files: the
+/// installed packages make every lab node a quorum device host, regardless of cluster membership.
+pub const LIST_CLUSTER_FILES: &str = "find /etc/corosync /var/lib/corosync -type f -not -path '*/qnetd/*' 2>/dev/null; \
     ls /etc/pve/corosync.conf 2>/dev/null; true";
 
 /// How one node sees the cluster.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct View {
-    /// corosync says quorate.
+    /// Whether corosync reports quorum.
     pub is_quorate: bool,
-    /// Members that corosync sees.
+    /// The number of members that corosync sees.
     pub members: usize,
-    /// Link, and how many peers it connects.
+    /// The number of connected peers, by link number.
     pub links: BTreeMap<u8, usize>,
-    /// One checksum over /etc/pve.
+    /// A checksum over /etc/pve.
     pub digest: String,
 }
 
@@ -43,54 +43,54 @@ impl fmt::Display for View {
     }
 }
 
-/// What each node sees.
-pub fn look(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, View)>> {
-    let look = |node: &Node| -> Result<(Node, View)> {
-        // Its exit status reports the quorum once more; the text is what counts.
+/// Queries each node for its view of the cluster.
+pub fn inspect(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, View)>> {
+    let inspect_node = |node: &Node| -> Result<(Node, View)> {
+        // The exit status only repeats the quorum state, so ignore it and parse the output.
         let quorum = lab.exec(*node, &["corosync-quorumtool", "-s"])?;
         let mut view = parse_quorum(&String::from_utf8_lossy(&quorum.stdout));
         let links = lab.exec(*node, &["corosync-cfgtool", "-n"])?;
         view.links = parse_links(&String::from_utf8_lossy(&links.stdout));
-        let digest = lab.exec_checked(*node, &["sh", "-c", DIGEST])?;
-        view.digest = digest.split_whitespace().next().context("sha256sum said nothing")?.to_owned();
+        let digest = lab.exec_checked(*node, &["sh", "-c", DIGEST_COMMAND])?;
+        view.digest = digest.split_whitespace().next().context("sha256sum printed nothing")?.to_owned();
         Ok((*node, view))
     };
-    nodes.iter().map(look).collect()
+    nodes.iter().map(inspect_node).collect()
 }
 
-/// What is wrong with these sights, if they are to be one healthy cluster over so many links.
-pub fn faults(views: &[(Node, View)], links: u8) -> Vec<String> {
-    let mut faults = Vec::new();
+/// Returns the reasons why these views do not show one healthy cluster with `links` links.
+pub fn problems(views: &[(Node, View)], links: u8) -> Vec<String> {
+    let mut found = Vec::new();
     let first = views.first().map(|(node, view)| (node, &view.digest));
     for (node, view) in views {
         if !view.is_quorate {
-            faults.push(format!("{node} is not quorate"));
+            found.push(format!("{node} is not quorate"));
         }
         if view.members != views.len() {
-            faults.push(format!("{node} sees {} members, not {}", view.members, views.len()));
+            found.push(format!("{node} sees {} members, expected {}", view.members, views.len()));
         }
         for link in 0..links {
             let peers = view.links.get(&link).copied().unwrap_or(0);
             if peers + 1 != views.len() {
-                faults.push(format!("link {link} of {node} connects {peers} peers, not {}", views.len() - 1));
+                found.push(format!("link {link} of {node} connects {peers} peers, expected {}", views.len() - 1));
             }
         }
         if let Some((other, digest)) = first
             && *digest != view.digest
         {
-            faults.push(format!("/etc/pve of {node} differs from that of {other}"));
+            found.push(format!("/etc/pve differs between {node} and {other}"));
         }
     }
-    faults
+    found
 }
 
-/// Waits until the nodes are one healthy cluster; returns what they see. Root must get in to each by a new ssh connection:
-/// what changes a cluster changes root's keys as well, and a connection that is open already does not show it.
+/// Waits until the nodes form one healthy cluster, and returns their views. Also verifies that root can open a new SSH
+/// connection to each node: cluster changes also change root's keys, and an existing connection would hide a lockout.
 pub fn await_healthy(lab: &Lab<'_>, nodes: &[Node], links: u8) -> Result<Vec<(Node, View)>> {
     let views = wait::until("the cluster is healthy", || {
-        let views = look(lab, nodes)?;
-        let faults = faults(&views, links);
-        Ok(if faults.is_empty() { Ok(views) } else { Err(faults.join("; ")) })
+        let views = inspect(lab, nodes)?;
+        let found = problems(&views, links);
+        Ok(if found.is_empty() { Ok(views) } else { Err(found.join("; ")) })
     })?;
     lab.verify_root_login(nodes, "as a member")?;
     Ok(views)
@@ -121,7 +121,7 @@ fn parse_links(text: &str) -> BTreeMap<u8, usize> {
 mod tests {
     use super::*;
 
-    // Recorded from corosync 3.1.10, two links, the second of node 7 cut.
+    // Recorded from corosync 3.1.10 with two links. The second link to node 7 is cut.
     const LINKS: &str = "\
 Local node ID 1, transport knet
 nodeid: 2 reachable
@@ -140,31 +140,31 @@ nodeid: 7 reachable
     }
 
     #[test]
-    fn a_cut_link_counts_one_peer_less() {
+    fn cut_link_has_one_peer_fewer() {
         assert_eq!(parse_links(LINKS), [(0, 2), (1, 1)].into());
     }
 
     #[test]
-    fn quorum_is_read() {
+    fn quorum_status_is_parsed() {
         let view = parse_quorum("Nodes:            3\nNode ID:          1\nQuorate:          Yes\n");
         assert_eq!((view.is_quorate, view.members), (true, 3));
         assert!(!parse_quorum("Nodes:            1\nQuorate:          No\n").is_quorate);
     }
 
     #[test]
-    fn each_fault_is_seen() {
-        assert!(faults(&healthy(), 2).is_empty());
+    fn every_problem_is_detected() {
+        assert!(problems(&healthy(), 2).is_empty());
         let broken = |change: fn(&mut View)| {
             let mut views = healthy();
             change(&mut views[1].1);
-            faults(&views, 2)
+            problems(&views, 2)
         };
         assert_eq!(broken(|view| view.is_quorate = false), ["pve2 is not quorate"]);
-        assert_eq!(broken(|view| view.members = 2), ["pve2 sees 2 members, not 3"]);
+        assert_eq!(broken(|view| view.members = 2), ["pve2 sees 2 members, expected 3"]);
         assert_eq!(
             broken(|view| view.links = [(0, 2), (1, 1)].into()),
-            ["link 1 of pve2 connects 1 peers, not 2"]
+            ["link 1 of pve2 connects 1 peers, expected 2"]
         );
-        assert_eq!(broken(|view| view.digest = "b".into()), ["/etc/pve of pve2 differs from that of pve1"]);
+        assert_eq!(broken(|view| view.digest = "b".into()), ["/etc/pve differs between pve2 and pve1"]);
     }
 }

@@ -1,5 +1,5 @@
-//! The time and memory of single modules at the usual size, at ten times that, and at their limit. Each call is a process of
-//! `modules/programs/examples/sizes.rs`.
+//! Measures the time and memory that individual modules need at a typical input size, at ten times that size, and at
+//! their limit. Each call runs `modules/programs/examples/sizes.rs` in a new process.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -9,9 +9,9 @@ use xtask::build;
 use xtask::command::Cmd;
 use xtask::project::Project;
 
-/// Where the table stands in BENCHMARKS.md.
-pub const MARKS: [&str; 2] = ["<!-- sizes:begin -->\n", "<!-- sizes:end -->"];
-/// A module, what it gets many of, the usual number, and the most.
+/// The markers around the table in BENCHMARKS.md.
+pub const MARKERS: [&str; 2] = ["<!-- sizes:begin -->\n", "<!-- sizes:end -->"];
+/// The cases to measure: the module, the kind of input item, a typical number of items, and the maximum.
 const CASES: [(&str, &str, u32, u32); 4] = [
     ("pve_cluster_plan_info", "nodes", 5, 128),
     ("pve_preflight", "nodes", 5, 128),
@@ -20,29 +20,29 @@ const CASES: [(&str, &str, u32, u32); 4] = [
 ];
 const ROUNDS: usize = 5;
 
-/// Measures all of them.
+/// Measures all cases and returns the table.
 pub fn table(project: &Project) -> Result<String> {
     let program = build::example(project, "sizes")?;
     let mut table =
-        "| module | usual | ten times as many | × the time | at the limit |\n|---|---|---|--:|---|\n"
+        "| module | typical | ten times as many | time ratio | at the limit |\n|---|---|---|--:|---|\n"
             .to_owned();
-    for (module, what, usual, most) in CASES {
+    for (module, what, typical, maximum) in CASES {
         let cell = |count| {
             let (milliseconds, megabytes) = cost(&program, module, count)?;
             anyhow::Ok((milliseconds, format!("{count} {what}: {milliseconds:.0} ms, {megabytes:.0} MB")))
         };
-        let (few, many, limit) = (cell(usual)?, cell(10 * usual)?, cell(most)?);
+        let (few, many, limit) = (cell(typical)?, cell(10 * typical)?, cell(maximum)?);
         writeln!(table, "| `{module}` | {} | {} | {:.1} | {} |", few.1, many.1, many.0 / few.0, limit.1)?;
     }
     Ok(table)
 }
 
-/// The median's milliseconds and megabytes.
+/// Returns the milliseconds and megabytes of the run with the median duration.
 fn cost(program: &Path, module: &str, count: u32) -> Result<(f64, f64)> {
     let mut rounds: Vec<(f64, f64)> = Vec::new();
     for _ in 0..ROUNDS {
         let printed = Cmd::new(program).args([module, &count.to_string()]).read()?;
-        let (microseconds, kilobytes) = printed.trim().split_once(' ').context("a call has two figures")?;
+        let (microseconds, kilobytes) = printed.trim().split_once(' ').context("expected two numbers for each call")?;
         rounds.push((microseconds.parse::<f64>()? / 1e3, kilobytes.parse::<f64>()? / 1e3));
     }
     rounds.sort_by(|one, other| one.0.total_cmp(&other.0));

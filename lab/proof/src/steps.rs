@@ -1,4 +1,5 @@
-//! How long each task of a playbook took, and which parts of it took longest. Knows nothing of what the tasks do.
+//! Measures how long each task of a playbook takes, and reports the slowest parts. It does not depend on what the tasks
+//! do.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -10,51 +11,51 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 
 const CALLBACK: &str = "lab/proof/bench/callback";
-/// A step that takes less is reported only as a part of its file's time.
-const WORTH_A_LINE: Duration = Duration::from_millis(300);
+/// A step that is shorter than this gets no line of its own, and only counts towards its file's total.
+const REPORT_THRESHOLD: Duration = Duration::from_millis(300);
 
-/// A task that ran.
+/// The timing of one task.
 #[derive(Debug, PartialEq)]
 pub struct Step {
-    /// From its start to the start of the next.
-    pub took: Duration,
-    /// The role and the file it stands in, or the playbook.
-    pub place: String,
+    /// The time from this task's start to the start of the next task.
+    pub duration: Duration,
+    /// The role and file that contain the task, or the playbook.
+    pub source: String,
     name: String,
 }
 
-/// Runs `ansible-playbook` as the caller likes, and reports its steps.
+/// Runs the `ansible-playbook` command `play` through `run` with task timing enabled, and returns the timed steps.
 pub fn timed(project: &Project, play: Cmd, run: impl FnOnce(Cmd) -> Result<()>) -> Result<Vec<Step>> {
     let times = project.lab().join("task-times.txt");
-    // Not those of the play before, when this one writes none.
+    // Remove the previous play's timings, in case this play writes none.
     let _ = fs::remove_file(&times);
     run(play
         .env("ANSIBLE_CALLBACK_PLUGINS", project.path(CALLBACK))
         .env("ANSIBLE_CALLBACKS_ENABLED", "task_times")
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("TASK_TIMES", &times))?;
-    let text = fs::read_to_string(&times).with_context(|| format!("no {}", times.display()))?;
-    text.lines().map(|line| read(line).with_context(|| format!("{}: {line:?}", times.display()))).collect()
+    let text = fs::read_to_string(&times).with_context(|| format!("cannot read {}", times.display()))?;
+    text.lines().map(|line| parse_line(line).with_context(|| format!("{}: {line:?}", times.display()))).collect()
 }
 
-fn read(line: &str) -> Option<Step> {
+fn parse_line(line: &str) -> Option<Step> {
     let mut fields = line.splitn(3, '\t');
-    let took = Duration::try_from_secs_f64(fields.next()?.parse::<f64>().ok()? / 1e3).ok()?;
-    Some(Step { took, place: fields.next()?.to_owned(), name: fields.next()?.to_owned() })
+    let duration = Duration::try_from_secs_f64(fields.next()?.parse::<f64>().ok()? / 1e3).ok()?;
+    Some(Step { duration, source: fields.next()?.to_owned(), name: fields.next()?.to_owned() })
 }
 
-/// The steps in their order, those of one file together, with the time of each that is worth a line.
+/// Lists the steps in order, grouped by file. Steps and files below the reporting threshold are omitted.
 pub fn report(steps: &[Step]) -> String {
     let mut text = String::new();
-    for part in steps.chunk_by(|one, next| one.place == next.place) {
-        let took: Duration = part.iter().map(|step| step.took).sum();
-        let long: Vec<&Step> = part.iter().filter(|step| step.took >= WORTH_A_LINE).collect();
-        if took < WORTH_A_LINE {
+    for part in steps.chunk_by(|one, next| one.source == next.source) {
+        let duration: Duration = part.iter().map(|step| step.duration).sum();
+        let long: Vec<&Step> = part.iter().filter(|step| step.duration >= REPORT_THRESHOLD).collect();
+        if duration < REPORT_THRESHOLD {
             continue;
         }
-        let _ = writeln!(text, "{:>7.1} s  {}", took.as_secs_f64(), part[0].place);
+        let _ = writeln!(text, "{:>7.1} s  {}", duration.as_secs_f64(), part[0].source);
         for step in long {
-            let _ = writeln!(text, "{:>15.1} s  {}", step.took.as_secs_f64(), step.name);
+            let _ = writeln!(text, "{:>15.1} s  {}", step.duration.as_secs_f64(), step.name);
         }
     }
     text
@@ -65,11 +66,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steps_of_one_file_stand_together() {
+    fn report_groups_steps_by_file() {
         let lines = ["2500.0\tcluster/trust\tRepair", "100\tcluster/trust\tLook\tagain", "90\tsite\tFind"];
-        let steps: Vec<Step> = lines.iter().map(|line| read(line).unwrap()).collect();
+        let steps: Vec<Step> = lines.iter().map(|line| parse_line(line).unwrap()).collect();
         assert_eq!(steps[1].name, "Look\tagain");
         assert_eq!(report(&steps), "    2.6 s  cluster/trust\n            2.5 s  Repair\n");
-        assert_eq!([read("x\ty\tz"), read("1\ty"), read("-1\ty\tz")], [None, None, None]);
+        assert_eq!([parse_line("x\ty\tz"), parse_line("1\ty"), parse_line("-1\ty\tz")], [None, None, None]);
     }
 }

@@ -1,5 +1,5 @@
-//! Stops an operation at a step: a watcher on the node stops its process the moment that its journal shows the
-//! wanted step. What is done to it then is the caller's.
+//! Pauses an operation at a given step. A watcher on the node stops the operation's process as soon as the journal
+//! shows that step. The caller decides what happens to the operation next.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -10,11 +10,12 @@ use lab_nodes::ready::HANG_TIMEOUT;
 use crate::lab::{Lab, Node};
 use crate::wait;
 
-/// The unit of the operation.
+/// The systemd unit in which operations run.
 pub const UNIT: &str = "sddc-pve-operation.service";
-/// Says "ready", then waits for the journal of a new operation of the kind to come to so many steps, or to one whose name begins so.
-/// Woken by the kernel for each new state of a journal, and ahead of whom it watches: a step may be over in milliseconds.
-const WATCHER: &str = r#"
+/// Script that prints "ready" and then waits until the journal of an operation of the given kind reaches a step,
+/// specified by number (in a new operation) or by name prefix. A step can finish within milliseconds, so the script
+/// uses inotify to see every journal update and runs at a higher priority than the operation.
+const WATCHER_SCRIPT: &str = r#"
 import ctypes, glob, json, os, select, signal, sys, time
 kind, wanted, limit = sys.argv[1], sys.argv[2], time.monotonic() + float(sys.argv[3])
 folder = "/var/lib/sddc-pve/operations"
@@ -81,30 +82,30 @@ while time.monotonic() < limit:
 print("nothing", flush=True)
 "#;
 
-/// A watcher that lies in wait.
-pub struct Ahead {
-    watcher: Child,
+/// A running watcher that is waiting for the step.
+pub struct Watcher {
+    process: Child,
     output: BufReader<ChildStdout>,
     node: Node,
 }
 
-/// An operation that stands still.
+/// An operation that the watcher has paused.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Struck {
-    /// Its id.
+pub struct Paused {
+    /// The operation ID.
     pub id: String,
-    /// How many steps it was ahead of the watcher.
-    pub late: usize,
-    /// Name of the wanted step.
+    /// The number of steps by which the operation had passed the requested step when it was paused.
+    pub steps_late: usize,
+    /// The name of the requested step.
     pub name: String,
 }
 
-/// Which step of an operation.
+/// The step at which to pause an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// By its place in the next operation.
+    /// The step at this position in the next operation.
     Number(usize),
-    /// By how its name begins, in whichever operation comes to it.
+    /// The first step whose name has this prefix, in any operation that reaches it.
     Named(String),
 }
 
@@ -120,77 +121,80 @@ impl From<&str> for Step {
     }
 }
 
-/// Lies in wait for an operation of a kind; returns when nothing can be missed any more.
-pub fn ahead(node: Node, kind: &str, step: impl Into<Step>) -> Result<Ahead> {
+/// Starts a watcher for an operation of the given kind. Returns once the watcher is ready and cannot miss the step.
+pub fn watch(node: Node, kind: &str, step: impl Into<Step>) -> Result<Watcher> {
     let step = match step.into() {
         Step::Number(number) => number.to_string(),
         Step::Named(name) => name,
     };
-    let mut watcher = Command::new("docker")
-        .args(["exec", &node.container(), "python3", "-c", WATCHER, kind])
+    let mut process = Command::new("docker")
+        .args(["exec", &node.container(), "python3", "-c", WATCHER_SCRIPT, kind])
         .args([step, HANG_TIMEOUT.as_secs().to_string()])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
-        .context("can't start docker")?;
-    let mut output = BufReader::new(watcher.stdout.take().context("the watcher has no output")?);
+        .context("cannot start docker")?;
+    let mut output = BufReader::new(process.stdout.take().context("the watcher has no standard output")?);
     let mut line = String::new();
     output.read_line(&mut line)?;
     if line.trim() != "ready" {
-        bail!("no watcher on {node}: it said {line:?}");
+        bail!("the watcher on {node} failed to start: it printed {line:?}");
     }
-    Ok(Ahead { watcher, output, node })
+    Ok(Watcher { process, output, node })
 }
 
-impl Ahead {
-    /// The operation that was struck, nothing when it ended before it came to the step.
-    pub fn struck(mut self) -> Result<Option<Struck>> {
+impl Watcher {
+    /// Waits until the operation is paused and returns it. Returns `None` if the operation finished before reaching the
+    /// step.
+    pub fn await_paused(mut self) -> Result<Option<Paused>> {
         let mut text = String::new();
         self.output.read_to_string(&mut text)?;
-        self.watcher.wait()?;
-        parse(&text).with_context(|| format!("{} came to no such step, and to no end", self.node))
+        self.process.wait()?;
+        parse(&text).with_context(|| format!("the operation on {} neither reached the step nor finished", self.node))
     }
 }
 
-impl Drop for Ahead {
-    /// Who gives up waits for nobody: the watcher on the node ends by its own limit.
+impl Drop for Watcher {
+    /// Kills the local process without waiting for the step. The watcher on the node exits when its own timeout
+    /// expires.
     fn drop(&mut self) {
-        let _ = self.watcher.kill();
-        let _ = self.watcher.wait();
+        let _ = self.process.kill();
+        let _ = self.process.wait();
     }
 }
 
-fn parse(text: &str) -> Result<Option<Struck>> {
+fn parse(text: &str) -> Result<Option<Paused>> {
     let mut words = text.trim().splitn(4, ' ');
     match (words.next(), words.next(), words.next(), words.next()) {
         (Some("ended"), None, ..) => Ok(None),
         (Some("struck"), Some(id), Some(late), Some(name)) => {
-            Ok(Some(Struck { id: id.to_owned(), late: late.parse()?, name: name.to_owned() }))
+            Ok(Some(Paused { id: id.to_owned(), steps_late: late.parse()?, name: name.to_owned() }))
         }
-        _ => bail!("the watcher said {text:?}"),
+        _ => bail!("unexpected output from the watcher: {text:?}"),
     }
 }
 
-/// Lets it go on.
-pub fn go_on(lab: &Lab<'_>, node: Node) -> Result<()> {
+/// Resumes the paused operation.
+pub fn resume(lab: &Lab<'_>, node: Node) -> Result<()> {
     lab.exec_checked(node, &["systemctl", "kill", "--signal=CONT", UNIT]).map(drop)
 }
 
-/// Kills it, with all that it started.
+/// Kills the operation and all processes that it started.
 pub fn kill(lab: &Lab<'_>, node: Node) -> Result<()> {
     lab.exec_checked(node, &["systemctl", "kill", "--signal=KILL", UNIT]).map(drop)
 }
 
-/// Kills it as soon as its journal has a step, without stopping it first: the tool of that step is at work by then.
+/// Kills the operation as soon as its journal contains `step`, without pausing it first, so that the step's tool is
+/// already running.
 pub fn kill_at(lab: &Lab<'_>, node: Node, step: &str) -> Result<()> {
-    let is_there = format!(
+    let has_step = format!(
         "grep -ls running /var/lib/sddc-pve/operations/*.json | xargs -r grep -l '{step}' | grep -q ."
     );
-    wait::catch(lab, node, &is_there, &format!("systemctl kill --signal=KILL {UNIT}"))
+    wait::catch(lab, node, &has_step, &format!("systemctl kill --signal=KILL {UNIT}"))
 }
 
-/// Until no operation runs on a node: each has a deadline of its own.
-pub fn await_ended(lab: &Lab<'_>, node: Node) -> Result<()> {
+/// Waits until no operation is running on the node. Every operation has its own deadline, so it finishes eventually.
+pub fn await_finished(lab: &Lab<'_>, node: Node) -> Result<()> {
     wait::on(lab, node, &format!("! systemctl is-active {UNIT}"))
 }
 
@@ -199,10 +203,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_watcher_says_is_read() {
+    fn watcher_output_is_parsed() {
         assert_eq!(parse("ended\n").unwrap(), None);
-        let struck = parse("struck 17-join-3 0 wait for quorum\n").unwrap().unwrap();
-        assert_eq!((struck.late, struck.name.as_str()), (0, "wait for quorum"));
+        let paused = parse("struck 17-join-3 0 wait for quorum\n").unwrap().unwrap();
+        assert_eq!((paused.steps_late, paused.name.as_str()), (0, "wait for quorum"));
         for text in ["", "nothing\n", "struck 17-join-3 0\n"] {
             assert!(parse(text).is_err(), "{text:?}");
         }

@@ -1,5 +1,5 @@
-//! The one way to wait: for a condition, under one limit that only a hang reaches. How long something takes is judged by the
-//! benchmarks.
+//! Waits for conditions. All waits share one timeout that is only reached if something hangs, because evaluating
+//! durations is the job of the benchmarks.
 
 use std::time::{Duration, Instant};
 
@@ -9,32 +9,33 @@ pub use lab_nodes::ready::until;
 
 use crate::lab::{Lab, Node};
 
-/// Until something succeeds; a wait that runs out repeats its last error.
+/// Retries `attempt` until it succeeds. On timeout, the error includes the last failure.
 pub fn until_ok<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     until(what, || Ok(attempt().map_err(|error| format!("{error:#}"))))
 }
 
-/// Until a shell line succeeds on a node; a wait that runs out repeats what the line printed last.
+/// Waits until a shell command succeeds on a node. On timeout, the error includes the command's last output.
 pub fn on(lab: &Lab<'_>, node: Node, condition: &str) -> Result<()> {
     until_ok(&format!("a condition on {node}"), || lab.exec_checked(node, &["sh", "-c", condition]).map(drop))
 }
 
-/// Runs `action` the moment that a condition holds. The loop is on the node: such a moment may be over before a look from here
-/// has returned.
+/// Runs `action` as soon as `condition` holds. The loop runs on the node, because the condition may hold for less time
+/// than one remote query takes.
 pub fn catch(lab: &Lab<'_>, node: Node, condition: &str, action: &str) -> Result<()> {
     let script = format!("until {condition}; do sleep 0.02; done; {action}");
     let limit = HANG_TIMEOUT.as_secs();
-    // A limit on the node too, or the loop would go on there and strike a later scenario.
+    // Apply the timeout on the node too. Otherwise the loop would keep running there and affect a later scenario.
     let output = lab.exec_within(node, &["timeout", &limit.to_string(), "sh", "-c", &script], limit + 10)?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{script} on {node}: {}: {}", output.status, errors.trim());
     Ok(())
 }
 
-/// Leaves a node some time for what may rightly never come. That the time runs out is no failure: the caller copes with both.
+/// Waits up to `period` for a condition that may legitimately never hold. A timeout is not an error, so the caller must
+/// handle both cases.
 pub fn at_most(lab: &Lab<'_>, node: Node, condition: &str, period: Duration) -> Result<()> {
     let start = Instant::now();
-    until(&format!("a period on {node} ends"), || {
+    until(&format!("the waiting period on {node} ends"), || {
         let is_over = start.elapsed() >= period || lab.exec(node, &["sh", "-c", condition])?.status.success();
         Ok(if is_over { Ok(()) } else { Err(condition.to_owned()) })
     })

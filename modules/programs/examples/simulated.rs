@@ -1,6 +1,7 @@
-//! Stands in for the binary on nodes that are not there, so that `site.yml` can run for more of them than a machine carries.
-//! Steps, plan, facts, views and the comparison of links are the product's own, over the fake node; what would change a node
-//! changes the folder that `SIMULATED` names. `cargo xtask large` runs it.
+//! Replaces the `pve` binary on simulated nodes, so that `site.yml` can run for more nodes than one host could handle.
+//! The steps, the plan, the facts, the views and the link comparison are the product's own code, running on the fake
+//! node. Calls that would change a node change the directory given in `SIMULATED` instead. `cargo xtask large` runs
+//! this program.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -27,7 +28,7 @@ use site::{Call, Caller};
 static MODULES: &[&Module] = &[
     &Module {
         spec: &site::SPEC,
-        run: |call| counted(call, |host| site::run(&host.fresh()?.node(), call, host)),
+        run: |call| run_and_log(call, |host| site::run(&host.fresh()?.node(), call, host)),
     },
     &Module { spec: pve_preflight::MODULE.spec, run: |call| task(call, Call::Preflight) },
     &Module { spec: pve_cluster_create::MODULE.spec, run: |call| task(call, Call::Create) },
@@ -40,39 +41,40 @@ fn main() {
     ansible_module::main(MODULES);
 }
 
-/// One of the nodes `pve1`, `pve2`, …, which have the addresses 10.88.0.11, 10.88.0.12, ….
+/// One of the simulated nodes `pve1`, `pve2`, …, whose addresses are 10.88.0.11, 10.88.0.12, and so on.
 struct Host {
     name: String,
-    /// Has the cluster's `corosync.conf`, a file in `nodes` for each node and one in `members` for each member, and `calls`.
-    /// Where it has `ha`, high availability is in use; a file `HOST MODULE STATE` lets that call fail. `claims` has the last word on each claim.
-    folder: PathBuf,
+    /// The state directory. It contains the cluster's `corosync.conf`, a file per node in `nodes`, a file per member in
+    /// `members`, the last action on each node's lock in `claims`, and the `calls` log. A file `ha` enables HA, and a
+    /// file `HOST MODULE STATE` makes that call fail.
+    state_dir: PathBuf,
 }
 
-fn task<Args: Options>(call: &Invocation, of: fn(Args) -> Call) -> Result<Outcome, Failure> {
-    counted(call, |host| host.call(of(call.args()?), call.check_mode))
+fn task<Args: Options>(call: &Invocation, to_call: fn(Args) -> Call) -> Result<Outcome, Failure> {
+    run_and_log(call, |host| host.call(to_call(call.args()?), call.check_mode))
 }
 
-/// Runs on the host that the inventory's `ansible_target_log_info` names, and notes what that has cost.
-fn counted(
+/// Runs a call on the host given in the inventory's `ansible_target_log_info`, and logs its data size and CPU time.
+fn run_and_log(
     call: &Invocation,
     run: impl FnOnce(&mut Host) -> Result<Outcome, Failure>,
 ) -> Result<Outcome, Failure> {
-    let folder = std::env::var_os("SIMULATED").context("SIMULATED names no folder")?.into();
-    let mut host = Host { name: call.target_log_info.clone().context("no host")?, folder };
-    let ended = run(&mut host);
-    let returned = ended.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
+    let state_dir = std::env::var_os("SIMULATED").context("SIMULATED is not set")?.into();
+    let mut host = Host { name: call.target_log_info.clone().context("ansible_target_log_info is not set")?, state_dir };
+    let result = run(&mut host);
+    let returned = result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
     let mut calls =
-        File::options().create(true).append(true).open(host.folder.join("calls")).context("calls")?;
+        File::options().create(true).append(true).open(host.state_dir.join("calls")).context("calls")?;
     let line = format!("{} {}\n", size(&call.params) + returned, ticks()?);
     calls.write_all(line.as_bytes()).context("calls")?;
-    ended
+    result
 }
 
 fn size(fields: &Map<String, Value>) -> usize {
     json!(fields).to_string().len()
 }
 
-/// The processor's time that this process has had: `utime` and `stime` of proc_pid_stat(5).
+/// Returns the CPU time of this process: `utime` plus `stime` in proc_pid_stat(5).
 fn ticks() -> Result<u64> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     let fields = stat.rsplit_once(") ").context("/proc/self/stat")?.1.split(' ');
@@ -80,7 +82,7 @@ fn ticks() -> Result<u64> {
 }
 
 fn number(name: &str) -> Result<u32> {
-    name.trim_start_matches("pve").parse().with_context(|| format!("{name} is not simulated"))
+    name.trim_start_matches("pve").parse().with_context(|| format!("{name} is not a simulated node"))
 }
 
 fn address(name: &str) -> Result<String> {
@@ -89,10 +91,10 @@ fn address(name: &str) -> Result<String> {
 
 impl Caller for Host {
     fn facts(&mut self) -> NodeFacts {
-        self.fake().and_then(|fake| self.facts_of(&fake)).expect("the folder can be read")
+        self.fake().and_then(|fake| self.facts_of(&fake)).expect("the state directory is readable")
     }
 
-    /// What a module would answer on the node.
+    /// Returns the result that the module would produce on a real node.
     fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure> {
         let (module, state) = match &call {
             Call::Prepare(_) => ("pve_node_prepare", String::new()),
@@ -106,8 +108,8 @@ impl Caller for Host {
         };
         let (state, done) = (state.to_lowercase(), Outcome::unchanged("simulated"));
         let name = format!("{} {module} {state}", self.name);
-        if self.folder.join(name.trim_end()).exists() {
-            return Err(Failure::new(format!("{} is to fail", name.trim_end())));
+        if self.state_dir.join(name.trim_end()).exists() {
+            return Err(Failure::new(format!("simulated failure of {}", name.trim_end())));
         }
         Ok(match (call, state.as_str()) {
             (call @ Call::JudgeLinks(_), _) => return (&self.fresh()?.node()).call(call, is_check),
@@ -117,14 +119,14 @@ impl Caller for Host {
             (Call::Measure(_), _) => done.with("row", self.row()?),
             (Call::Create(_), "present") => {
                 self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
-                self.come_up()?
+                self.become_member()?
             }
             (Call::Create(_), state) => self.write(&format!("claims/{}", self.name), state).map(|()| done)?,
             (Call::Member(args), "present") => self.admit(&args.nodes)?,
             (Call::Join(_), "requested") => {
                 done.with("join_request", json!({ "public_key": "k".repeat(44) }))
             }
-            (Call::Join(_), "present") => self.come_up()?,
+            (Call::Join(_), "present") => self.become_member()?,
             (Call::Validate(_), _) => {
                 let fake = self.fake()?;
                 done.with("view", View::of(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
@@ -134,7 +136,7 @@ impl Caller for Host {
     }
 }
 
-/// As many as a node reports.
+/// Returns a passed finding for every preflight check, so that the result is as large as on a real node.
 fn passed_checks() -> Vec<Finding> {
     let passed = |check: &Check<_>| {
         Finding::of_check(check.id, check.severity, Finding::passed("as it should be on a node"))
@@ -148,15 +150,15 @@ impl Host {
     }
 
     fn write(&self, file: &str, text: &str) -> Result<()> {
-        fs::write(self.folder.join(file), text).with_context(|| format!("can't write {file}"))
+        fs::write(self.state_dir.join(file), text).with_context(|| format!("cannot write {file}"))
     }
 
     fn conf(&self) -> Result<CorosyncConf> {
-        Ok(CorosyncConf::parse(&fs::read_to_string(self.folder.join("corosync.conf"))?)?)
+        Ok(CorosyncConf::parse(&fs::read_to_string(self.state_dir.join("corosync.conf"))?)?)
     }
 
-    fn names(&self, of: &str) -> Result<Vec<String>> {
-        let entries = fs::read_dir(self.folder.join(of)).with_context(|| format!("no {of}"))?;
+    fn names(&self, dir: &str) -> Result<Vec<String>> {
+        let entries = fs::read_dir(self.state_dir.join(dir)).with_context(|| format!("cannot read the directory {dir}"))?;
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
@@ -164,7 +166,7 @@ impl Host {
         Ok(self.names("nodes")?.into_iter().filter(|name| *name != self.name).collect())
     }
 
-    fn come_up(&self) -> Result<Outcome> {
+    fn become_member(&self) -> Result<Outcome> {
         anyhow::ensure!(self.conf()?.node(&self.name).is_some(), "{} was not admitted", self.name);
         self.write(&format!("members/{}", self.name), "")?;
         Ok(Outcome::changed("simulated"))
@@ -190,21 +192,21 @@ impl Host {
             return self.fresh();
         }
         let fake = Fake::member(&self.name, &address, &self.conf()?.render());
-        let pem = |of: &str| {
+        let pem = |content: &str| {
             format!(
                 "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
-                base64::encode(of.as_bytes())
+                base64::encode(content.as_bytes())
             )
         };
         fake.write("/etc/pve/pve-root-ca.pem", pem("the authority"));
         members.iter().for_each(|name| fake.write(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"), pem(name)));
-        if self.folder.join("ha").exists() {
+        if self.state_dir.join("ha").exists() {
             fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
         }
         Ok(fake)
     }
 
-    /// With host keys of its own, as long as those that Debian makes.
+    /// Gathers the node's facts and adds unique host keys of the same length as those that Debian generates.
     fn facts_of(&self, fake: &Fake) -> Result<NodeFacts> {
         let own = number(&self.name)?;
         let key = |(algorithm, length): (&str, usize)| HostKey {

@@ -1,5 +1,6 @@
-//! `sizes MODULE COUNT`: calls a module in check mode on the fake node, with so many nodes, guests or interfaces, and prints the
-//! microseconds from its arguments to its result, and the most kB that the process has held. `cargo xtask large` runs it.
+//! `sizes MODULE COUNT`: calls a module in check mode on the fake node, with COUNT nodes, guests or interfaces. Prints
+//! the microseconds from parsing the arguments to serialising the result, and the peak memory of the process in kB.
+//! `cargo xtask large` runs this program.
 
 use std::fs;
 use std::time::Duration;
@@ -20,19 +21,19 @@ use serde_json::{Value, json};
 const NETWORK: &str = "auto vmbr0\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\tgateway 10.88.0.1\n\tbridge-ports eno1\n";
 
 fn main() -> Result<()> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let [module, count] = words.as_slice() else { bail!("usage: sizes MODULE COUNT") };
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [module, count] = args.as_slice() else { bail!("usage: sizes MODULE COUNT") };
     let count: u32 = count.parse()?;
-    let took = match module.as_str() {
+    let elapsed = match module.as_str() {
         "pve_cluster_plan_info" => plan(count),
         "pve_preflight" => preflight(count),
         "pve_ha" => high_availability(count),
         "pve_network" => network(count),
-        _ => bail!("{module} is not measured"),
+        _ => bail!("there is no measurement for {module}"),
     }?;
     let status = fs::read_to_string("/proc/self/status")?;
-    let held = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
-    println!("{} {}", took.as_micros(), held.trim().trim_end_matches(" kB"));
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("/proc/self/status has no VmHWM")?;
+    println!("{} {}", elapsed.as_micros(), peak.trim().trim_end_matches(" kB"));
     Ok(())
 }
 
@@ -43,16 +44,16 @@ fn timed<A: Options>(
     args: &Value,
 ) -> Result<Duration> {
     let (clock, text) = (Node::real(), args.to_string());
-    let began = clock.monotonic();
+    let start = clock.monotonic();
     let call = with_check_mode(invocation(module, serde_json::from_str(&text)?), true);
     let result = Value::from(fields(run_module(run, &fake.node(), &call)));
     let printed = result.to_string();
-    let took = clock.monotonic().saturating_sub(began);
+    let elapsed = clock.monotonic().saturating_sub(start);
     ensure!(result["failed"] != true, "{printed:.1000}");
-    Ok(took)
+    Ok(elapsed)
 }
 
-/// Nodes that are in no cluster, each with this part of its facts.
+/// Returns `count` standalone nodes, each with the facts that `part` selects.
 fn nodes(count: u32, part: fn(formats::facts::NodeFacts) -> Value) -> Vec<Value> {
     let node = |number| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.{}", 10 + number));
@@ -79,7 +80,7 @@ fn preflight(count: u32) -> Result<Duration> {
     timed(&pve_preflight::MODULE, pve_preflight::run, &Fake::standalone("pve1", "10.88.0.11"), &args)
 }
 
-/// Each guest becomes a resource, and one rule has every tenth.
+/// Times `pve_ha` with every guest as a resource, and one rule that covers every tenth guest.
 fn high_availability(count: u32) -> Result<Duration> {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
@@ -95,7 +96,7 @@ fn high_availability(count: u32) -> Result<Duration> {
         (id.to_string(), json!({ "node": node, "type": "qemu", "version": 1 }))
     };
     fake.write("/etc/pve/.vmlist", json!({ "ids": Value::from_iter(ids.clone().map(guest)) }).to_string());
-    // The first program lets pmxcfs show what follows from the files.
+    // The fake pmxcfs updates its derived files when the first program runs, so trigger that before timing.
     gather(&fake.node(), Duration::from_secs(1));
     let resources = Vec::from_iter(ids.map(|id| format!("vm:{id}")));
     let rule = json!({ "name": "near", "resources": Vec::from_iter(resources.iter().step_by(10)), "nodes": ["pve1", "pve2"], "strict": true });
@@ -103,7 +104,7 @@ fn high_availability(count: u32) -> Result<Duration> {
     timed(&pve_ha::MODULE, pve_ha::run, &fake, &args)
 }
 
-/// A new bridge for each VLAN.
+/// Times `pve_network` with a new bridge for each VLAN.
 fn network(count: u32) -> Result<Duration> {
     let fake = Fake::standalone("pve1", "10.88.0.11").with_network(NETWORK);
     fake.write(formats::interfaces::FILE, NETWORK);

@@ -1,10 +1,10 @@
-//! The programs that are shipped. Owns the list of the areas; what a program does with their modules is its `main`.
+//! The shipped binaries. This file lists the modules of all areas, and each binary's `main` dispatches to them.
 
 pub mod checks;
 
 use ansible_module::Module;
 
-/// The modules of the program for nodes, in the order of `--help`.
+/// Returns the modules of the `pve` binary, in the order in which `--help` lists them.
 pub fn modules() -> Vec<&'static Module> {
     [
         membership::modules::ON_NODES,

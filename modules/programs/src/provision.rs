@@ -1,4 +1,5 @@
-//! The program of the host that has machines installed: its modules, and the service that answers installers.
+//! The `pve-provision` binary for the host that installs other hosts. It runs the provisioning modules and the service
+//! that responds to installers.
 
 use std::process::ExitCode;
 
@@ -6,8 +7,8 @@ use host::Node;
 use machines::provision::unit;
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().take(2).collect();
-    match words.as_slice() {
+    let args: Vec<String> = std::env::args().take(2).collect();
+    match args.as_slice() {
         [_, command] if command == unit::COMMAND => match unit::run(Node::real()) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {

@@ -45,7 +45,7 @@ const FROM_VARIABLES: [(&str, &[&str]); 7] = [
 ];
 
 /// IDs of ordinary checks that are also reported outside the loop over their table.
-const OF_CHECKS: [&str; 2] = ["checklist", "not-proven"];
+const CHECK_IDS: [&str; 2] = ["checklist", "not-proven"];
 /// IDs that only distinguish cases in the code. Users see these findings under `certificates` or `certificate-valid`.
 const INTERNAL: [&str; 3] = ["certificate-expiring", "certificate-invalid", "certificate-key"];
 
@@ -57,10 +57,10 @@ struct Source {
 }
 
 #[test]
-fn each_table_of_refusals_has_exactly_the_ids_that_its_code_reports() {
+fn each_refusal_table_has_exactly_the_ids_that_its_code_reports() {
     let (sources, tables) = (sources(), by_playbook());
     let mut reported = reported(&sources);
-    reported.retain(|(_, id)| !OF_CHECKS.contains(&id.as_str()) && !INTERNAL.contains(&id.as_str()));
+    reported.retain(|(_, id)| !CHECK_IDS.contains(&id.as_str()) && !INTERNAL.contains(&id.as_str()));
     for (title, paths) in REPORTERS {
         let (own, others): (Vec<_>, Vec<_>) =
             reported.into_iter().partition(|(file, _)| paths.iter().any(|path| file.starts_with(path)));
@@ -81,7 +81,7 @@ fn the_page_has_every_check_of_every_module() {
             assert!(is_on_page, "{module}: {}", check.id);
         }
     }
-    assert!(OF_CHECKS.iter().all(|id| ids(&on_page).contains(id)));
+    assert!(CHECK_IDS.iter().all(|id| ids(&on_page).contains(id)));
 }
 
 #[test]
@@ -106,12 +106,12 @@ fn the_page_has_one_section_for_each_playbook() {
 }
 
 #[test]
-fn a_refusal_is_documented_as_ignorable_exactly_if_it_can_be_ignored() {
+fn documented_ignorable_refusals_match_the_code() {
     let ignorable = |table: &[Check]| -> BTreeSet<&'static str> {
         table.iter().filter(|check| !check.is_mandatory).map(|check| check.id).collect()
     };
-    let of_removal = BTreeSet::from(membership::leave::removal::IGNORABLE);
-    assert_eq!(ignorable(membership::leave::removal::REFUSALS), of_removal);
+    let removal_ids = BTreeSet::from(membership::leave::removal::IGNORABLE);
+    assert_eq!(ignorable(membership::leave::removal::REFUSALS), removal_ids);
 
     let page = ansible_module::docs::documentation(servicing::modules::pve_maintenance::MODULE.spec);
     let choices = page["options"]["ignore"]["choices"].as_array().expect("a list of choices");
@@ -155,8 +155,8 @@ fn resolve(text: &str, is_argument: bool, source: &Source, sources: &[Source]) -
 /// Returns the value of a string constant, from the same file if it is defined there, and otherwise from the same crate.
 fn constant(name: &str, source: &Source, sources: &[Source]) -> String {
     let definition = format!("const {name}: &str = \"");
-    let of_crate = sources.iter().filter(|other| other.path.iter().next() == source.path.iter().next());
-    let found = std::iter::once(source).chain(of_crate).find_map(|file| file.code.split_once(&definition));
+    let same_crate = sources.iter().filter(|other| other.path.iter().next() == source.path.iter().next());
+    let found = std::iter::once(source).chain(same_crate).find_map(|file| file.code.split_once(&definition));
     let Some((_, rest)) = found else {
         panic!("{} reports {name}, which is not a string constant of its crate", source.path.display());
     };

@@ -1,5 +1,5 @@
-//! No text that a file of the node holds, and none that a program prints, makes a look at the node panic: facts,
-//! checks, validation, credentials and the audit trail, over files and answers cut, doubled and mixed.
+//! Verifies that inspecting a node never panics, whatever its files contain or its programs print. Facts, checks,
+//! validation, credentials and the audit log are run over truncated, duplicated and mixed-up input.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const TOKEN: &str = "/etc/pve/priv/sddc-pve/tokens/0123456789ab/token.json";
 const JOURNAL: &str = "/var/lib/sddc-pve/operations/1795359600-join-7.json";
 
-/// Files that are read, each with something like its content.
+/// The files that are read, each with a sample of its content.
 const FILES: &[(&str, &str)] = &[
     (
         "/etc/pve/.members",
@@ -72,8 +72,9 @@ const FILES: &[(&str, &str)] = &[
     ("/var/log/pve-cluster-audit.jsonl", "{\"time\":\"2026-11-22T10:00:00Z\",\"previous\":\"00\"}\n"),
 ];
 
-/// Programs, each with something like what it prints; to every other one these are strange texts, too.
-const ANSWERS: &[(&str, &str)] = &[
+/// The programs that are called, each with a sample of its output. Each sample also serves as garbage for the other
+/// programs.
+const OUTPUTS: &[(&str, &str)] = &[
     (
         "iptables-save",
         "*filter\n:INPUT DROP [0:0]\n-A INPUT -p udp -m udp --dport 5405:5412 -j ACCEPT\nCOMMIT\n",
@@ -103,7 +104,7 @@ const ANSWERS: &[(&str, &str)] = &[
     ("df", "1B-blocks Avail\n100 50\n"),
 ];
 
-const WORDS: [&str; 16] = [
+const FRAGMENTS: [&str; 16] = [
     "",
     "\n",
     " ",
@@ -122,25 +123,25 @@ const WORDS: [&str; 16] = [
     "\u{1f600}",
 ];
 
-/// One text made strange: where, how much of it, and what stands there instead.
-type Change = (f64, usize, usize);
+/// A mutation of a text: the position, the length to replace, and the index of the replacement.
+type Mutation = (f64, usize, usize);
 
-fn changed(text: &str, changes: &[Change]) -> String {
-    changes.iter().fold(text.to_owned(), |text, (place, length, word)| {
+fn mutate(text: &str, changes: &[Mutation]) -> String {
+    changes.iter().fold(text.to_owned(), |text, (position, length, word)| {
         let boundary =
             |at: usize| (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-        let start = boundary((text.len() as f64 * place) as usize);
+        let start = boundary((text.len() as f64 * position) as usize);
         let end = boundary(start + length).max(start);
-        let instead = WORDS.get(*word).copied().unwrap_or(&text);
-        format!("{}{instead}{}", &text[..start], &text[end..])
+        let replacement = FRAGMENTS.get(*word).copied().unwrap_or(&text);
+        format!("{}{replacement}{}", &text[..start], &text[end..])
     })
 }
 
-/// Everything that only looks. What it finds is no matter here, that it comes back is.
-fn look(fake: &Fake, wanted: &Wanted) {
+/// Runs all read-only inspections. Their results are irrelevant as long as they return.
+fn inspect_all(fake: &Fake, desired: &Wanted) {
     let node = fake.node();
     let facts = gather(&node, TIMEOUT);
-    run(&node, &facts, wanted, Purpose::Join, TIMEOUT).expect("no check is unknown");
+    run(&node, &facts, desired, Purpose::Join, TIMEOUT).expect("all check IDs are known");
     let expected = Expected { cluster_name: "prod".to_owned(), is_read_only: true, ..Expected::default() };
     validate::inspect(&node, &expected, TIMEOUT);
     drop((
@@ -152,14 +153,14 @@ fn look(fake: &Fake, wanted: &Wanted) {
     drop((Journal::all(&node), audit::log::read(&node), sshd::settings(&node, "10.88.0.12", "10.88.0.11")));
 }
 
-/// A fresh node that has the facts of two others.
-fn among_known() -> (Fake, Wanted) {
+/// Returns a fresh node, and a desired cluster that includes the facts of two other nodes.
+fn fresh_node_with_peers() -> (Fake, Wanted) {
     let node = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.1{number}"));
         let info = (number > 1).then(|| Box::new(gather(&Fake::standalone(&name, &address).node(), TIMEOUT)));
         DesiredNode { name, address, info, ..DesiredNode::default() }
     };
-    let wanted = Wanted {
+    let desired = Wanted {
         cluster_name: "prod".to_owned(),
         nodes: (1..=3).map(node).collect(),
         own: "pve1".to_owned(),
@@ -167,10 +168,11 @@ fn among_known() -> (Fake, Wanted) {
         ports: vec![22, 8006],
         ..Wanted::default()
     };
-    (Fake::standalone("pve1", "10.88.0.11"), wanted)
+    (Fake::standalone("pve1", "10.88.0.11"), desired)
 }
 
-/// Few by default, since each makes a node; `PROPTEST_CASES` says how many.
+/// Returns the number of test cases. The default is small because each case creates a node; set `PROPTEST_CASES` for
+/// more.
 fn cases() -> u32 {
     std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(24)
 }
@@ -179,28 +181,28 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
-    fn no_file_and_no_answer_makes_a_look_panic(
+    fn corrupt_files_and_program_output_never_cause_a_panic(
         files in proptest::collection::vec((0..FILES.len(), 0..FILES.len()), 1..5),
-        programs in proptest::collection::vec((0..ANSWERS.len(), 0..ANSWERS.len()), 0..3),
+        programs in proptest::collection::vec((0..OUTPUTS.len(), 0..OUTPUTS.len()), 0..3),
         changes in proptest::collection::vec((0.0..1.0_f64, 0_usize..40, 0_usize..20), 0..5),
         is_member in any::<bool>(),
     ) {
-        let (mut fake, wanted) = among_known();
+        let (mut fake, desired) = fresh_node_with_peers();
         if is_member {
             fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
         }
         for (path, content) in files {
-            // Mostly its own text made strange, now and then that of another file.
+            // Usually mutate the file's own content, and occasionally that of another file.
             let content = if changes.len() > 3 { content } else { path };
-            fake.write(FILES[path].0, changed(FILES[content].1, &changes));
+            fake.write(FILES[path].0, mutate(FILES[content].1, &changes));
         }
         for (program, text) in programs {
-            let (program, text) = (ANSWERS[program].0, changed(ANSWERS[if changes.len() > 3 { text } else { program }].1, &changes));
+            let (program, text) = (OUTPUTS[program].0, mutate(OUTPUTS[if changes.len() > 3 { text } else { program }].1, &changes));
             fake.on(move |_, cmd| {
                 let output = Output { code: Some(0), stdout: text.clone(), stderr: String::new() };
                 (cmd.program == program).then_some(Ok(output))
             });
         }
-        look(&fake, &wanted);
+        inspect_all(&fake, &desired);
     }
 }

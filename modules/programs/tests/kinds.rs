@@ -1,7 +1,7 @@
-//! The program for nodes knows every kind of operation that a journal may name.
+//! Verifies that the `pve` binary supports every kind of operation that a journal can contain.
 
 #[test]
-fn each_kind_is_known_once() {
+fn every_operation_kind_is_registered_exactly_once() {
     assert!(!programs::modules().is_empty());
     let mut names: Vec<&str> = operation::Kind::names().collect();
     names.sort_unstable();

@@ -1,7 +1,8 @@
-//! Every parser of another program's text, fed with what that program never prints: the recorded transcripts cut,
-//! doubled and mixed, text without end, text nested without end. None panics, none hangs.
+//! Verifies that no parser of another program's output panics or hangs on malformed input: recorded transcripts that
+//! are truncated, duplicated and mixed up, very long text, and very deeply nested text.
 //!
-//! `PROPTEST_CASES=20000` looks longer; `PARSER_MIB=32` hands over as much as the host seam lets through.
+//! Set `PROPTEST_CASES=20000` for a longer run. `PARSER_MIB=32` tests the largest input that the `host` crate lets
+//! through.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -14,15 +15,16 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use tools::{cfgtool, cmapctl, names, network, packages, quorumtool, services, ssh_keys, sshd, time_sync};
 
-/// A parser, its result thrown away.
+/// A parser's name, and a function that runs it and discards the result.
 type Parser = (&'static str, fn(&str));
 
 const PARSERS: &[Parser] = &[
     ("corosync.conf", |text| {
         if let Ok(conf) = CorosyncConf::parse(text) {
-            // What was understood is written, nodes and links in their order, as something that is understood the same.
+            // Rendering a parsed file, with nodes and links in order, must give text that parses to the same
+            // configuration.
             let written = conf.render();
-            assert_eq!(CorosyncConf::parse(&written).expect("our own text").render(), written, "{text:?}");
+            assert_eq!(CorosyncConf::parse(&written).expect("rendered text can be parsed").render(), written, "{text:?}");
         }
     }),
     ("/etc/network/interfaces", |text| {
@@ -50,16 +52,16 @@ const PARSERS: &[Parser] = &[
     ("a version", |text| _ = packages::major(text)),
     ("base64", |text| _ = base64::decode(text)),
     ("a certificate", |text| _ = certificate::fingerprint_of_pem(text)),
-    ("the end of a certificate", |text| _ = certificate::expiry_of_der(text.as_bytes())),
+    ("a certificate's expiry date", |text| _ = certificate::expiry_of_der(text.as_bytes())),
     ("a fingerprint", |text| _ = text.parse::<https::Fingerprint>()),
     ("a public key", |text| _ = seal::parse_public_key(text)),
-    ("an HTTP answer", |text| _ = https::parse_response(text.as_bytes())),
+    ("an HTTP response", |text| _ = https::parse_response(text.as_bytes())),
     ("a join token", |text| _ = credential::token::Token::parse(&text.into())),
     ("a journal", |text| _ = serde_json::from_str::<operation::Journal>(text)),
 ];
 
-/// Texts that the programs print, besides the recorded ones.
-const MORE: [&str; 8] = [
+/// Sample outputs in addition to the recorded ones.
+const EXTRA_SAMPLES: [&str; 8] = [
     "HTTP/1.1 200 OK\r\nContent-Length: 13\r\n\r\n{\"data\":null}",
     "7F7F0101,,10,1795000000.123456789,0.000001,-0.000002,0.1,1.5,0.01,0.02,0.1,0.0,64.0,Normal\n",
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIDzqttti/Nn0HimUx9yknLMMw19HdMupmXXUuejQ/Tu root@pve1\n",
@@ -70,8 +72,8 @@ const MORE: [&str; 8] = [
     "-----BEGIN CERTIFICATE-----\nZm9v\n-----END CERTIFICATE-----\n",
 ];
 
-/// Words that mean something to one parser or another, and numbers that fit no type.
-const WORDS: [&str; 24] = [
+/// Text fragments that are significant to some parser, and numbers that overflow every type.
+const FRAGMENTS: [&str; 24] = [
     "{",
     "}",
     "{\n",
@@ -98,16 +100,16 @@ const WORDS: [&str; 24] = [
     "Content-Length: ",
 ];
 
-/// Everything that was recorded, as standard output would be handed over.
+/// Returns all samples and recorded transcripts, in the form in which a parser receives standard output.
 fn corpus() -> &'static [String] {
     static CORPUS: OnceLock<Vec<String>> = OnceLock::new();
     CORPUS.get_or_init(|| {
-        let mut texts: Vec<String> = MORE.map(str::to_owned).into();
+        let mut texts: Vec<String> = EXTRA_SAMPLES.map(str::to_owned).into();
         let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../../lab/emulator/tests/golden");
         read_all(Path::new(golden), &mut texts);
-        // The few long ones would take all of the time.
+        // The few long transcripts would dominate the run time.
         texts.retain(|text| text.len() < 20_000);
-        assert!(texts.len() > 50, "{} texts", texts.len());
+        assert!(texts.len() > 50, "only {} texts were found", texts.len());
         texts
     })
 }
@@ -124,27 +126,28 @@ fn read_all(dir: &Path, texts: &mut Vec<String>) {
         let text = std::fs::read_to_string(&path).expect("a transcript");
         let body = text.split("===== stdout =====\n").nth(1).unwrap_or(&text);
         let body = body.split("===== stderr =====").next().unwrap_or(body);
-        // Several files were printed one after the other: the first ends where an empty line follows a brace.
+        // Some transcripts contain several files in a row. The first one ends at a brace that is followed by an empty
+        // line.
         texts.extend(body.rfind("}\n\n").map(|at| body[..at + 3].to_owned()));
         texts.push(body.to_owned());
     }
 }
 
-/// One change of a text: what, where, how long, and a word or another text.
-type Change = (u8, f64, usize, usize);
+/// A mutation of a text: its kind, position and length, and the index of a fragment or of another text.
+type Mutation = (u8, f64, usize, usize);
 
-fn change(text: &str, (what, place, length, other): Change) -> String {
+fn apply_mutation(text: &str, (what, position, length, other): Mutation) -> String {
     let boundary =
         |at: usize| (at.min(text.len())..=text.len()).find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-    let start = boundary((text.len() as f64 * place) as usize);
+    let start = boundary((text.len() as f64 * position) as usize);
     let end = boundary(start + length);
     let (before, middle, after) = (&text[..start], &text[start..end], &text[end..]);
     match what % 6 {
         0 => format!("{before}{after}"),
         1 => before.to_owned(),
         2 => format!("{before}{middle}{middle}{after}"),
-        3 => format!("{before}{}{middle}{after}", WORDS[other % WORDS.len()]),
-        4 => format!("{before}{}{after}", WORDS[other % WORDS.len()]),
+        3 => format!("{before}{}{middle}{after}", FRAGMENTS[other % FRAGMENTS.len()]),
+        4 => format!("{before}{}{after}", FRAGMENTS[other % FRAGMENTS.len()]),
         _ => {
             let other = &corpus()[other % corpus().len()];
             let from = (0..=other.len() / 2).rev().find(|at| other.is_char_boundary(*at)).unwrap_or(0);
@@ -155,21 +158,21 @@ fn change(text: &str, (what, place, length, other): Change) -> String {
 
 proptest! {
     #[test]
-    fn no_changed_transcript_makes_a_parser_panic(
+    fn mutated_transcripts_never_make_a_parser_panic(
         seed in 0_usize..1000,
         changes in proptest::collection::vec((any::<u8>(), 0.0..1.0_f64, 0_usize..60, 0_usize..1000), 1..6),
     ) {
         let text = corpus()[seed % corpus().len()].clone();
-        let text = changes.into_iter().fold(text, |text, one| change(&text, one));
+        let text = changes.into_iter().fold(text, |text, one| apply_mutation(&text, one));
         for (_, parse) in PARSERS {
             parse(&text);
         }
     }
 
     #[test]
-    fn no_bytes_make_a_parser_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn random_bytes_never_make_a_parser_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let _ = https::parse_response(&bytes);
-        // As the host seam hands over what is not UTF-8.
+        // This is how the `host` crate converts output that is not valid UTF-8.
         let text = String::from_utf8_lossy(&bytes);
         for (_, parse) in PARSERS {
             parse(&text);
@@ -178,74 +181,76 @@ proptest! {
 }
 
 #[test]
-fn the_recorded_texts_are_understood() {
-    let understood = |is: fn(&str) -> bool| corpus().iter().filter(|text| is(text)).count();
-    assert!(understood(|text| quorumtool::parse(text).is_some()) > 5);
+fn recorded_transcripts_are_parsed() {
+    let count_parsed = |is_parsed: fn(&str) -> bool| corpus().iter().filter(|text| is_parsed(text)).count();
+    assert!(count_parsed(|text| quorumtool::parse(text).is_some()) > 5);
     assert!(
-        understood(|text| cfgtool::parse_status(text).is_some_and(|status| !status.links.is_empty())) > 5
+        count_parsed(|text| cfgtool::parse_status(text).is_some_and(|status| !status.links.is_empty())) > 5
     );
-    assert!(understood(|text| pmxcfs::Members::parse(text).is_ok()) > 2);
+    assert!(count_parsed(|text| pmxcfs::Members::parse(text).is_ok()) > 2);
     assert!(
-        understood(|text| CorosyncConf::parse(text).is_ok_and(|conf| conf.render().contains("totem"))) > 2
+        count_parsed(|text| CorosyncConf::parse(text).is_ok_and(|conf| conf.render().contains("totem"))) > 2
     );
 }
 
-/// Texts that have no end, or no bottom.
-fn giants(size: usize) -> Vec<(&'static str, String)> {
-    let of = |unit: &str| unit.repeat(size / unit.len());
-    let mut unlike = String::with_capacity(size + 40);
+/// Returns very long and very deeply nested texts, each with a description.
+fn huge_inputs(size: usize) -> Vec<(&'static str, String)> {
+    let repeated = |unit: &str| unit.repeat(size / unit.len());
+    let mut distinct = String::with_capacity(size + 40);
     let mut number = 0_u64;
-    // Its lines are the longest, and it takes many of them to show a search through all earlier ones.
-    while unlike.len() < size.max(512 << 10) {
+    // This text has the longest lines, and many of them are needed to expose a parser that searches all earlier lines.
+    while distinct.len() < size.max(512 << 10) {
         number += 1;
-        unlike.push_str(&format!("10.{number} STREAM\n"));
+        distinct.push_str(&format!("10.{number} STREAM\n"));
     }
     let half = size / 2;
     vec![
-        ("one line", of("x")),
-        ("empty lines", of("\n")),
-        ("lines that differ", unlike),
-        ("sections inside of sections", of("a {\n")),
-        ("the same, closed", format!("{}{}", "a {\n".repeat(half / 4), "}\n".repeat(half / 4))),
-        ("sections beside each other", of("node {\n}\n")),
-        ("lists inside of lists", of("[")),
-        ("mappings inside of mappings", of("{\"a\":")),
+        ("one line", repeated("x")),
+        ("empty lines", repeated("\n")),
+        ("distinct lines", distinct),
+        ("nested sections", repeated("a {\n")),
+        ("nested sections that are closed", format!("{}{}", "a {\n".repeat(half / 4), "}\n".repeat(half / 4))),
+        ("consecutive sections", repeated("node {\n}\n")),
+        ("nested lists", repeated("[")),
+        ("nested mappings", repeated("{\"a\":")),
         (
             "links",
-            format!("Local node ID 1, transport knet\n{}", of("LINK ID 0 udp\n\tnodeid: 1: connected\n")),
+            format!("Local node ID 1, transport knet\n{}", repeated("LINK ID 0 udp\n\tnodeid: 1: connected\n")),
         ),
-        ("members", format!("Quorate: Yes\n{}", of("0x00000001 1 pve1\n"))),
-        ("keys and values", of("a: b\n")),
-        ("digits", of("9")),
-        ("commas", of(",")),
+        ("members", format!("Quorate: Yes\n{}", repeated("0x00000001 1 pve1\n"))),
+        ("keys and values", repeated("a: b\n")),
+        ("digits", repeated("9")),
+        ("commas", repeated(",")),
     ]
 }
 
-/// Hundredths of a second of the processor that this thread has had, however busy the machine is: `utime` and `stime` of proc_pid_stat(5).
-fn worked() -> usize {
-    let stat = std::fs::read_to_string("/proc/thread-self/stat").expect("Linux has it");
+/// Returns this thread's CPU time in hundredths of a second, which does not depend on the host's load: `utime` plus
+/// `stime` in proc_pid_stat(5).
+fn cpu_ticks() -> usize {
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").expect("Linux provides this file");
     let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
     fields.skip(11).take(2).map(|ticks| ticks.parse::<usize>().expect("a number")).sum()
 }
 
 #[test]
-fn text_without_end_or_bottom_takes_neither_the_stack_nor_forever() {
-    // A parser whose work grows with the square of the length exceeds either limit.
+fn huge_input_neither_overflows_the_stack_nor_hangs_a_parser() {
+    // A parser with quadratic run time exceeds the time limit at either size.
     let (size, seconds) = match std::env::var("PARSER_MIB").ok().and_then(|size| size.parse::<usize>().ok()) {
         Some(mib) => (mib << 20, 30 + 5 * mib),
         None => (128 << 10, 5),
     };
-    for (what, text) in giants(size) {
+    for (what, text) in huge_inputs(size) {
         for (name, parse) in PARSERS {
-            let before = worked();
+            let before = cpu_ticks();
             parse(&text);
-            let spent = worked() - before;
-            assert!(spent < 100 * seconds, "{name} worked {} s on {what}", spent / 100);
+            let spent = cpu_ticks() - before;
+            assert!(spent < 100 * seconds, "{name} took {} s on {what}", spent / 100);
         }
     }
 }
 
-/// Holds for every property test of the workspace: `.cargo/config.toml` sets the variables that proptest reads.
+/// This applies to every property test in the workspace, because `.cargo/config.toml` sets the variables that proptest
+/// reads.
 #[test]
 fn generated_cases_depend_only_on_the_seed() {
     let config = ProptestConfig::default();

@@ -1,4 +1,4 @@
-//! What can't be read from /etc/pve is never taken for "no guests", "no members" or "no high availability".
+//! Verifies that an unreadable /etc/pve is never mistaken for "no guests", "no members" or "no HA".
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use servicing::{maintenance, modules::pve_start};
 const NOT_MOUNTED: &str = "/etc/pve is not mounted";
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// pve1 of two, on which VM 100 runs.
+/// Returns pve1 of a two-node cluster, with VM 100 running on it.
 fn with_guest() -> Fake {
     let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     fake.machine().put_guest(100, "qemu", "pve1", "");
@@ -26,7 +26,7 @@ fn unmounted() -> Fake {
     fake
 }
 
-fn show_members(fake: &Fake, text: &str) {
+fn set_members_file(fake: &Fake, text: &str) {
     fake.machine().members = Some(text.to_owned());
     fake.write("/etc/pve/.members", text);
 }
@@ -45,11 +45,11 @@ fn reset(fake: &Fake) -> Map<String, Value> {
 }
 
 #[test]
-fn a_shutdown_records_the_guests_although_the_members_are_unknown() {
-    // The last is what pmxcfs shows until it has connected to corosync.
+fn shutdown_records_the_guests_even_if_the_members_are_unknown() {
+    // The last value is what pmxcfs shows until it has connected to corosync.
     for members in ["", "{\n\"nodename\": \"pv", &golden::stdout("01-standalone/files/members")] {
         let fake = with_guest();
-        show_members(&fake, members);
+        set_members_file(&fake, members);
         stop_guests(&fake).unwrap();
         let hold = Hold::active(&fake.node()).unwrap();
         assert_eq!(Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), [100], "{members:?}");
@@ -58,17 +58,17 @@ fn a_shutdown_records_the_guests_although_the_members_are_unknown() {
 }
 
 #[test]
-fn a_shutdown_without_pmxcfs_does_not_record_that_no_guest_ran() {
+fn shutdown_without_pmxcfs_does_not_record_an_empty_guest_list() {
     let fake = unmounted();
     assert!(failure(stop_guests(&fake)).contains(NOT_MOUNTED));
     assert_eq!(Hold::load(&fake.node()).unwrap(), None);
 }
 
 #[test]
-fn a_shutdown_on_battery_reports_unknown_members_and_powers_this_node_off_in_time() {
+fn battery_shutdown_reports_unknown_members_and_powers_off_in_time() {
     let [empty, unconnected] = ["", &golden::stdout("01-standalone/files/members")].map(|members| {
         let fake = with_guest();
-        show_members(&fake, members);
+        set_members_file(&fake, members);
         fake
     });
     for fake in [empty, unconnected, unmounted()] {
@@ -76,8 +76,8 @@ fn a_shutdown_on_battery_reports_unknown_members_and_powers_this_node_off_in_tim
             (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
         });
         let mut lines = Vec::new();
-        let ended = shutdown::on_battery(&fake.node(), Some("60"), |line| lines.push(line));
-        assert!(failure(ended).contains("the shutdown is incomplete"));
+        let result = shutdown::on_battery(&fake.node(), Some("60"), |line| lines.push(line));
+        assert!(failure(result).contains("the shutdown is incomplete"));
         assert!(lines[..2].concat().contains("the other members are unknown"), "{lines:?}");
         assert_eq!(lines.last().unwrap(), "power the nodes off: pve1");
         assert!(fake.machine().clock < Duration::from_secs(15));
@@ -85,7 +85,7 @@ fn a_shutdown_on_battery_reports_unknown_members_and_powers_this_node_off_in_tim
 }
 
 #[test]
-fn a_node_without_pmxcfs_is_not_empty_idle_or_started() {
+fn node_without_pmxcfs_does_not_count_as_empty_idle_or_started() {
     let fake = unmounted();
     let node = fake.node();
     assert!(failure(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED));
@@ -98,7 +98,7 @@ fn a_node_without_pmxcfs_is_not_empty_idle_or_started() {
 }
 
 #[test]
-fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
+fn no_reader_treats_an_unmounted_pmxcfs_as_empty() {
     type Reader = fn(&Node) -> String;
     let readers: &[(&str, Reader)] = &[
         ("corosync.conf", |node| failure(observe::shared_conf(node))),
@@ -113,11 +113,11 @@ fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
         ("HA manager", |node| failure(tools::lrm::ManagerStatus::read(node))),
         ("watchdog", |node| failure(observe::gather::is_ha_active(node, "pve1"))),
         ("Ceph", |node| failure(tools::ceph::risks(node))),
-        ("Ceph's daemons", |node| failure(tools::ceph::daemons_on(node, "pve2"))),
-        ("Ceph's facts", |node| failure(ceph::facts::gather(node, LIMIT))),
+        ("Ceph daemons", |node| failure(tools::ceph::daemons_on(node, "pve2"))),
+        ("Ceph facts", |node| failure(ceph::facts::gather(node, LIMIT))),
         ("firewall", |node| failure(tools::pve_firewall::edit(node, str::to_owned))),
         ("maintenance", |node| failure(maintenance::in_maintenance(node))),
-        ("its record", |node| failure(maintenance::Record::load(node, "pve1"))),
+        ("maintenance record", |node| failure(maintenance::Record::load(node, "pve1"))),
         ("keys", |node| failure(membership::credential::authorized_keys::token_ids(node))),
         ("settings", |node| failure(membership::local_config::settings(node))),
         ("datacenter", |node| failure(datacenter::Config::read(node))),
@@ -129,7 +129,7 @@ fn no_reader_takes_an_unmounted_pmxcfs_for_an_empty_one() {
 }
 
 #[test]
-fn a_wait_outlasts_a_long_restart_of_pmxcfs() {
+fn wait_survives_a_long_pmxcfs_restart() {
     let fake = unmounted();
     let node = fake.node();
     let guests = Deadline::after(&node, LIMIT).wait(&node, "guests", Duration::from_secs(1), || {
@@ -142,17 +142,17 @@ fn a_wait_outlasts_a_long_restart_of_pmxcfs() {
 }
 
 #[test]
-fn a_reset_is_refused_while_guests_or_high_availability_are_unknown() {
+fn reset_is_refused_while_guests_or_ha_state_are_unknown() {
     let with = |path: &str| {
         let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
         fake.write(path, "{\"state\": \"act");
         fake
     };
-    let remnant = Fake::standalone("pve1", "10.88.0.11");
-    remnant.write("/etc/corosync/authkey", "key");
-    remnant.machine().stop("pve-cluster.service");
+    let with_leftovers = Fake::standalone("pve1", "10.88.0.11");
+    with_leftovers.write("/etc/corosync/authkey", "key");
+    with_leftovers.machine().stop("pve-cluster.service");
     let lrm = "/etc/pve/nodes/pve1/lrm_status";
-    for (fake, cause) in [(unmounted(), NOT_MOUNTED), (remnant, NOT_MOUNTED), (with(lrm), lrm)] {
+    for (fake, cause) in [(unmounted(), NOT_MOUNTED), (with_leftovers, NOT_MOUNTED), (with(lrm), lrm)] {
         let before = state(&fake);
         let result = reset(&fake);
         assert!(result["msg"].to_string().contains(cause), "{result:?}");
@@ -161,7 +161,7 @@ fn a_reset_is_refused_while_guests_or_high_availability_are_unknown() {
 }
 
 #[test]
-fn a_node_whose_guests_are_unknown_may_not_join() {
+fn node_with_unknown_guests_cannot_join() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/pve/.vmlist", "");
     let facts = observe::gather::gather(&fake.node(), LIMIT);
@@ -169,32 +169,32 @@ fn a_node_whose_guests_are_unknown_may_not_join() {
 }
 
 #[test]
-fn an_empty_corosync_conf_is_not_a_cluster_without_nodes() {
+fn empty_corosync_conf_is_not_treated_as_a_cluster_without_nodes() {
     let fake = with_guest();
     fake.write("/etc/pve/corosync.conf", "");
     assert!(failure(observe::shared_conf(&fake.node())).contains("/etc/corosync/corosync.conf"));
 }
 
 #[test]
-fn high_availability_is_not_left_armed_because_pmxcfs_is_down() {
+fn disarming_ha_fails_when_pmxcfs_is_down() {
     use ha::modules::pve_ha_disarm::{MODULE, run};
     let call = invocation(&MODULE, json!({"cluster_name": "oracle"}));
     assert!(fields(run_module(run, &unmounted().node(), &call))["msg"].to_string().contains(NOT_MOUNTED));
 }
 
 #[test]
-fn a_node_without_pmxcfs_is_diagnosed_without_a_wait_or_further_findings() {
+fn node_without_pmxcfs_is_diagnosed_promptly_and_without_extra_findings() {
     let fake = unmounted();
     let expected = health::validate::Expected { cluster_name: "oracle".to_owned(), ..Default::default() };
-    let mut look = health::validate::inspect(&fake.node(), &expected, LIMIT);
-    health::validate::add_backups(&fake.node(), &expected, &mut look);
-    health::validate::add_replication(&fake.node(), &expected, &mut look);
-    assert!(!look.is_healthy() && look.facts.unknown.is_empty() && look.facts.problems.is_empty());
-    assert!(fake.machine().clock < Duration::from_secs(5), "{:#?}", look.checks);
+    let mut snapshot = health::validate::inspect(&fake.node(), &expected, LIMIT);
+    health::validate::add_backups(&fake.node(), &expected, &mut snapshot);
+    health::validate::add_replication(&fake.node(), &expected, &mut snapshot);
+    assert!(!snapshot.is_healthy() && snapshot.facts.unknown.is_empty() && snapshot.facts.problems.is_empty());
+    assert!(fake.machine().clock < Duration::from_secs(5), "{:#?}", snapshot.checks);
 }
 
 #[test]
-fn a_host_without_proxmox_ve_has_no_cluster_and_no_guests() {
+fn host_without_proxmox_ve_has_no_cluster_and_no_guests() {
     let fake = unmounted();
     std::fs::remove_dir_all(fake.path("/etc/pve")).unwrap();
     assert!(observe::shared_conf(&fake.node()).unwrap().is_none());

@@ -1,4 +1,4 @@
-//! What holds for the tables of all modules.
+//! Verifies the rules that apply to the option tables of all modules.
 
 use ansible_module::docs::documentation;
 use ansible_module::validate::{Class, validate};
@@ -11,14 +11,14 @@ fn all() -> Vec<&'static Module> {
 }
 
 #[test]
-fn the_tables_are_sound() {
+fn option_tables_have_no_defects() {
     for module in all() {
         assert_eq!(soundness::defects(module.spec), [""; 0], "{}", module.spec.name);
     }
 }
 
 #[test]
-fn the_steps_of_the_roles_are_listed_as_internal() {
+fn modules_used_only_by_roles_are_marked_as_internal() {
     let is_marked = |module: &&Module| {
         documentation(module.spec)["short_description"]
             .as_str()
@@ -44,7 +44,7 @@ fn every_timeout_has_a_range() {
 }
 
 #[test]
-fn every_list_of_nodes_guests_or_interfaces_has_the_limit_that_the_page_states() {
+fn list_options_enforce_the_documented_limits() {
     let page = include_str!("../../../docs/limits.md").replace(",0", "0");
     for ListLimit { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT] {
         assert!(page.contains(&format!("| {count} | {remedy} |")), "{count}: {remedy}");
@@ -67,7 +67,7 @@ fn every_list_of_nodes_guests_or_interfaces_has_the_limit_that_the_page_states()
             };
             let place = format!("{}: {}", module.spec.name, option.name);
             assert_eq!(refusals(limit + 1), Some(0), "{place}");
-            // Those of nodes are the only ones that a cluster comes near.
+            // A real cluster only comes close to the limit for nodes, so test acceptance up to that size.
             assert_eq!(refusals(limit.min(limits::NODES.count)), None, "{place}");
         }
     }

@@ -9,7 +9,7 @@ use super::interfaces::PRINT_NETWORK;
 use super::major::ensure_outcome;
 use super::play::{Play, Run};
 use super::scene::{Scene, ensure_failed, ensure_eq};
-use crate::lab::{LINKS, Make, Server};
+use crate::lab::{LINKS, ServerKind, Server};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -51,12 +51,12 @@ struct RentedServer<'a> {
 }
 
 impl<'a> RentedServer<'a> {
-    fn boot(scene: &'a Scene<'a>, make: Make) -> Result<Self> {
+    fn boot(scene: &'a Scene<'a>, make: ServerKind) -> Result<Self> {
         scene.lab.down(false)?;
         let server = Server::boot(scene.project, scene.dir().join("server"), make)?;
         // The server is a single-node cluster, so maintenance cannot preserve quorum.
         let mut variables = json!({"pve_maintenance_ignore": ["quorum-forecast"]});
-        if make != Make::Bookworm {
+        if make != ServerKind::Bookworm {
             variables["pve_mirror"] = json!("file:/srv/mirror");
             variables["pve_mirror_key_checksum"] =
                 json!(server.sh("sha256sum /srv/mirror/*.gpg | cut -c-64")?.trim());
@@ -151,7 +151,7 @@ impl<'a> RentedServer<'a> {
 }
 
 fn cloud(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, Make::Cloud)?;
+    let rented = RentedServer::boot(scene, ServerKind::Cloud)?;
     let has_both_nics = "test $(wc -w </sys/class/net/bond0/bonding/slaves) = 2";
     let file = "/etc/network/interfaces.d/50-cloud-init";
     let flush_addresses = "post-up test ! -e /usr/share/ifupdown2 || ip address flush dev bond0";
@@ -171,7 +171,7 @@ fn cloud(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn uefi(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, Make::Netplan)?;
+    let rented = RentedServer::boot(scene, ServerKind::Netplan)?;
     rented.run_commands(&[BOOTED_BY_SECOND_LOADER])?;
     ensure_failed(&rented.play("provision.yml", "refused", &[])?, &["debian-efi", SECOND_LOADER])?;
     rented.run_commands(&["test $(hostname) = rented && mount /dev/vda2 /mnt && rm -r /mnt/EFI && umount /mnt"])?;
@@ -191,7 +191,7 @@ fn uefi(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn bios(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, Make::NetworkManager)?;
+    let rented = RentedServer::boot(scene, ServerKind::NetworkManager)?;
     let (image, initramfs) = (format!("/boot/vmlinuz-{KERNEL}"), format!("/boot/initrd.img-{KERNEL}"));
     rented.break_kernel_with(&format!("cp {image} {initramfs} /root; truncate --size=0 {image}"))?;
     rented.assert_rolls_back("no-kernel", "did not start", false)?;
@@ -207,7 +207,7 @@ fn bios(scene: &Scene<'_>) -> Result<()> {
 }
 
 fn upgrade(scene: &Scene<'_>) -> Result<()> {
-    let rented = RentedServer::boot(scene, Make::Bookworm)?;
+    let rented = RentedServer::boot(scene, ServerKind::Bookworm)?;
     let network = rented.server.sh(PRINT_NETWORK)?;
     ensure_outcome(&rented.play("site.yml", "site", &[])?, true, &[])?;
     ensure_outcome(&rented.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;

@@ -236,11 +236,11 @@ pub(super) fn run_and_kill(
     label: &str,
     variables: &str,
 ) -> Result<Run> {
-    let ahead = stop_at_step::ahead(node, "ceph", step)?;
+    let ahead = stop_at_step::watch(node, "ceph", step)?;
     let run = std::thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("ceph.yml", label).args(["-e", variables]).run());
         let reached =
-            ahead.struck()?.ok_or_else(|| anyhow!("{label}: the operation finished before it reached the step at which it was to be killed"))?;
+            ahead.await_paused()?.ok_or_else(|| anyhow!("{label}: the operation finished before it reached the step at which it was to be killed"))?;
         println!("  killed on {node} at: {}", reached.name);
         stop_at_step::kill(&scene.lab, node)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?

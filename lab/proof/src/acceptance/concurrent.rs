@@ -11,7 +11,7 @@ use super::Scenario;
 use super::rivals::{Rival, run_concurrently, inventory, await_single_cluster, ensure_converges};
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::quorum_watch::{OFTEN, proven, start};
+use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 
 /// The scenarios with two concurrent controllers.
 pub const SCENARIOS: &[Scenario] = &[
@@ -42,14 +42,14 @@ fn site_twice(scene: &Scene<'_>) -> Result<()> {
     let scene = &scene.with_delays()?;
     for offset in OFFSETS {
         let nodes = scene.fresh(3)?;
-        start(&scene.lab, &nodes, OFTEN)?;
+        start(&scene.lab, &nodes, FAST_INTERVAL)?;
         let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs =
             run_concurrently(scene, &[Rival::new(&first, "site.yml"), Rival::new(&second, "site.yml").after(offset)])?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         await_single_cluster(scene, &nodes)?;
         ensure_converges(scene, &format!("{offset}"), &nodes)?;
-        proven(&scene.lab, &nodes)?;
+        stop_and_verify(&scene.lab, &nodes)?;
         let created =
             runs.iter().flat_map(|run| &run.changed).filter(|line| line.ends_with("Create the cluster"));
         ensure!(created.count() >= 1, "neither controller created the cluster");
@@ -65,7 +65,7 @@ fn competing_creators(scene: &Scene<'_>) -> Result<()> {
         let nodes = scene.fresh(4)?;
         let rotated: Vec<Node> = nodes[2..].iter().chain(&nodes[..2]).copied().collect();
         let other = inventory(scene, "turned", &rotated)?;
-        start(&scene.lab, &nodes, OFTEN)?;
+        start(&scene.lab, &nodes, FAST_INTERVAL)?;
         let (first, second) = (format!("first-{offset}"), format!("second-{offset}"));
         let runs = run_concurrently(
             scene,
@@ -74,7 +74,7 @@ fn competing_creators(scene: &Scene<'_>) -> Result<()> {
         await_single_cluster(scene, &nodes)?;
         ensure!(runs.iter().any(|run| run.is_success), "neither controller succeeded");
         ensure_converges(scene, &format!("{offset}"), &nodes)?;
-        proven(&scene.lab, &nodes)?;
+        stop_and_verify(&scene.lab, &nodes)?;
     }
     Ok(())
 }
@@ -130,7 +130,7 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
         let three = inventory(scene, "three", &nodes[..3])?;
         let formed = scene.play("site.yml", "form").inventory(three).args(QUICK_ARGS);
         formed.succeed()?;
-        start(&scene.lab, &nodes, OFTEN)?;
+        start(&scene.lab, &nodes, FAST_INTERVAL)?;
         let label = format!("{join}-{removal}");
         let (first, second) = (format!("join-{label}"), format!("remove-{label}"));
         run_concurrently(
@@ -141,7 +141,7 @@ fn joined_and_removed(scene: &Scene<'_>) -> Result<()> {
             ],
         )?;
         await_single_cluster(scene, &nodes)?;
-        proven(&scene.lab, &nodes[..2])?;
+        stop_and_verify(&scene.lab, &nodes[..2])?;
         ensure_converges(scene, &format!("removed-{label}"), &nodes)?;
     }
     Ok(())

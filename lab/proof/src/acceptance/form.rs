@@ -76,11 +76,11 @@ pub fn fourth(scene: &Scene<'_>) -> Result<()> {
     scene.ensure_unchanged(&before)?;
     let joins = preview.changed.iter().filter(|line| line.ends_with("Join the cluster")).count();
     ensure_eq("predicted joins", &1, &joins)?;
-    quorum_watch::start(&scene.lab, &members, quorum_watch::OFTEN)?;
+    quorum_watch::start(&scene.lab, &members, quorum_watch::FAST_INTERVAL)?;
     let run = scene.site("fourth", &[])?;
     scene.await_healthy(&all)?;
     ensure_eq("config_version", &(version + 1), &scene.config_version(members[0])?)?;
-    quorum_watch::proven(&scene.lab, &members).context("while pve4 was joining")?;
+    quorum_watch::stop_and_verify(&scene.lab, &members).context("while pve4 was joining")?;
     // On every node, node_prepare adds the new node's name and host keys and allows its corosync traffic. These are not
     // changes to the cluster.
     let is_member_change = |line: &&String| !line.starts_with("pve4:") && !line.contains("node_prepare");
@@ -125,7 +125,7 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
         )?;
         ensure!(!left.contains("pve3") && !left.contains('/'), "{node} still has references to pve3: {left}");
     }
-    ensure!(scene.sh(nodes[2], second_opinion::OF_A_CLUSTER)?.is_empty(), "pve3 still has cluster files");
+    ensure!(scene.sh(nodes[2], second_opinion::LIST_CLUSTER_FILES)?.is_empty(), "pve3 still has cluster files");
     let again = play("limit-again", &limited)?;
     ensure_eq("changes in the second limited reset", &Vec::<String>::new(), &again.changed)?;
     scene.site("joins-again", &QUICK_ARGS)?;
@@ -147,7 +147,7 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
             &format!(
                 "{}; ls /etc/pve/nodes; systemctl is-active corosync; \
                  grep -o 'root@pve.*' /etc/pve/priv/authorized_keys",
-                second_opinion::OF_A_CLUSTER
+                second_opinion::LIST_CLUSTER_FILES
             ),
         );
         let left: Vec<String> = left?

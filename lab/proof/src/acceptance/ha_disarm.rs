@@ -150,16 +150,16 @@ fn reset(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// The controller dies while the second node is joining. The join continues, and a timer on the first node arms HA
 /// again.
 fn without_controller(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let ahead = stop_at_step::ahead(nodes[1], "join", 3)?;
+    let ahead = stop_at_step::watch(nodes[1], "join", 3)?;
     let mark = format!("controller={}", scene.dir().display());
     thread::scope(|threads| {
         let play = threads
             .spawn(|| scene.play("site.yml", "controller-killed").args(["-e", &mark]).args(ALLOW_DISARM).run());
-        ahead.struck()?.context("the join finished before the controller could be killed")?;
+        ahead.await_paused()?.context("the join finished before the controller could be killed")?;
         kill_victim(scene, nodes, Victim::Controller, &mark)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?.map(drop)
     })?;
-    stop_at_step::await_ended(&scene.lab, nodes[1])?;
+    stop_at_step::await_finished(&scene.lab, nodes[1])?;
     scene.await_healthy(nodes)?;
     scene.sh(
         nodes[0],
@@ -210,10 +210,10 @@ fn assert_refused_for_ha(run: &Run) -> Result<()> {
 /// Runs a playbook and kills its operation on the node at the given step. One step is enough, because the playbook arms
 /// HA after any failure, and the unit tests of each operation kill it at every program call.
 fn run_and_kill(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: usize) -> Result<Run> {
-    let ahead = stop_at_step::ahead(node, kind, step)?;
+    let ahead = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let reached = ahead.struck();
+        let reached = ahead.await_paused();
         if let Ok(Some(_)) = &reached {
             stop_at_step::kill(&scene.lab, node)?;
         }

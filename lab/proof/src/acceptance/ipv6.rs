@@ -75,7 +75,7 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
     println!("  one-way block: {words}");
 
     let mut bad = BadNetworks::new(&scene.lab)?;
-    bad.narrow(nodes[2], LINKS[1], 1400)?;
+    bad.limit_mtu(nodes[2], LINKS[1], 1400)?;
     let run = probe("mtu")?;
     drop(bad);
     ensure_outcome(&run, true, &["[ERROR path-mtu] link 1: ", "on the way to pve3", "interface sends 1500"])?;

@@ -162,14 +162,14 @@ fn interrupt_join(
     victim: Victim,
 ) -> Result<()> {
     let joiner = nodes[1];
-    let ahead = stop_at_step::ahead(joiner, "join", step)?;
+    let ahead = stop_at_step::watch(joiner, "join", step)?;
     // This marker distinguishes the controller's processes from everything else that runs on this host.
     let mark = format!("controller={}", scene.dir().display());
     // Keep the validation short, because a cluster that lists a node that never joined does not recover on its own.
     let more = ["-e", &mark, "-e", "pve_validate_timeout=20"];
     thread::scope(|threads| {
         let first = threads.spawn(|| join(&format!("{number}-first"), &more));
-        let reached = ahead.struck();
+        let reached = ahead.await_paused();
         if let Ok(Some(_)) = &reached {
             kill_victim(scene, nodes, victim, &mark)?;
         }
@@ -179,7 +179,7 @@ fn interrupt_join(
             // site.yml recovers the join immediately, whereas the module alone leaves that to the next run.
             scene.await_healthy(nodes).context("the join reported success although its process was killed")?;
         }
-        stop_at_step::await_ended(&scene.lab, joiner)
+        stop_at_step::await_finished(&scene.lab, joiner)
     })
 }
 

@@ -33,7 +33,7 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
         "sed -n 's/^\\(.*\\) root@{leaver}$/no-pty \\1 sync/p' /etc/pve/priv/authorized_keys >>{LOCAL_KEYS}"
     );
     scene.sh(nodes[1], &format!("{copy}; grep -q ' sync$' {LOCAL_KEYS}"))?;
-    quorum_watch::start(&scene.lab, remaining, quorum_watch::OFTEN)?;
+    quorum_watch::start(&scene.lab, remaining, quorum_watch::FAST_INTERVAL)?;
     kill_removal(scene, first)?;
     let version = scene.config_version(first)?;
     let run = scene.play("remove.yml", "remove").args(["-e", "pve_remove=pve4"]).run()?;
@@ -42,7 +42,7 @@ pub fn remove(scene: &Scene<'_>) -> Result<()> {
     ensure!(run.is_success, "the removal failed: {}", run.messages());
     println!("  removed after kill -9 in {:.1} s, config version was {version}", run.elapsed.as_secs_f64());
     ensure_removed(scene, remaining, leaver)?;
-    quorum_watch::proven(&scene.lab, remaining)?;
+    quorum_watch::stop_and_verify(&scene.lab, remaining)?;
     scene.sh(nodes[1], &format!("! grep ' sync$' {LOCAL_KEYS}"))?;
     ensure_archived(scene, first)?;
     let again = scene.play("remove.yml", "again").args(["-e", "pve_remove=pve4"]).succeed()?;
@@ -86,12 +86,12 @@ pub fn rejoin(scene: &Scene<'_>) -> Result<()> {
 
     let ca_checksum = |node: Node| scene.sh(node, "sha256sum </etc/pve/pve-root-ca.pem");
     let (identity, version) = (ca_checksum(first)?, scene.config_version(first)?);
-    quorum_watch::start(&scene.lab, &nodes[..2], quorum_watch::OFTEN)?;
+    quorum_watch::start(&scene.lab, &nodes[..2], quorum_watch::FAST_INTERVAL)?;
     let run = play("rejoin", &[])?;
     ensure!(run.is_success, "the node did not rejoin: {}", run.messages());
     println!("  left and rejoined in {:.1} s", run.elapsed.as_secs_f64());
     scene.await_healthy(&nodes)?;
-    quorum_watch::proven(&scene.lab, &nodes[..2])?;
+    quorum_watch::stop_and_verify(&scene.lab, &nodes[..2])?;
     ensure_eq("CA certificate on the rejoined node", &identity, &ca_checksum(leaver)?)?;
     ensure_eq("config_version", &(version + 2), &scene.config_version(leaver)?)?;
     let again = scene.site("again", &[])?;

@@ -140,7 +140,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     ensure!(!output(&run).contains("nothing from pve1"), "the working direction is also reported as blocked: {}", run.output);
 
     let mut bad = faulty_networks()?;
-    bad.narrow(three, LINKS[1], 1400)?;
+    bad.limit_mtu(three, LINKS[1], 1400)?;
     let run = probe(scene, "mtu", nodes, 20)?;
     drop(bad);
     // The limit is 1400, or 1404 if the kernel allows for a VLAN tag.

@@ -90,17 +90,17 @@ pub fn rolled_back(scene: &Scene<'_>) -> Result<()> {
     ensure_refused(&cluster.play("links.yml", "measured", &renumbered)?.run()?, &["link 2"])?;
     ensure_eq("config_version", &version, &scene.config_version(nodes[0])?)?;
 
-    let ahead = stop_at_step::ahead(nodes[0], "links", 2)?;
+    let ahead = stop_at_step::watch(nodes[0], "links", 2)?;
     let marker = format!("controller={}", scene.dir().display());
     let play =
         cluster.play("links.yml", "unmeasured", &renumbered)?.args(["-e", "pve_probe=false", "-e", &marker]);
     thread::scope(|threads| {
         threads.spawn(|| play.run());
-        ahead.struck()?.context("the link operation finished before it could be stopped")?;
+        ahead.await_paused()?.context("the link operation finished before it could be stopped")?;
         super::killed::kill_controller(nodes, &marker)
     })?;
-    stop_at_step::go_on(&scene.lab, nodes[0])?;
-    stop_at_step::await_ended(&scene.lab, nodes[0])?;
+    stop_at_step::resume(&scene.lab, nodes[0])?;
+    stop_at_step::await_finished(&scene.lab, nodes[0])?;
     scene.sh(nodes[2], &format!("iptables -t mangle -D {rule}"))?;
     ensure_eq("config_version", &(version + 2), &scene.config_version(nodes[2])?)?;
     cluster.ensure_links(&[(0, 0), (1, 1)])?;

@@ -220,9 +220,9 @@ pub(super) fn kill_at_ceph_step(scene: &Scene<'_>, nodes: &[Node], step: &str, a
 }
 
 fn kill_at_step(scene: &Scene<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
-    let ahead = stop_at_step::ahead(node, kind, step)?;
+    let ahead = stop_at_step::watch(node, kind, step)?;
     kill_upgrade_when(scene, node, step, args, || {
-        ahead.struck()?.map(drop).ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
+        ahead.await_paused()?.map(drop).ok_or_else(|| anyhow!("the operation finished before step {step:?}"))
     })
 }
 

@@ -129,7 +129,7 @@ impl<'a> Play<'a> {
             && self.playbook.starts_with("playbooks")
             && !self.playbook.ends_with("shutdown.yml")
         {
-            exposure::of_lab(self.project).with_context(|| format!("after {}", self.playbook.display()))?;
+            exposure::check_lab(self.project).with_context(|| format!("after {}", self.playbook.display()))?;
         }
         Ok(run)
     }

@@ -11,7 +11,7 @@ use super::form::await_members;
 use super::play::Run;
 use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::quorum_watch::{OFTEN, proven, start};
+use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 use crate::wait;
 
 const ABSENT: [&str; 2] = ["-e", "pve_qdevice_state=absent"];
@@ -57,11 +57,11 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     ensure!(!predicted.changed.is_empty(), "check mode predicts no changes");
     scene.ensure_unchanged(&before)?;
 
-    start(&scene.lab, pair, OFTEN)?;
+    start(&scene.lab, pair, FAST_INTERVAL)?;
     let version = scene.config_version(pair[0])?;
     let run = succeeded("qdevice.yml", "set-up", &[])?;
     println!("  set up in {:.1} s", run.elapsed.as_secs_f64());
-    proven(&scene.lab, pair)?;
+    stop_and_verify(&scene.lab, pair)?;
     await_voting(scene, pair)?;
     ensure_certificates(scene, pair, host)?;
     ensure_eq("config_version", &(version + 1), &scene.config_version(pair[1])?)?;
@@ -77,10 +77,10 @@ pub fn all(scene: &Scene<'_>) -> Result<()> {
     let three = [pair[0], pair[1], nodes[3]];
     let all = inventory(scene, "three", "qnetd", &three, host)?;
 
-    start(&scene.lab, pair, OFTEN)?;
+    start(&scene.lab, pair, FAST_INTERVAL)?;
     let run = succeeded("qdevice.yml", "remove", &ABSENT)?;
     println!("  removed in {:.1} s", run.elapsed.as_secs_f64());
-    proven(&scene.lab, pair)?;
+    stop_and_verify(&scene.lab, pair)?;
     ensure_removed(scene, pair, host)?;
     let again = succeeded("qdevice.yml", "remove-again", &ABSENT)?;
     ensure_eq("changes in the second removal", &Vec::<String>::new(), &again.changed)?;
@@ -113,7 +113,7 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
     ensure!(preview.output.contains("algorithm: ffsplit"), "the preview does not show the removal of the device");
     scene.ensure_unchanged(&before)?;
 
-    start(&scene.lab, pair, OFTEN)?;
+    start(&scene.lab, pair, FAST_INTERVAL)?;
     let unnamed = inventory(scene, "unnamed", "others", &nodes[..4], host)?;
     ensure_refused(&scene.play("site.yml", "unnamed").inventory(unnamed).run()?, &["name the QNetd host"])?;
     await_voting(scene, pair)?;
@@ -136,19 +136,19 @@ pub fn grows(scene: &Scene<'_>) -> Result<()> {
     scene.await_healthy(&nodes[..3])?;
     ensure_removed(scene, &nodes[..3], host)?;
     scene.sh(pair[0], "test ! -e /etc/pve/priv/sddc-pve/qdevice-paused")?;
-    proven(&scene.lab, pair).map(drop)
+    stop_and_verify(&scene.lab, pair).map(drop)
 }
 
 /// Verifies that the surviving node stays quorate, that removing the device is refused in this state, and that the lost
 /// node returns.
 fn loss_of_a_node(scene: &Scene<'_>, pair: &[Node], play: &PlaybookRunner<'_>) -> Result<()> {
-    start(&scene.lab, &pair[..1], OFTEN)?;
+    start(&scene.lab, &pair[..1], FAST_INTERVAL)?;
     scene.lab.kill(pair[1])?;
     await_members(scene, pair[0], 1)?;
     let text = await_quorum_status(scene, pair[0], |text| value(text, "Total votes:") == Some("2"))?;
     ensure!(value(&text, "Quorate:") == Some("Yes"), "{} is not quorate on its own: {text}", pair[0]);
     scene.sh(pair[0], "touch /etc/pve/written && rm /etc/pve/written")?;
-    proven(&scene.lab, &pair[..1])?;
+    stop_and_verify(&scene.lab, &pair[..1])?;
     let run = play("qdevice.yml", "remove-alone", &[ABSENT[0], ABSENT[1]])?;
     ensure_refused(&run, &["[quorum-forecast]", pair[1].name().as_str()])?;
     scene.lab.start(pair[1])?;

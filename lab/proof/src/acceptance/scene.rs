@@ -117,8 +117,8 @@ impl<'a> Scene<'a> {
     pub fn formed(&self, count: u8) -> Result<Vec<Node>> {
         let nodes = Node::first(count);
         if Lab::nodes()? == nodes
-            && second_opinion::look(&self.lab, &nodes)
-                .is_ok_and(|views| second_opinion::faults(&views, LINK_COUNT).is_empty())
+            && second_opinion::inspect(&self.lab, &nodes)
+                .is_ok_and(|views| second_opinion::problems(&views, LINK_COUNT).is_empty())
         {
             self.lab.set_delays(self.has_delays)?;
             return Ok(nodes);

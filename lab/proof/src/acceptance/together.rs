@@ -12,7 +12,7 @@ use super::credentials::issue;
 use super::play::{Play, Run};
 use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
-use crate::quorum_watch::{OFTEN, proven, start};
+use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 use crate::second_opinion;
 
 /// The scenarios for concurrent joins.
@@ -89,10 +89,10 @@ fn nine_from_a_library(scene: &Scene<'_>) -> Result<()> {
         let play = play(scene, &playbook, label).env("ANSIBLE_COLLECTIONS_PATH", "/nonexistent");
         play.args(["--forks", "9"]).succeed()
     };
-    start(&scene.lab, &nodes[..1], OFTEN)?;
+    start(&scene.lab, &nodes[..1], FAST_INTERVAL)?;
     run("first")?;
     ensure_formed(scene, &nodes)?;
-    proven(&scene.lab, &nodes[..1])?;
+    stop_and_verify(&scene.lab, &nodes[..1])?;
     ensure_no_changes(&run("again")?)
 }
 
@@ -131,7 +131,7 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
         scene.task(&format!("facts-{node}"), *node, "pve_cluster_info", &json!({}), &[])?;
         programs.push((*node, scene.sh(*node, "find /root/.ansible -type f -name pve | head -1")?));
     }
-    start(&scene.lab, &members, OFTEN)?;
+    start(&scene.lab, &members, FAST_INTERVAL)?;
     std::thread::scope(|threads| {
         let join = |(node, program): &(Node, String)| {
             let line = format!("{} pve_cluster_join --token-file /root/join-token", program.trim());
@@ -143,7 +143,7 @@ fn tokens(scene: &Scene<'_>) -> Result<()> {
             .try_for_each(|join| join.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })?;
     ensure_formed(scene, &nodes)?;
-    proven(&scene.lab, &members).map(drop)
+    stop_and_verify(&scene.lab, &members).map(drop)
 }
 
 /// Gives pve3 a corosync.conf that is older than the cluster's, as happens when someone runs `pvecm add` at the same

@@ -11,7 +11,7 @@ use super::form::await_members;
 use super::qdevice::inventory;
 use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
-use crate::quorum_watch::{OFTEN, proven, start};
+use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 use crate::wait;
 
 /// The settings that administrators of two-node clusters add to `quorum { }` so that either node may be offline.
@@ -32,23 +32,23 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
     edit_corosync_conf(scene, pair, ADD_TWO_NODE)?;
     ensure_eq("quorum with two_node", &"1".to_owned(), &quorum(scene, nodes[0])?)?;
 
-    start(&scene.lab, pair, OFTEN)?;
+    start(&scene.lab, pair, FAST_INTERVAL)?;
     play("qdevice.yml", "device", &two, &[]).succeed()?;
     let text = scene.sh(nodes[1], "cat /etc/corosync/corosync.conf; corosync-quorumtool -s")?;
     ensure!(text.contains("Qdevice") && !text.contains("two_node"), "the device did not replace two_node: {text}");
     play("qdevice.yml", "no-device", &two, &["-e", "pve_qdevice_state=absent"]).succeed()?;
-    proven(&scene.lab, pair)?;
+    stop_and_verify(&scene.lab, pair)?;
     edit_corosync_conf(scene, pair, ADD_TWO_NODE)?;
 
     let before = scene.baseline(pair)?;
     let check = play("site.yml", "check", &three, &["--check", "--diff"]).succeed()?;
     ensure!(check.output.contains("-  two_node: 1"), "the diff does not show the removal of two_node");
     scene.ensure_unchanged(&before)?;
-    start(&scene.lab, pair, OFTEN)?;
+    start(&scene.lab, pair, FAST_INTERVAL)?;
     let grown = play("site.yml", "grow", &three, &[]).succeed()?;
     ensure!(grown.output.contains("two_node: 1"), "the notes in the plan do not mention two_node");
     scene.await_healthy(&nodes)?;
-    proven(&scene.lab, pair)?;
+    stop_and_verify(&scene.lab, pair)?;
     ensure!(
         scene.sh(nodes[0], "grep -c two_node /etc/pve/corosync.conf; true")?.trim() == "0",
         "two_node was not removed"
@@ -70,7 +70,7 @@ pub fn two_node(scene: &Scene<'_>) -> Result<()> {
 fn isolate_each_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     for isolated in nodes {
         let others: Vec<Node> = nodes.iter().copied().filter(|node| node != isolated).collect();
-        start(&scene.lab, &others, OFTEN)?;
+        start(&scene.lab, &others, FAST_INTERVAL)?;
         let rule = |verb: &str| {
             format!("for way in INPUT OUTPUT; do iptables {verb} $way -p udp --dport 5405:5412 -j DROP; done")
         };
@@ -87,7 +87,7 @@ fn isolate_each_node(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
         );
         scene.sh(*isolated, &rule("-D"))?;
         scene.await_healthy(nodes)?;
-        proven(&scene.lab, &others)?;
+        stop_and_verify(&scene.lab, &others)?;
     }
     Ok(())
 }
@@ -103,7 +103,7 @@ pub fn member_offline(scene: &Scene<'_>) -> Result<()> {
     let all = Node::first(5);
     scene.lab.add(&all[4..])?;
     let others: Vec<Node> = all.iter().copied().filter(|node| *node != offline).collect();
-    start(&scene.lab, &others, OFTEN)?;
+    start(&scene.lab, &others, FAST_INTERVAL)?;
     let run = scene.site("join", &["--limit", &format!("!{offline}")])?;
     ensure!(run.output.contains(&format!("{offline} not online")), "the output does not report {offline} as offline");
     await_members(scene, nodes[0], 4)?;
@@ -117,18 +117,18 @@ pub fn member_offline(scene: &Scene<'_>) -> Result<()> {
         run.changed
     );
     scene.await_healthy(&all)?;
-    proven(&scene.lab, &others)?;
+    stop_and_verify(&scene.lab, &others)?;
     ensure_eq("changes in the next run", &Vec::<String>::new(), &scene.site("again", &[])?.changed)?;
 
     scene.lab.kill(offline)?;
     await_members(scene, nodes[0], 4)?;
-    start(&scene.lab, &others, OFTEN)?;
+    start(&scene.lab, &others, FAST_INTERVAL)?;
     edit_corosync_conf(scene, &others, "")?;
     scene.lab.start(offline)?;
     ensure_excluded(scene, offline)?;
     scene.play("recover.yml", "recover").args(["-e", "pve_recover=apply"]).succeed()?;
     scene.await_healthy(&all)?;
-    proven(&scene.lab, &others).map(drop)
+    stop_and_verify(&scene.lab, &others).map(drop)
 }
 
 /// Verifies that the node stays out of the cluster after its corosync has had time to try joining.

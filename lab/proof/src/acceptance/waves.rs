@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 
 use super::scene::{Scene, ensure_eq};
 use crate::lab::Node;
-use crate::quorum_watch::{OFTEN, proven, start};
+use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 
 /// Builds a nine-node cluster in three runs. In the first, two nodes join and then a batch of two fails completely. The
 /// second run joins those two, and the third joins four more in one batch.
@@ -16,7 +16,7 @@ pub fn nine_nodes(scene: &Scene<'_>) -> Result<()> {
     for node in joiners {
         scene.sh(*node, "chmod 0644 /usr/sbin/corosync")?;
     }
-    start(&scene.lab, &nodes, OFTEN)?;
+    start(&scene.lab, &nodes, FAST_INTERVAL)?;
     let run = scene.play("site.yml", "wave-fails").run()?;
     ensure!(!run.is_success, "two nodes joined without corosync");
     for node in joiners {
@@ -36,9 +36,9 @@ pub fn nine_nodes(scene: &Scene<'_>) -> Result<()> {
 
     scene.lab.up(9)?;
     let nodes = Node::first(9);
-    start(&scene.lab, &nodes[5..], OFTEN)?;
+    start(&scene.lab, &nodes[5..], FAST_INTERVAL)?;
     join_in_one_batch(scene, "next-wave", &nodes, 7)?;
-    proven(&scene.lab, &nodes)?;
+    stop_and_verify(&scene.lab, &nodes)?;
     let again = scene.site("again", &[])?;
     ensure_eq("changes in the next run", &Vec::<String>::new(), &again.changed)
 }

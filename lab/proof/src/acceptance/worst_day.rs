@@ -68,10 +68,10 @@ fn running_guests(scene: &Scene<'_>, nodes: &[Node]) -> Result<Vec<String>> {
 
 /// Runs the playbook and kills its operation on the node at the given step.
 fn kill_at_step(scene: &Scene<'_>, play: Play<'_>, node: Node, kind: &str, step: &str) -> Result<Run> {
-    let ahead = stop_at_step::ahead(node, kind, step)?;
+    let ahead = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| play.run());
-        let struck = ahead.struck().and_then(|_| stop_at_step::kill(&scene.lab, node));
+        let struck = ahead.await_paused().and_then(|_| stop_at_step::kill(&scene.lab, node));
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;
         ensure!(!run.is_success, "the playbook succeeded although it was killed at {step:?}");
         struck.map(|()| run)

@@ -1,7 +1,7 @@
-//! The tables of `docs/security.md`, and whether a machine is as they say. Pure.
+//! Parses the tables in `docs/security.md` and compares a host with them. Performs no I/O.
 //!
-//! A table is known by the head of its first column: `port`, `file` or `unit`. A row whose column `kept` begins with "while" is about
-//! something that no playbook leaves behind.
+//! A table is identified by the heading of its first column: `port`, `file` or `unit`. A row whose `kept` column starts
+//! with "while" describes something temporary, which no playbook may leave behind.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::view::{File, Socket, View};
 
-/// The three tables.
+/// The tables of ports, files and units.
 #[derive(Debug)]
 pub struct Page {
     ports: Vec<Row>,
@@ -17,7 +17,7 @@ pub struct Page {
     units: Vec<Row>,
 }
 
-/// Cells by the heads of their columns.
+/// A table row, with its cells keyed by column heading.
 #[derive(Debug)]
 struct Row {
     first: String,
@@ -25,106 +25,106 @@ struct Row {
 }
 
 impl Page {
-    /// Reads the page.
+    /// Parses the tables from the Markdown text of the page.
     pub fn parse(text: &str) -> Result<Page> {
         let mut page = Page { ports: Vec::new(), files: Vec::new(), units: Vec::new() };
-        let mut heads: Vec<String> = Vec::new();
+        let mut headings: Vec<String> = Vec::new();
         for line in text.lines() {
             let Some(inner) = line.strip_prefix("| ").and_then(|rest| rest.strip_suffix('|')) else {
                 if !line.starts_with("|-") {
-                    heads.clear();
+                    headings.clear();
                 }
                 continue;
             };
             let cells: Vec<String> = inner.split('|').map(|cell| cell.trim().to_owned()).collect();
-            if heads.is_empty() {
-                heads = cells;
+            if headings.is_empty() {
+                headings = cells;
                 continue;
             }
-            let table = match heads[0].as_str() {
+            let table = match headings[0].as_str() {
                 "port" => &mut page.ports,
                 "file" => &mut page.files,
                 "unit" => &mut page.units,
                 _ => continue,
             };
-            ensure!(cells.len() == heads.len(), "a row has {} cells: {line}", cells.len());
+            ensure!(cells.len() == headings.len(), "a row has the wrong number of cells ({}): {line}", cells.len());
             let first = cells[0].clone();
-            table.push(Row { first, cells: heads.iter().cloned().zip(cells).collect() });
+            table.push(Row { first, cells: headings.iter().cloned().zip(cells).collect() });
         }
         for (name, table) in [("port", &page.ports), ("file", &page.files), ("unit", &page.units)] {
-            ensure!(!table.is_empty(), "there is no table of which the first column is {name:?}");
+            ensure!(!table.is_empty(), "there is no table whose first column is {name:?}");
         }
         for row in &page.files {
-            row.mode().with_context(|| format!("the row of {} has no mode", row.first))?;
+            row.mode().with_context(|| format!("the row for {} has no valid mode", row.first))?;
         }
         Ok(page)
     }
 
-    /// Units that limit who gets an answer.
+    /// Returns the units that are documented as restricting their clients.
     pub fn limited_units(&self) -> Vec<&str> {
         self.ports.iter().flat_map(|row| units(row.cell("who gets an answer"))).collect()
     }
 
-    /// Files whose path does not say that they are the collection's.
+    /// Returns the documented files whose path does not identify them as belonging to the collection.
     pub fn files_elsewhere(&self) -> Vec<&str> {
         self.files.iter().flat_map(Row::names).filter(|path| !path.contains("sddc")).collect()
     }
 
-    /// What the machine shows and the page does not have.
+    /// Returns everything on the host that is undocumented or differs from the documentation.
     pub fn findings(&self, view: &View) -> Vec<String> {
         let sockets = view.sockets.iter().filter(|socket| !socket.is_local());
-        let sockets = sockets.filter_map(|socket| self.of_socket(socket, &view.limited));
-        let files = view.files.iter().filter_map(|file| self.of_file(file));
-        let units = view.units.iter().filter_map(|unit| self.of_unit(unit));
+        let sockets = sockets.filter_map(|socket| self.check_socket(socket, &view.limited));
+        let files = view.files.iter().filter_map(|file| self.check_file(file));
+        let units = view.units.iter().filter_map(|unit| self.check_unit(unit));
         sockets.chain(files).chain(units).collect()
     }
 
-    fn of_socket(&self, socket: &Socket, limited: &[String]) -> Option<String> {
+    fn check_socket(&self, socket: &Socket, limited: &[String]) -> Option<String> {
         let Socket { protocol, address, port } = socket;
         let reported = format!("{protocol} port {port} at {address}");
         let Some(row) = self.ports.iter().find(|row| row.has_port(protocol, *port)) else {
-            return Some(format!("{reported} is in no table"));
+            return Some(format!("{reported} is not documented"));
         };
         let at = row.cell("listens at");
-        if at == "loopback" || socket.is_everywhere() && at != "all addresses" {
-            return Some(format!("{reported}: it listens at {at}, says the page"));
+        if at == "loopback" || socket.is_wildcard() && at != "all addresses" {
+            return Some(format!("{reported}: it should only listen at {at}"));
         }
         let unlimited =
             units(row.cell("who gets an answer")).find(|unit| !limited.iter().any(|has| has == unit));
-        unlimited.map(|unit| format!("{reported}: {unit} does not limit who gets an answer"))
+        unlimited.map(|unit| format!("{reported}: {unit} does not restrict its clients"))
     }
 
-    /// The row with the longest name counts.
-    fn of_file(&self, file: &File) -> Option<String> {
+    /// Checks a file against the row with the longest matching path.
+    fn check_file(&self, file: &File) -> Option<String> {
         let File { owner, mode, path } = file;
         let rows = self.files.iter().flat_map(|row| row.names().map(move |name| (name, row)));
         let matching = rows.filter(|(name, _)| match name.strip_suffix('/') {
-            Some(folder) => is_like(folder, path) || is_below(folder, path),
-            None => is_like(name, path),
+            Some(dir) => matches_pattern(dir, path) || is_below(dir, path),
+            None => matches_pattern(name, path),
         });
         let Some((name, row)) = matching.max_by_key(|(name, _)| name.len()) else {
-            return Some(format!("{path} is in no table"));
+            return Some(format!("{path} is not documented"));
         };
         let allowed = row.mode().unwrap_or_default();
-        let is_shut_in =
-            name.ends_with('/') && allowed & 0o077 == 0 && !is_like(name.trim_end_matches('/'), path);
-        if row.is_passing() {
-            Some(format!("{path} is there: it is kept {}, says the page", row.cell("kept")))
-        } else if is_shut_in {
+        let is_in_private_dir =
+            name.ends_with('/') && allowed & 0o077 == 0 && !matches_pattern(name.trim_end_matches('/'), path);
+        if row.is_temporary() {
+            Some(format!("{path} exists, but should only be kept {}", row.cell("kept")))
+        } else if is_in_private_dir {
             None
         } else if mode & !allowed & 0o077 != 0 {
-            Some(format!("{path} has the mode {mode:04o}: {allowed:04o}, says the page"))
+            Some(format!("{path} has mode {mode:04o}, but the documented mode is {allowed:04o}"))
         } else {
-            let wanted = row.cell("owner");
-            (owner != wanted).then(|| format!("{path} belongs to {owner}: {wanted}, says the page"))
+            let documented = row.cell("owner");
+            (owner != documented).then(|| format!("{path} is owned by {owner}, but the documented owner is {documented}"))
         }
     }
 
-    fn of_unit(&self, unit: &str) -> Option<String> {
-        match self.units.iter().find(|row| row.names().any(|name| is_like(name, unit))) {
-            None => Some(format!("{unit} is in no table")),
-            Some(row) if row.is_passing() => {
-                Some(format!("{unit} runs: it does {}, says the page", row.cell("kept")))
+    fn check_unit(&self, unit: &str) -> Option<String> {
+        match self.units.iter().find(|row| row.names().any(|name| matches_pattern(name, unit))) {
+            None => Some(format!("{unit} is not documented")),
+            Some(row) if row.is_temporary() => {
+                Some(format!("{unit} is running, but should only run {}", row.cell("kept")))
             }
             Some(_) => None,
         }
@@ -132,15 +132,15 @@ impl Page {
 }
 
 impl Row {
-    fn cell(&self, head: &str) -> &str {
-        self.cells.get(head).map_or("", String::as_str)
+    fn cell(&self, heading: &str) -> &str {
+        self.cells.get(heading).map_or("", String::as_str)
     }
 
     fn names(&self) -> impl Iterator<Item = &str> {
         quoted(&self.first)
     }
 
-    fn is_passing(&self) -> bool {
+    fn is_temporary(&self) -> bool {
         self.cell("kept").starts_with("while ")
     }
 
@@ -148,7 +148,7 @@ impl Row {
         u32::from_str_radix(self.cell("mode"), 8).ok()
     }
 
-    /// `TCP 3300, 6789` or `UDP 5405–5412`.
+    /// Returns whether the row covers a port. The first cell has a form such as `TCP 3300, 6789` or `UDP 5405–5412`.
     fn has_port(&self, protocol: &str, port: u16) -> bool {
         let numbers =
             self.first.split([' ', ',']).filter(|word| word.starts_with(|c: char| c.is_ascii_digit()));
@@ -160,26 +160,26 @@ impl Row {
     }
 }
 
-/// What stands between backticks.
+/// Returns the parts of `text` that are enclosed in backticks.
 fn quoted(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
 
-/// Those that are units of systemd.
+/// Returns the systemd units that `text` mentions in backticks.
 fn units(text: &str) -> impl Iterator<Item = &str> {
     quoted(text).filter(|word| word.ends_with(".service") || word.ends_with(".socket"))
 }
 
-/// `*` stands for any letters but a slash.
-fn is_like(pattern: &str, text: &str) -> bool {
+/// Matches `text` against a pattern in which `*` stands for any characters except a slash.
+fn matches_pattern(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(text) = text.strip_prefix(start) else { return false };
     let reach = text.find('/').unwrap_or(text.len());
-    (0..=reach).any(|at| text.is_char_boundary(at) && is_like(rest, &text[at..]))
+    (0..=reach).any(|at| text.is_char_boundary(at) && matches_pattern(rest, &text[at..]))
 }
 
-fn is_below(folder: &str, path: &str) -> bool {
-    path.match_indices('/').any(|(at, _)| is_like(folder, &path[..at]))
+fn is_below(dir: &str, path: &str) -> bool {
+    path.match_indices('/').any(|(at, _)| matches_pattern(dir, &path[..at]))
 }
 
 #[cfg(test)]
@@ -207,13 +207,13 @@ mod tests {
 | `sddc-pve-restore*` | while a node joins |
 ";
 
-    fn findings(seen: &str) -> Vec<String> {
-        Page::parse(PAGE).unwrap().findings(&View::parse(seen).unwrap())
+    fn findings(output: &str) -> Vec<String> {
+        Page::parse(PAGE).unwrap().findings(&View::parse(output).unwrap())
     }
 
     #[test]
-    fn a_machine_as_the_page_says_has_no_findings() {
-        let seen = "\
+    fn host_that_matches_the_documentation_has_no_findings() {
+        let output = "\
 socket TCP LISTEN 0 128 0.0.0.0:22 0.0.0.0:*
 socket TCP LISTEN 0 128 [::]:22 [::]:*
 socket TCP LISTEN 0 128 127.0.0.1:9090 0.0.0.0:*
@@ -227,48 +227,48 @@ file root 640 /etc/alertmanager.yml
 unit sddc-pve-firewall.service loaded active exited Open ports
 limit exporter.service
 ";
-        assert_eq!(findings(seen), Vec::<String>::new());
+        assert_eq!(findings(output), Vec::<String>::new());
     }
 
     #[test]
-    fn whatever_the_page_does_not_have_is_a_finding() {
-        for (seen, expected) in [
-            ("socket TCP LISTEN 0 5 0.0.0.0:80 0.0.0.0:*", "TCP port 80 at 0.0.0.0 is in no table"),
-            ("socket UDP UNCONN 0 0 *:22 *:*", "UDP port 22 at * is in no table"),
+    fn every_deviation_from_the_documentation_is_a_finding() {
+        for (output, expected) in [
+            ("socket TCP LISTEN 0 5 0.0.0.0:80 0.0.0.0:*", "TCP port 80 at 0.0.0.0 is not documented"),
+            ("socket UDP UNCONN 0 0 *:22 *:*", "UDP port 22 at * is not documented"),
             (
                 "socket UDP UNCONN 0 0 *:5406 *:*",
-                "UDP port 5406 at *: it listens at the links' addresses, says the page",
+                "UDP port 5406 at *: it should only listen at the links' addresses",
             ),
             (
                 "socket TCP LISTEN 0 5 10.88.0.11:9093 *:*",
-                "TCP port 9093 at 10.88.0.11: it listens at loopback, says the page",
+                "TCP port 9093 at 10.88.0.11: it should only listen at loopback",
             ),
             (
                 "socket TCP LISTEN 0 5 *:9100 *:*",
-                "TCP port 9100 at *: exporter.service does not limit who gets an answer",
+                "TCP port 9100 at *: exporter.service does not restrict its clients",
             ),
-            ("file root 755 /var/lib/sddc-pve", "/var/lib/sddc-pve has the mode 0755: 0700, says the page"),
+            ("file root 755 /var/lib/sddc-pve", "/var/lib/sddc-pve has mode 0755, but the documented mode is 0700"),
             (
                 "file root 600 /var/lib/sddc-pve/password.json",
-                "/var/lib/sddc-pve/password.json is there: it is kept while a node joins, says the page",
+                "/var/lib/sddc-pve/password.json exists, but should only be kept while a node joins",
             ),
             (
                 "file me 755 /usr/local/lib/sddc-pve/x y",
-                "/usr/local/lib/sddc-pve/x y belongs to me: root, says the page",
+                "/usr/local/lib/sddc-pve/x y is owned by me, but the documented owner is root",
             ),
-            ("file root 644 /root/.sddc", "/root/.sddc is in no table"),
+            ("file root 644 /root/.sddc", "/root/.sddc is not documented"),
             (
                 "unit sddc-pve-restore.timer loaded active",
-                "sddc-pve-restore.timer runs: it does while a node joins, says the page",
+                "sddc-pve-restore.timer is running, but should only run while a node joins",
             ),
-            ("unit sddc-pve-x.service loaded active", "sddc-pve-x.service is in no table"),
+            ("unit sddc-pve-x.service loaded active", "sddc-pve-x.service is not documented"),
         ] {
-            assert_eq!(findings(seen), [expected], "{seen}");
+            assert_eq!(findings(output), [expected], "{output}");
         }
     }
 
     #[test]
-    fn a_page_without_a_table_is_refused() {
+    fn page_with_a_missing_table_is_rejected() {
         assert!(Page::parse(&PAGE.replace("| file", "| path")).is_err());
     }
 }

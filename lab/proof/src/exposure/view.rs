@@ -1,15 +1,15 @@
-//! What a machine shows: sockets, files, units. Knows nothing of what is right.
+//! Collects a host's sockets, files and units, without evaluating them.
 
 use anyhow::{Context, Result, bail};
 
-/// A machine as it is.
+/// The observed state of a host.
 #[derive(Debug, Default)]
 pub struct View {
     pub sockets: Vec<Socket>,
     pub files: Vec<File>,
-    /// Units of the collection that run.
+    /// The collection's running units.
     pub units: Vec<String>,
-    /// Units whose clients are limited.
+    /// The units that restrict their clients.
     pub limited: Vec<String>,
 }
 
@@ -33,12 +33,13 @@ impl Socket {
         ["127.", "::1", "::ffff:127."].iter().any(|start| self.address.starts_with(start))
     }
 
-    pub fn is_everywhere(&self) -> bool {
+    pub fn is_wildcard(&self) -> bool {
         ["0.0.0.0", "*", "::"].contains(&self.address.as_str())
     }
 }
 
-/// What prints it, on any machine with systemd: with these files of other names, and the limits of these units.
+/// Returns the script that prints the state of any systemd host. It also lists `files`, whose names do not identify
+/// them as the collection's, and reports which of `units` restrict their clients.
 pub fn script(files: &[&str], units: &[&str]) -> String {
     let (files, units) = (files.join(" "), units.join(" "));
     format!(
@@ -58,7 +59,7 @@ pub fn script(files: &[&str], units: &[&str]) -> String {
 }
 
 impl View {
-    /// Reads what the script prints.
+    /// Parses the output of the script.
     pub fn parse(text: &str) -> Result<View> {
         let mut view = View::default();
         for line in text.lines() {

@@ -1,5 +1,5 @@
-//! One cell: an operation is struck at a step, a fault befalls it and is taken away again, one rerun follows; and the
-//! proof that it ended well and nothing was lost.
+//! Runs one cell of the matrix. It pauses an operation at a step, injects a fault, clears the fault and reruns the
+//! operation. It then verifies that the operation reached its goal and that no data was lost.
 
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -9,41 +9,41 @@ use serde_json::Value;
 
 use super::column::{self, Column};
 use super::controller::{Attempt, Controller};
-use super::proof;
+use super::verify;
 use super::record::{Cell, Outcome};
 use super::rows::{Operation, Row};
-use super::stage::{self, Group, PATIENCE};
+use super::group::{self, Group, TIMEOUT_SECONDS};
 use crate::lab::{Lab, Node};
 use crate::quorum_watch;
-use crate::stop_at_step::{self, Struck};
+use crate::stop_at_step::{self, Paused};
 use crate::wait;
 
-/// Seconds that the operation has under the fault.
-const TIMEOUT: u64 = 30;
-/// The playbook that a refusal names where commands for one node are not enough.
+/// Timeout in seconds for the operation into which the fault is injected.
+const FAULTED_TIMEOUT_SECONDS: u64 = 30;
+/// The playbook that a refusal recommends when commands on one node are not enough.
 const RECOVER: &str = "sddc.pve.recover";
-/// The guest that comes along.
+/// The configuration file of the guest that the joining node imports.
 const GUEST: &str = "/etc/pve/local/lxc/300.conf";
-/// How far a clock jumps.
+/// The size of a clock jump, in seconds.
 const DAY: i64 = 86_400;
 
-/// Who takes part.
-struct Cast<'g> {
+/// One run of a cell, with the nodes that take part.
+struct CellRun<'g> {
     lab: &'g Lab<'g>,
     row: Row,
     column: Column,
     nodes: Vec<Node>,
-    on: Node,
+    target: Node,
     other: Option<Node>,
-    /// All that have power before the fault.
+    /// The nodes that are powered on before the fault.
     live: Vec<Node>,
     nonce: String,
 }
 
-/// Runs a cell; the group is in a known state afterwards, or known to be in none.
-pub fn play(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
+/// Runs a cell. Afterwards, the group's state is either verified or marked as unknown.
+pub fn run_cell(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
     group.bring_to(row.operation.members().0)?;
-    group.spoil();
+    group.invalidate();
     let start = Instant::now();
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let (nodes, operation) = (group.nodes.clone(), row.operation);
@@ -52,243 +52,245 @@ pub fn play(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
         Operation::AdmitSecond | Operation::JoinSecond | Operation::Remove => 2,
         _ => 3,
     };
-    let cast = Cast {
+    let cell_run = CellRun {
         lab: group.lab,
         row,
         column,
-        on: nodes[operation.runs_on()],
+        target: nodes[operation.runs_on()],
         other: operation.other().map(|other| nodes[other]),
         live: nodes[..live].to_vec(),
         nodes,
-        nonce: format!("nonce-{}-{}-{now}", row.word(), column.word()),
+        nonce: format!("nonce-{}-{}-{now}", row.id(), column.id()),
     };
-    let mut cell = cast.play()?;
+    let mut cell = cell_run.run()?;
     cell.seconds = start.elapsed().as_secs_f64();
     if column == Column::DiskFull {
-        column::without_small_disk(cast.lab, cast.on)?;
+        column::remove_small_disk(cell_run.lab, cell_run.target)?;
     }
     match operation {
         Operation::Reset => {
-            let (controller, mut attempt) = (Controller::new(cast.lab, PATIENCE), Attempt::default());
-            let is_gone = controller.remove(&mut attempt, &cast.nodes[..2], cast.nodes[2], true)?;
-            ensure!(is_gone, "who was reset can't be removed: {}", attempt.text());
+            let (controller, mut attempt) = (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
+            let is_removed = controller.remove(&mut attempt, &cell_run.nodes[..2], cell_run.nodes[2], true)?;
+            ensure!(is_removed, "cannot remove the node that was reset: {}", attempt.text());
         }
-        Operation::JoinGuests => _ = proof::sh(cast.lab, cast.on, &format!("rm {GUEST}"))?,
+        Operation::JoinGuests => _ = verify::sh(cell_run.lab, cell_run.target, &format!("rm {GUEST}"))?,
         Operation::Remove => {
-            cast.lab.plug_in(cast.nodes[2], None)?;
-            let (controller, mut attempt) = (Controller::new(cast.lab, PATIENCE), Attempt::default());
-            let is_apart = controller.leave(&mut attempt, cast.nodes[2], "cluster")?;
-            ensure!(is_apart, "who was removed can't be separated: {}", attempt.text());
-            proof::is_alone(cast.lab, cast.nodes[2])?;
+            cell_run.lab.plug_in(cell_run.nodes[2], None)?;
+            let (controller, mut attempt) = (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
+            let is_reset = controller.leave(&mut attempt, cell_run.nodes[2], "cluster")?;
+            ensure!(is_reset, "cannot reset the node that was removed: {}", attempt.text());
+            verify::standalone(cell_run.lab, cell_run.nodes[2])?;
         }
         _ => {}
     }
     if operation == Operation::Reset || column == Column::DiskFull {
-        proof::are_members(cast.lab, &cast.nodes[..operation.members().1])?;
+        verify::healthy_cluster(cell_run.lab, &cell_run.nodes[..operation.members().1])?;
     }
-    // A pvecm or pvesh that was killed keeps PVE's own lock for two minutes: the next cell is about something else.
-    proof::sh(cast.lab, cast.nodes[0], "rmdir /etc/pve/priv/lock/file-* 2>/dev/null; true")?;
-    group.proven(operation.members().1);
+    // A killed pvecm or pvesh leaves PVE's own lock behind for two minutes, which must not affect the next cell.
+    verify::sh(cell_run.lab, cell_run.nodes[0], "rmdir /etc/pve/priv/lock/file-* 2>/dev/null; true")?;
+    group.set_verified(operation.members().1);
     Ok(cell)
 }
 
-impl Cast<'_> {
-    fn play(&self) -> Result<Cell> {
+impl CellRun<'_> {
+    fn run(&self) -> Result<Cell> {
         let (lab, operation) = (self.lab, self.row.operation);
         if operation == Operation::Remove {
-            // To all others this is what a node without power is, and it need not boot afterwards.
+            // To the other members, a disconnected node looks like a powered-off one, and it does not have to boot
+            // afterwards.
             lab.unplug(self.nodes[2], None)?;
-            proof::are_quorate(lab, &self.nodes[..2], 2)?;
+            verify::quorate(lab, &self.nodes[..2], 2)?;
         }
         if operation == Operation::JoinGuests {
-            proof::sh(lab, self.on, &format!("echo 'hostname: {}' >{GUEST}", self.nonce))?;
+            verify::sh(lab, self.target, &format!("echo 'hostname: {}' >{GUEST}", self.nonce))?;
         }
         if operation == Operation::Links {
             let mut attempt = Attempt::default();
-            let is_ready = Controller::new(lab, PATIENCE).number_second_link(&mut attempt, &self.nodes, 2)?;
-            ensure!(is_ready, "the links without a fault: {}", attempt.text());
+            let is_ready = Controller::new(lab, TIMEOUT_SECONDS).number_second_link(&mut attempt, &self.nodes, 2)?;
+            ensure!(is_ready, "changing the links failed without an injected fault: {}", attempt.text());
         }
-        proof::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
-        if let Some(joiner) = self.joiner() {
-            proof::write_shared(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
+        verify::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
+        if let Some(joiner) = self.joining_node() {
+            verify::write_shared(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
-        self.column.prepare(lab, &self.live, self.on)?;
+        self.column.prepare(lab, &self.live, self.target)?;
         if self.column == Column::DiskFull && operation.members().0 > 0 {
-            wait::on(lab, self.nodes[0], proof::IS_WRITABLE)?;
+            wait::on(lab, self.nodes[0], verify::IS_WRITABLE)?;
         }
-        // What a member had not heard yet before the fault, it can't be blamed for losing.
+        // Wait until every member has the data. A member cannot lose data that it never received.
         for node in self.live.iter().take(operation.members().0) {
-            proof::is_there(lab, *node, "nonce", &self.nonce).context("before the fault")?;
+            verify::shared_file(lab, *node, "nonce", &self.nonce).context("before the fault")?;
         }
         let bystanders: Vec<Node> = operation.bystanders().iter().map(|index| self.nodes[*index]).collect();
-        let must_stay = !self.column.takes_quorum(operation);
+        let must_keep_quorum = !self.column.breaks_quorum(operation);
         quorum_watch::start(lab, &bystanders, Duration::from_millis(400))?;
 
-        let (first, struck) = self.struck()?;
-        let state = self.state(&struck.id)?;
-        self.nothing_lost(&state).context("before the rerun")?;
-        let mut cell = Cell::of(self.row, self.column);
+        let (first, paused) = self.first_attempt()?;
+        let state = self.state(&paused.id)?;
+        self.verify_after_fault(&state).context("before the rerun")?;
+        let mut cell = Cell::new(self.row, self.column);
         cell.first = first.text();
         if first.is_success && state == "succeeded" {
             cell.outcome = Outcome::ByItself;
         } else {
-            let again = Controller::new(lab, PATIENCE).perform(operation, &self.nodes)?;
-            cell.rerun = again.text();
-            cell.outcome = outcome(&state, &self.state(&struck.id)?);
-            if !again.is_success {
-                self.remedied(&mut cell)?;
+            let rerun = Controller::new(lab, TIMEOUT_SECONDS).perform(operation, &self.nodes)?;
+            cell.rerun = rerun.text();
+            cell.outcome = outcome(&state, &self.state(&paused.id)?);
+            if !rerun.is_success {
+                self.apply_remedy(&mut cell)?;
             }
         }
-        self.goal().with_context(|| format!("in the end; first: {}; rerun: {}", cell.first, cell.rerun))?;
-        proof::watched(lab, &bystanders, must_stay)?;
-        self.kept()?;
-        lab.verify_root_login(&self.live, "in the end")?;
-        proof::sh(lab, self.nodes[0], "rm -f /etc/pve/nonce /etc/pve/nonce-own")?;
+        self.verify_goal().with_context(|| format!("the final state is wrong; first attempt: {}; rerun: {}", cell.first, cell.rerun))?;
+        verify::watched_quorum(lab, &bystanders, must_keep_quorum)?;
+        self.verify_data()?;
+        lab.verify_root_login(&self.live, "at the end")?;
+        verify::sh(lab, self.nodes[0], "rm -f /etc/pve/nonce /etc/pve/nonce-own")?;
         Ok(cell)
     }
 
-    /// The first attempt, with what befalls it.
-    fn struck(&self) -> Result<(Attempt, Struck)> {
+    /// Runs the first attempt and injects the fault into it.
+    fn first_attempt(&self) -> Result<(Attempt, Paused)> {
         let (lab, operation) = (self.lab, self.row.operation);
-        let controller = Controller::new(lab, TIMEOUT);
-        let ahead = stop_at_step::ahead(self.on, operation.kind(), self.row.step)?;
+        let controller = Controller::new(lab, FAULTED_TIMEOUT_SECONDS);
+        let watcher = stop_at_step::watch(self.target, operation.kind(), self.row.step)?;
         thread::scope(|threads| {
             let first = threads.spawn(|| controller.perform(operation, &self.nodes));
-            let befallen = ahead.struck().and_then(|struck| match struck {
-                Some(struck) => self.befall(&controller, &struck).map(|()| struck),
-                None => bail!("the operation ended before it came to the step"),
+            let injected = watcher.await_paused().and_then(|paused| match paused {
+                Some(paused) => self.inject_fault(&controller, &paused).map(|()| paused),
+                None => bail!("the operation finished before reaching the step"),
             });
-            if befallen.is_err() {
-                let _ = stop_at_step::go_on(lab, self.on);
+            if injected.is_err() {
+                let _ = stop_at_step::resume(lab, self.target);
             }
             let first = first.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
-            let struck = befallen.with_context(|| format!("the first attempt said: {}", first.text()))?;
+            let paused = injected.with_context(|| format!("the first attempt reported: {}", first.text()))?;
             if self.column == Column::Clock {
-                column::move_times(lab, self.on, if self.is_back() { DAY } else { -DAY })?;
+                column::shift_timestamps(lab, self.target, if self.jumps_backwards() { DAY } else { -DAY })?;
             }
-            Ok((first, struck))
+            Ok((first, paused))
         })
     }
 
-    /// The operation stands still; when this returns, it is over and the fault is gone.
-    fn befall(&self, controller: &Controller<'_>, struck: &Struck) -> Result<()> {
+    /// Injects the fault into the paused operation. When this returns, the operation has finished and the fault has
+    /// been cleared.
+    fn inject_fault(&self, controller: &Controller<'_>, paused: &Paused) -> Result<()> {
         let (lab, column) = (self.lab, self.column);
         let name =
-            self.nodes.iter().fold(struck.name.clone(), |name, node| name.replace(&node.name(), "NODE"));
-        ensure!(struck.late == 0, "struck {} steps too late: this machine is too busy", struck.late);
-        ensure!(name == self.row.name(), "step {} is {name:?}, not {:?}", self.row.step, self.row.name());
-        column.strike(lab, &self.live, self.on, self.other)?;
+            self.nodes.iter().fold(paused.name.clone(), |name, node| name.replace(&node.name(), "NODE"));
+        ensure!(paused.steps_late == 0, "the operation was paused {} steps too late: this host is too busy", paused.steps_late);
+        ensure!(name == self.row.name(), "step {} is {name:?}, expected {:?}", self.row.step, self.row.name());
+        column.inject(lab, &self.live, self.target, self.other)?;
         if matches!(column, Column::ControllerKilled | Column::NodeOff) {
             controller.kill()?;
         }
-        if !column.is_deadly() {
-            stop_at_step::go_on(lab, self.on)?;
+        if !column.kills_operation() {
+            stop_at_step::resume(lab, self.target)?;
         }
         if column != Column::NodeOff {
-            stop_at_step::await_ended(lab, self.on)?;
+            stop_at_step::await_finished(lab, self.target)?;
         }
-        let reachable: Vec<Node> = self.live.iter().copied().filter(|node| !self.is_away(*node)).collect();
-        let access = lab.verify_root_login(&reachable, "under the fault");
-        column.lift(lab, &self.live, self.on, self.other)?;
+        let reachable: Vec<Node> = self.live.iter().copied().filter(|node| !self.is_unreachable(*node)).collect();
+        let access = lab.verify_root_login(&reachable, "during the fault");
+        column.clear(lab, &self.live, self.target, self.other)?;
         access
     }
 
-    /// What must be so as soon as the fault is gone.
-    fn nothing_lost(&self, state: &str) -> Result<()> {
+    /// Verifies the conditions that must hold as soon as the fault has been cleared.
+    fn verify_after_fault(&self, state: &str) -> Result<()> {
         let lab = self.lab;
-        let away: Vec<Node> = self.live.iter().copied().filter(|node| self.is_away(*node)).collect();
-        lab.verify_root_login(&away, "after the fault")?;
-        proof::is_there(lab, self.nodes[0], "nonce", &self.nonce)?;
-        if let Some(joiner) = self.joiner().filter(|joiner| *joiner == self.on && state == "rolled_back") {
-            proof::is_there(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
+        let unreachable: Vec<Node> = self.live.iter().copied().filter(|node| self.is_unreachable(*node)).collect();
+        lab.verify_root_login(&unreachable, "after the fault")?;
+        verify::shared_file(lab, self.nodes[0], "nonce", &self.nonce)?;
+        if let Some(joiner) = self.joining_node().filter(|joiner| *joiner == self.target && state == "rolled_back") {
+            verify::shared_file(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
         if matches!(self.column, Column::NodeOff | Column::OtherOff | Column::LinkCut) {
-            // A lone member that lists a second node gets no quorum by waiting.
+            // A single member that has admitted a second node does not regain quorum by waiting.
             let is_lone = matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
             let period = Duration::from_secs(if is_lone { 6 } else { 25 });
-            wait::at_most(lab, self.nodes[0], proof::IS_WRITABLE, period)?;
+            wait::at_most(lab, self.nodes[0], verify::IS_WRITABLE, period)?;
         }
         Ok(())
     }
 
-    /// The rerun was refused: what its refusal says is carried out, and the next run must end well.
-    fn remedied(&self, cell: &mut Cell) -> Result<()> {
-        let controller = Controller::new(self.lab, PATIENCE);
+    /// Handles a refused rerun: applies the remedy from the refusal, then verifies that the next run succeeds.
+    fn apply_remedy(&self, cell: &mut Cell) -> Result<()> {
+        let controller = Controller::new(self.lab, TIMEOUT_SECONDS);
         let remedy = match cell.rerun.contains(RECOVER) {
             true => {
                 let members = &self.nodes[..self.row.operation.members().1];
                 let recovered = controller.recover(members)?;
-                ensure!(recovered.is_success, "{RECOVER} does not help: {}", recovered.text());
+                ensure!(recovered.is_success, "{RECOVER} failed: {}", recovered.text());
                 format!("{RECOVER} -e pve_recover=apply")
             }
-            false => self.carried_out(cell)?,
+            false => self.run_remedy_commands(cell)?,
         };
-        let again = controller.perform(self.row.operation, &self.nodes)?;
-        ensure!(again.is_success, "the remedy {remedy:?} does not help: {}", again.text());
+        let rerun = controller.perform(self.row.operation, &self.nodes)?;
+        ensure!(rerun.is_success, "the operation still fails after the remedy {remedy:?}: {}", rerun.text());
         cell.outcome = Outcome::Remedied;
         cell.remedy = remedy;
         Ok(())
     }
 
-    /// The commands that a refusal names, as a person carries them out.
-    fn carried_out(&self, cell: &Cell) -> Result<String> {
+    /// Runs the commands that a refusal recommends, as an administrator would, and returns them.
+    fn run_remedy_commands(&self, cell: &Cell) -> Result<String> {
         let commands = commands(&cell.rerun);
         ensure!(
             !commands.is_empty(),
-            "the rerun names no remedy; first: {}; rerun: {}",
+            "the rerun failed without suggesting a remedy; first attempt: {}; rerun: {}",
             cell.first,
             cell.rerun
         );
-        // Once more until corosync has noticed who is gone, pmxcfs the new votes, and PVE's lock of a pvecm that was cut off
-        // is anybody's.
+        // Retry until corosync has noticed the missing node, pmxcfs has noticed the new votes, and the lock left by an
+        // interrupted pvecm has expired.
         wait::on(self.lab, self.nodes[0], &commands.join(" && "))?;
         Ok(commands.join("; "))
     }
 
-    fn goal(&self) -> Result<()> {
+    fn verify_goal(&self) -> Result<()> {
         let (lab, nodes) = (self.lab, &self.nodes);
         match self.row.operation {
             Operation::Reset => {
-                proof::is_alone(lab, nodes[2])?;
-                proof::are_quorate(lab, &nodes[..2], 2)
+                verify::standalone(lab, nodes[2])?;
+                verify::quorate(lab, &nodes[..2], 2)
             }
-            operation => proof::are_members(lab, &nodes[..operation.members().1]),
+            operation => verify::healthy_cluster(lab, &nodes[..operation.members().1]),
         }
     }
 
-    /// Data is where it belongs.
-    fn kept(&self) -> Result<()> {
+    /// Verifies that all data is where it belongs.
+    fn verify_data(&self) -> Result<()> {
         let (lab, nodes) = (self.lab, &self.nodes);
         for node in &self.live {
-            proof::is_there(lab, *node, "nonce", &self.nonce)?;
+            verify::shared_file(lab, *node, "nonce", &self.nonce)?;
         }
-        if let Some(joiner) = self.joiner() {
-            proof::is_in_backup(lab, joiner, &format!("own-{}", self.nonce))?;
+        if let Some(joiner) = self.joining_node() {
+            verify::backup_contains(lab, joiner, &format!("own-{}", self.nonce))?;
         }
         match self.row.operation {
             Operation::JoinGuests => {
-                let file = format!("nodes/{}/lxc/300.conf", self.on);
-                proof::is_there(lab, nodes[0], &file, &format!("hostname: {}", self.nonce))
+                let file = format!("nodes/{}/lxc/300.conf", self.target);
+                verify::shared_file(lab, nodes[0], &file, &format!("hostname: {}", self.nonce))
             }
-            Operation::Reset => proof::is_in_copy(lab, nodes[2], "/var/lib/sddc-pve/resets", "etc/pve/nonce"),
+            Operation::Reset => verify::archive_contains(lab, nodes[2], "/var/lib/sddc-pve/resets", "etc/pve/nonce"),
             Operation::Remove => {
                 let file = format!("etc/pve/nodes/{}/pve-ssl.key", nodes[2]);
-                proof::is_in_copy(lab, nodes[0], "/var/lib/sddc-pve/removed", &file)
+                verify::archive_contains(lab, nodes[0], "/var/lib/sddc-pve/removed", &file)
             }
             _ => Ok(()),
         }
     }
 
-    /// Whether the fault takes a node's power or network.
-    fn is_away(&self, node: Node) -> bool {
+    /// Returns whether the fault cuts the node's power or network.
+    fn is_unreachable(&self, node: Node) -> bool {
         match self.column {
-            Column::NodeOff | Column::LinkCut => node == self.on,
+            Column::NodeOff | Column::LinkCut => node == self.target,
             Column::OtherOff => Some(node) == self.other,
             _ => false,
         }
     }
 
-    fn joiner(&self) -> Option<Node> {
+    fn joining_node(&self) -> Option<Node> {
         match self.row.operation {
             Operation::AdmitSecond | Operation::JoinSecond => Some(self.nodes[1]),
             Operation::AdmitThird | Operation::JoinThird | Operation::JoinGuests => Some(self.nodes[2]),
@@ -296,18 +298,18 @@ impl Cast<'_> {
         }
     }
 
-    /// One step's clock jumps back, the next one's forward.
-    fn is_back(&self) -> bool {
+    /// Returns whether the clock jumps backwards. The direction alternates from step to step.
+    fn jumps_backwards(&self) -> bool {
         self.row.step % 2 == 1
     }
 
     fn state(&self, id: &str) -> Result<String> {
-        let journal = stage::journal(self.lab, self.on, id)?.unwrap_or(Value::Null);
+        let journal = group::journal(self.lab, self.target, id)?.unwrap_or(Value::Null);
         Ok(journal["state"].as_str().unwrap_or("gone").to_owned())
     }
 }
 
-/// What the journal of the struck operation says of it before the rerun and after it.
+/// Derives the outcome from the state in the operation's journal before and after the rerun.
 fn outcome(before: &str, after: &str) -> Outcome {
     match (before, after) {
         ("succeeded", _) => Outcome::Done,
@@ -318,7 +320,7 @@ fn outcome(before: &str, after: &str) -> Outcome {
     }
 }
 
-/// The commands of a message: what stands in quotes and begins with a program for members.
+/// Extracts the commands from a message: the quoted parts that start with a program that is run on members.
 fn commands(text: &str) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for quoted in text.split('"').skip(1).step_by(2) {
@@ -336,16 +338,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_remedy_is_read_from_a_message_once_and_in_order() {
+    fn remedy_commands_are_extracted_once_and_in_order() {
         let text = "no quorum since \"pve2\" was admitted: run \"pvecm expected 1\" and \"pvecm delnode pve2\" here | \
                     then again \"pvecm expected 1\"";
-        // Quotes are counted, so names in quotes don't shift them.
+        // Quotes are paired by counting, so quoted names do not shift the commands.
         assert_eq!(commands(text), ["pvecm expected 1", "pvecm delnode pve2"]);
         assert!(commands("run again").is_empty());
     }
 
     #[test]
-    fn an_outcome_is_what_the_journal_says() {
+    fn outcome_is_derived_from_the_journal_states() {
         assert_eq!(outcome("running", "succeeded"), Outcome::Finished);
         assert_eq!(outcome("running", "rolled_back"), Outcome::Undone);
         assert_eq!(outcome("rolled_back", "rolled_back"), Outcome::RolledBack);

@@ -1,4 +1,4 @@
-//! The columns of the matrix: what befalls an operation, how that is made in the lab, and where it can't be.
+//! The columns of the matrix: the faults, how the lab injects them, and the operations to which they do not apply.
 
 use anyhow::Result;
 
@@ -6,43 +6,44 @@ use super::rows::Operation;
 use crate::lab::{Lab, Node};
 use crate::wait;
 
-/// A fault.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Column {
-    /// kill -9 of the operation and all that it started.
+    /// The operation and all its child processes are killed with `kill -9`.
     Killed,
-    /// kill -9 of the controller's connections.
+    /// The controller's connections are killed with `kill -9`.
     ControllerKilled,
-    /// The node that the operation runs on loses its power.
+    /// The node that runs the operation loses power.
     NodeOff,
-    /// The other node does.
+    /// The other node involved loses power.
     OtherOff,
     /// Both links of the node are cut.
     LinkCut,
-    /// No room on the node's disk.
+    /// The node's disk is full.
     DiskFull,
-    /// The node's pmxcfs takes no write.
+    /// The node's pmxcfs rejects writes.
     ReadOnly,
-    /// corosync does not start on the node.
+    /// corosync fails to start on the node.
     CorosyncRefuses,
-    /// The API of every node answers 500.
+    /// The API of every node responds with status 500.
     ApiFails,
-    /// The API of every node never answers.
+    /// The API of every node never responds.
     ApiHangs,
-    /// The API of every node shows another certificate.
+    /// The API of every node presents a different certificate.
     ApiForeign,
-    /// The clock of the node jumps.
+    /// The node's clock jumps.
     Clock,
 }
 
-/// Where the small disk is mounted, and what lies on it: all that an operation writes outside of /etc/pve and /run.
-const SMALL: &str = "/mnt/small";
-const ON_SMALL: &str =
+/// The mount point of the small disk. It holds the directories in the next constant, which cover everything that an
+/// operation writes outside /etc/pve and /run.
+const SMALL_DISK: &str = "/mnt/small";
+const SMALL_DISK_DIRS: &str =
     "/var/lib/sddc-pve /var/lib/pve-cluster /var/lib/corosync /etc/corosync /etc/ssh /root/.ssh /var/log";
-const FOREIGN: &str = "/root/foreign.pem";
+const FOREIGN_CERTIFICATE: &str = "/root/foreign.pem";
 
 impl Column {
-    /// All of them.
+    /// All faults, in column order.
     pub const ALL: [Column; 12] = [
         Self::Killed,
         Self::ControllerKilled,
@@ -58,8 +59,8 @@ impl Column {
         Self::Clock,
     ];
 
-    /// Its word on the command line.
-    pub fn word(self) -> &'static str {
+    /// Returns the fault's name on the command line.
+    pub fn id(self) -> &'static str {
         match self {
             Self::Killed => "killed",
             Self::ControllerKilled => "controller-killed",
@@ -76,18 +77,19 @@ impl Column {
         }
     }
 
-    /// Whether there is such a cell: who creates a cluster is alone.
+    /// Returns whether the fault applies to an operation. Creating a cluster involves no other node.
     pub fn is_possible(self, operation: Operation) -> bool {
         self != Self::OtherOff || operation.other().is_some()
     }
 
-    /// Whether the operation itself ends by it.
-    pub fn is_deadly(self) -> bool {
+    /// Returns whether the fault kills the operation itself.
+    pub fn kills_operation(self) -> bool {
         matches!(self, Self::Killed | Self::NodeOff | Self::Clock)
     }
 
-    /// Whether members lose quorum by it without anybody's fault: of three members, one is off by then.
-    pub fn takes_quorum(self, operation: Operation) -> bool {
+    /// Returns whether the fault unavoidably costs the members their quorum, for example because one of three members
+    /// is already offline.
+    pub fn breaks_quorum(self, operation: Operation) -> bool {
         match operation {
             Operation::Remove => matches!(self, Self::NodeOff | Self::OtherOff | Self::LinkCut),
             Operation::AdmitThird => matches!(self, Self::NodeOff | Self::LinkCut),
@@ -97,26 +99,26 @@ impl Column {
         }
     }
 
-    /// What must be there before the operation begins.
-    pub fn prepare(self, lab: &Lab<'_>, nodes: &[Node], on: Node) -> Result<()> {
+    /// Sets up what the fault needs before the operation starts.
+    pub fn prepare(self, lab: &Lab<'_>, nodes: &[Node], target: Node) -> Result<()> {
         match self {
-            // corosync has a /tmp of its own, and so a view of its own of what is mounted: that of its start. The journal of
-            // many cells would be more than the disk holds.
+            // corosync has a private /tmp, so it only sees the mounts that existed when it started and has to be
+            // restarted. The systemd journal is trimmed because it would not fit on the small disk after many cells.
             Self::DiskFull => {
                 let lines = format!(
-                    "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; journalctl --quiet --rotate --vacuum-size=16M; mkdir -p {SMALL}; mount -t tmpfs -o size=96m,mode=755 tmpfs {SMALL}; \
-                     for dir in {ON_SMALL}; do mkdir -p $dir {SMALL}$dir; chmod --reference=$dir {SMALL}$dir; \
-                     cp -a $dir/. {SMALL}$dir/; mount --bind {SMALL}$dir $dir; done; \
+                    "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; journalctl --quiet --rotate --vacuum-size=16M; mkdir -p {SMALL_DISK}; mount -t tmpfs -o size=96m,mode=755 tmpfs {SMALL_DISK}; \
+                     for dir in {SMALL_DISK_DIRS}; do mkdir -p $dir {SMALL_DISK}$dir; chmod --reference=$dir {SMALL_DISK}$dir; \
+                     cp -a $dir/. {SMALL_DISK}$dir/; mount --bind {SMALL_DISK}$dir $dir; done; \
                      test \"$was\" != active || systemctl start corosync; systemctl start pve-cluster"
                 );
-                lab.exec_checked(on, &["sh", "-c", &lines])?;
-                wait::on(lab, on, "test -e /etc/pve/.members")
+                lab.exec_checked(target, &["sh", "-c", &lines])?;
+                wait::on(lab, target, "test -e /etc/pve/.members")
             }
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
                 let lines = format!(
-                    "test -e {FOREIGN} || openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=foreign -days 2 \
+                    "test -e {FOREIGN_CERTIFICATE} || openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=foreign -days 2 \
                      -keyout /root/foreign.key -out /root/foreign.crt 2>/dev/null; \
-                     cat /root/foreign.key /root/foreign.crt >{FOREIGN}"
+                     cat /root/foreign.key /root/foreign.crt >{FOREIGN_CERTIFICATE}"
                 );
                 lab.exec_checked(*node, &["sh", "-c", &lines]).map(drop)
             }),
@@ -124,52 +126,52 @@ impl Column {
         }
     }
 
-    /// Lets it befall the operation, which stands still. Killing the controller is the caller's.
-    pub fn strike(self, lab: &Lab<'_>, nodes: &[Node], on: Node, other: Option<Node>) -> Result<()> {
+    /// Injects the fault while the operation is paused. The caller is responsible for killing the controller.
+    pub fn inject(self, lab: &Lab<'_>, nodes: &[Node], target: Node, other: Option<Node>) -> Result<()> {
         let shell = |node: Node, line: &str| lab.exec_checked(node, &["sh", "-c", line]).map(drop);
         let api = |fault: &str| {
             let faults = format!("{{\"api\":[{fault}]}}");
             nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, Some(&faults)))
         };
         match self {
-            Self::Killed => crate::stop_at_step::kill(lab, on),
+            Self::Killed => crate::stop_at_step::kill(lab, target),
             Self::ControllerKilled => Ok(()),
-            Self::NodeOff => lab.kill(on),
+            Self::NodeOff => lab.kill(target),
             Self::OtherOff => other.map_or(Ok(()), |other| lab.kill(other)),
-            Self::LinkCut => lab.unplug(on, None),
+            Self::LinkCut => lab.unplug(target, None),
             Self::DiskFull => shell(
-                on,
+                target,
                 &format!(
-                    "cat /dev/zero >{SMALL}/filler 2>/dev/null; test $(df --output=avail {SMALL} | tail -1) = 0"
+                    "cat /dev/zero >{SMALL_DISK}/filler 2>/dev/null; test $(df --output=avail {SMALL_DISK} | tail -1) = 0"
                 ),
             ),
-            Self::ReadOnly => lab.set_emulator_faults(on, Some(r#"{"pmxcfs":"read-only"}"#)),
-            // The lab's own fault waits for a start of pmxcfs, and some operations start corosync before.
-            Self::CorosyncRefuses => shell(on, "chmod 0644 /usr/sbin/corosync"),
+            Self::ReadOnly => lab.set_emulator_faults(target, Some(r#"{"pmxcfs":"read-only"}"#)),
+            // The lab's built-in fault only takes effect when pmxcfs starts, but some operations start corosync first.
+            Self::CorosyncRefuses => shell(target, "chmod 0644 /usr/sbin/corosync"),
             Self::ApiFails => api(r#"{"path":"/","status":500}"#),
             Self::ApiHangs => api(r#"{"path":"/","hang":true}"#),
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
-                lab.set_emulator_faults(*node, Some(&format!("{{\"wrong_certificate\":\"{FOREIGN}\"}}")))?;
+                lab.set_emulator_faults(*node, Some(&format!("{{\"wrong_certificate\":\"{FOREIGN_CERTIFICATE}\"}}")))?;
                 shell(*node, "systemctl reload-or-restart pveproxy")
             }),
             Self::Clock => {
-                crate::stop_at_step::kill(lab, on)?;
-                crate::stop_at_step::await_ended(lab, on)
+                crate::stop_at_step::kill(lab, target)?;
+                crate::stop_at_step::await_finished(lab, target)
             }
         }
     }
 
-    /// Takes it away again, when the operation is over.
-    pub fn lift(self, lab: &Lab<'_>, nodes: &[Node], on: Node, other: Option<Node>) -> Result<()> {
+    /// Clears the fault after the operation has finished.
+    pub fn clear(self, lab: &Lab<'_>, nodes: &[Node], target: Node, other: Option<Node>) -> Result<()> {
         let shell = |node: Node, line: &str| lab.exec_checked(node, &["sh", "-c", line]).map(drop);
         match self {
             Self::Killed | Self::ControllerKilled => Ok(()),
-            Self::NodeOff => lab.start(on),
+            Self::NodeOff => lab.start(target),
             Self::OtherOff => other.map_or(Ok(()), |other| lab.start(other)),
-            Self::LinkCut => lab.plug_in(on, None),
-            Self::DiskFull => shell(on, &format!("rm {SMALL}/filler")),
-            Self::ReadOnly => lab.set_emulator_faults(on, None),
-            Self::CorosyncRefuses => shell(on, "chmod 0755 /usr/sbin/corosync"),
+            Self::LinkCut => lab.plug_in(target, None),
+            Self::DiskFull => shell(target, &format!("rm {SMALL_DISK}/filler")),
+            Self::ReadOnly => lab.set_emulator_faults(target, None),
+            Self::CorosyncRefuses => shell(target, "chmod 0755 /usr/sbin/corosync"),
             Self::ApiFails | Self::ApiHangs => nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, None)),
             Self::ApiForeign => nodes.iter().try_for_each(|node| {
                 lab.set_emulator_faults(*node, None)?;
@@ -180,20 +182,20 @@ impl Column {
     }
 }
 
-/// Puts what lies on the small disk back to where it was, without the operation's help.
-pub fn without_small_disk(lab: &Lab<'_>, on: Node) -> Result<()> {
+/// Moves the contents of the small disk back to their original locations, without involving the operation.
+pub fn remove_small_disk(lab: &Lab<'_>, target: Node) -> Result<()> {
     let lines = format!(
-        "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; for dir in {ON_SMALL}; do \
-         umount -l $dir; test $dir = /var/log || find $dir -mindepth 1 -delete; cp -a {SMALL}$dir/. $dir/; done; umount {SMALL}; \
+        "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; for dir in {SMALL_DISK_DIRS}; do \
+         umount -l $dir; test $dir = /var/log || find $dir -mindepth 1 -delete; cp -a {SMALL_DISK}$dir/. $dir/; done; umount {SMALL_DISK}; \
          test $was != active || systemctl start corosync; systemctl start pve-cluster; systemctl try-restart ssh"
     );
-    lab.exec_checked(on, &["sh", "-c", &lines]).map(drop)
+    lab.exec_checked(target, &["sh", "-c", &lines]).map(drop)
 }
 
-/// The jump itself, of the times that are stored on a node: the journals', the cluster's locks' and those that a journal
-/// reports its lock. To who reads them, the clock has jumped the other way.
-pub fn move_times(lab: &Lab<'_>, on: Node, seconds: i64) -> Result<()> {
-    const MOVE: &str = r#"
+/// Simulates a clock jump by shifting the timestamps stored on a node: those of the journals, of the cluster locks, and
+/// of the lock recorded in a journal. To a reader of these timestamps, the clock has jumped in the opposite direction.
+pub fn shift_timestamps(lab: &Lab<'_>, target: Node, seconds: i64) -> Result<()> {
+    const SCRIPT: &str = r#"
 import glob, json, os, sys
 by = int(sys.argv[1])
 for path in glob.glob("/var/lib/sddc-pve/operations/*.json"):
@@ -214,7 +216,7 @@ for path in glob.glob("/etc/pve/priv/lock/*") + glob.glob("/run/sddc-pve/*") + g
     except PermissionError:
         pass
 "#;
-    lab.exec_checked(on, &["python3", "-c", MOVE, &seconds.to_string()]).map(drop)
+    lab.exec_checked(target, &["python3", "-c", SCRIPT, &seconds.to_string()]).map(drop)
 }
 
 #[cfg(test)]
@@ -222,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_creation_has_no_other_node() {
+    fn only_cluster_creation_has_no_other_node() {
         let missing: Vec<_> = Operation::ALL
             .into_iter()
             .flat_map(|operation| Column::ALL.map(|column| (operation, column)))

@@ -1,4 +1,4 @@
-//! What was found out, a file a cell below target/faults, so that a run that was cut off goes on where it stopped.
+//! Stores the results of the matrix below target/faults, one file per cell, so that an interrupted run can resume.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,101 +10,101 @@ use super::column::Column;
 use super::rows::Row;
 use xtask::project::Project;
 
-/// How a cell ended.
+/// The outcome of a cell.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// The operation succeeded all the same.
+    /// The operation succeeded despite the fault.
     ByItself,
-    /// It had succeeded; the rerun found it so, and did what comes after it.
+    /// The operation had succeeded. The rerun detected this and performed the remaining steps.
     Done,
-    /// It took itself back; the rerun succeeded.
+    /// The operation rolled itself back, and the rerun succeeded.
     RolledBack,
-    /// It was cut off; the rerun finished it.
+    /// The operation was interrupted, and the rerun completed it.
     Finished,
-    /// It was cut off; the rerun undid it and did it again.
+    /// The operation was interrupted. The rerun rolled it back and repeated it.
     Undone,
-    /// It failed or was cut off, and kept what it had done; the rerun went on from there.
+    /// The operation failed or was interrupted, and kept its changes. The rerun continued from there.
     WentOn,
-    /// The rerun was refused; what the refusal names was carried out, and the next run succeeded.
+    /// The rerun was refused. After the remedy from the refusal was applied, the next run succeeded.
     Remedied,
-    /// Something was lost, or it did not end well.
+    /// Something was lost, or the operation did not reach its goal.
     #[default]
     #[serde(other)]
     Failed,
 }
 
-/// A cell and how it ended.
+/// The result of running a cell.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Cell {
-    /// `join-second-4/link-cut`.
+    /// The cell's name, such as `join-second-4/link-cut`.
     pub name: String,
-    /// The step's name.
+    /// The name of the step at which the fault was injected.
     pub step: String,
-    /// How it ended.
+    /// How the operation recovered, if it did.
     pub outcome: Outcome,
-    /// What the first attempt said.
+    /// The messages of the first attempt.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub first: String,
-    /// What the rerun said.
+    /// The messages of the rerun.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rerun: String,
-    /// What a person had to do.
+    /// The commands that an administrator had to run.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub remedy: String,
-    /// Why it failed.
+    /// The reason why the cell failed.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub error: String,
-    /// How long it took, without what led to its beginning.
+    /// The cell's duration, excluding its setup.
     pub seconds: f64,
-    /// Version and commit of the product.
+    /// The product version and a prefix of the binary's hash.
     pub product: String,
-    /// When, as `date +%F`.
+    /// The date of the run, in the format of `date +%F`.
     pub date: String,
 }
 
 impl Cell {
-    /// A cell that has not ended yet.
-    pub fn of(row: Row, column: Column) -> Cell {
+    /// Creates the result of a cell that has not finished yet.
+    pub fn new(row: Row, column: Column) -> Cell {
         Cell { name: name(row, column), step: row.name().to_owned(), ..Cell::default() }
     }
 }
 
-/// What a cell is called.
+/// Returns the name of a cell.
 pub fn name(row: Row, column: Column) -> String {
-    format!("{}/{}", row.word(), column.word())
+    format!("{}/{}", row.id(), column.id())
 }
 
-/// The files.
+/// The directory that holds the result files.
 pub struct Record {
     dir: PathBuf,
 }
 
 impl Record {
-    /// The project's.
+    /// Opens the project's results.
     pub fn open(project: &Project) -> Result<Record> {
         Record::at(project.target().join("faults"))
     }
 
-    /// Those of a directory.
+    /// Opens the results in `dir`, creating the directory if necessary.
     pub fn at(dir: PathBuf) -> Result<Record> {
-        fs::create_dir_all(&dir).with_context(|| format!("can't make {}", dir.display()))?;
+        fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         Ok(Record { dir })
     }
 
-    /// What is known of a cell.
-    pub fn of(&self, row: Row, column: Column) -> Option<Cell> {
+    /// Returns the stored result of a cell, if there is one.
+    pub fn get(&self, row: Row, column: Column) -> Option<Cell> {
         let text = fs::read_to_string(self.path(&name(row, column))).ok()?;
         serde_json::from_str(&text).ok()
     }
 
-    /// Notes how it ended.
+    /// Stores the result of a cell.
     pub fn add(&self, cell: &Cell) -> Result<()> {
         let path = self.path(&cell.name);
-        let aside = path.with_extension("new");
-        fs::write(&aside, serde_json::to_vec_pretty(cell)?)
-            .and_then(|()| fs::rename(&aside, &path))
-            .with_context(|| format!("can't write {}", path.display()))
+        let temporary = path.with_extension("new");
+        fs::write(&temporary, serde_json::to_vec_pretty(cell)?)
+            .and_then(|()| fs::rename(&temporary, &path))
+            .with_context(|| format!("cannot write {}", path.display()))
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -117,14 +117,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_noted_is_known_afterwards() {
+    fn stored_result_can_be_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let record = Record::at(dir.path().join("faults")).unwrap();
         let (row, column) = (Row::all()[3], Column::ALL[4]);
-        assert!(record.of(row, column).is_none());
-        let cell = Cell { outcome: Outcome::Finished, seconds: 3.5, ..Cell::of(row, column) };
+        assert!(record.get(row, column).is_none());
+        let cell = Cell { outcome: Outcome::Finished, seconds: 3.5, ..Cell::new(row, column) };
         record.add(&cell).unwrap();
-        assert_eq!(record.of(row, column).unwrap().outcome, Outcome::Finished);
-        assert!(record.of(row, Column::ALL[5]).is_none());
+        assert_eq!(record.get(row, column).unwrap().outcome, Outcome::Finished);
+        assert!(record.get(row, Column::ALL[5]).is_none());
     }
 }

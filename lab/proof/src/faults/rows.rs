@@ -1,25 +1,25 @@
-//! The rows of the matrix: each step of each operation, by its name in the operation's journal.
+//! The rows of the matrix: every step of every operation, named as in the operation's journal.
 
-/// An operation, with its place in the life of a cluster.
+/// An operation at a particular stage in a cluster's life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// A node makes a cluster.
+    /// A node creates a cluster.
     Create,
-    /// Its only member lists a second node.
+    /// The only member admits a second node.
     AdmitSecond,
     /// The second node joins.
     JoinSecond,
-    /// One of two members lists a third node.
+    /// One of two members admits a third node.
     AdmitThird,
     /// The third node joins.
     JoinThird,
-    /// It joins with a guest.
+    /// The third node joins with a guest.
     JoinGuests,
-    /// One of three members replaces a link by another.
+    /// One of three members replaces a link with another.
     Links,
-    /// One of three members leaves, by its own connection; the other two go on.
+    /// One of three members is reset over its own connection, while the other two keep running.
     Reset,
-    /// One of them removes it, while nothing is heard of it.
+    /// A member removes the third node, which is unreachable.
     Remove,
 }
 
@@ -76,7 +76,7 @@ const REMOVE: &[&str] =
     &["keep a copy of its files", "remove NODE from the cluster", "remove what it leaves"];
 
 impl Operation {
-    /// All of them, in the order of a cluster's life.
+    /// All operations, in the order of a cluster's life.
     pub const ALL: [Operation; 9] = [
         Self::Create,
         Self::AdmitSecond,
@@ -89,8 +89,8 @@ impl Operation {
         Self::Remove,
     ];
 
-    /// Its word on the command line and in the table.
-    pub fn word(self) -> &'static str {
+    /// Returns the operation's name on the command line and in the table.
+    pub fn id(self) -> &'static str {
         match self {
             Self::Create => "create",
             Self::AdmitSecond => "admit-second",
@@ -104,7 +104,7 @@ impl Operation {
         }
     }
 
-    /// The kind in the journal.
+    /// Returns the operation's kind, as recorded in the journal.
     pub fn kind(self) -> &'static str {
         match self {
             Self::Create => "create",
@@ -116,7 +116,7 @@ impl Operation {
         }
     }
 
-    /// Its steps, in their order.
+    /// Returns the operation's steps in order.
     pub fn steps(self) -> &'static [&'static str] {
         match self {
             Self::Create => CREATE,
@@ -129,7 +129,7 @@ impl Operation {
         }
     }
 
-    /// Members that a group has before it, and after it.
+    /// Returns the number of members that a group has before and after the operation.
     pub fn members(self) -> (usize, usize) {
         match self {
             Self::Create => (0, 1),
@@ -140,7 +140,7 @@ impl Operation {
         }
     }
 
-    /// Which of the group's nodes it runs on.
+    /// Returns the index of the node in the group on which the operation runs.
     pub fn runs_on(self) -> usize {
         match self {
             Self::Create | Self::AdmitSecond | Self::AdmitThird | Self::Links | Self::Remove => 0,
@@ -149,7 +149,7 @@ impl Operation {
         }
     }
 
-    /// Which of them is the other one, that "power loss of the other" is about.
+    /// Returns the index of the other node involved, which loses power in the `other-off` column.
     pub fn other(self) -> Option<usize> {
         match self {
             Self::Create => None,
@@ -159,10 +159,11 @@ impl Operation {
         }
     }
 
-    /// Members whose quorum must not suffer by the operation itself.
+    /// Returns the indexes of the members that must not lose quorum because of the operation itself.
     pub fn bystanders(self) -> &'static [usize] {
         match self {
-            // A cluster of one has no quorum from the admission of its second node on until that is up: PVE's way.
+            // As is usual in PVE, a one-node cluster has no quorum from the admission of its second node until that
+            // node is up.
             Self::Create | Self::AdmitSecond | Self::JoinSecond => &[],
             Self::AdmitThird | Self::JoinThird | Self::JoinGuests | Self::Reset | Self::Remove => &[0, 1],
             Self::Links => &[1],
@@ -170,31 +171,31 @@ impl Operation {
     }
 }
 
-/// A step of an operation, counted from 1.
+/// One step of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
-    /// The operation.
+    /// The operation that the step belongs to.
     pub operation: Operation,
-    /// The step.
+    /// The step's position, counted from 1.
     pub step: usize,
 }
 
 impl Row {
-    /// Every row.
+    /// Returns all rows of the matrix.
     pub fn all() -> Vec<Row> {
-        let of =
+        let rows_of =
             |operation: Operation| (1..=operation.steps().len()).map(move |step| Row { operation, step });
-        Operation::ALL.into_iter().flat_map(of).collect()
+        Operation::ALL.into_iter().flat_map(rows_of).collect()
     }
 
-    /// Its name, with NODE for the node that it is about.
+    /// Returns the step's name, with NODE in place of the node's name.
     pub fn name(self) -> &'static str {
         self.operation.steps()[self.step - 1]
     }
 
-    /// Its name on the command line: `join-second-4`.
-    pub fn word(self) -> String {
-        format!("{}-{}", self.operation.word(), self.step)
+    /// Returns the row's name on the command line, such as `join-second-4`.
+    pub fn id(self) -> String {
+        format!("{}-{}", self.operation.id(), self.step)
     }
 }
 
@@ -203,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operation_runs_on_one_node_and_the_other_is_another() {
+    fn operations_have_distinct_nodes_and_consistent_member_counts() {
         for operation in Operation::ALL {
             assert_ne!(Some(operation.runs_on()), operation.other(), "{operation:?}");
             let (before, after) = operation.members();

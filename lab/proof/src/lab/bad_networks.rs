@@ -1,6 +1,6 @@
-//! Makes the networks between nodes bad: loses and drops with a packet filter on the lab's bridges, carries shorter
-//! packets, answers late by a relay. All of it is good again when the value is dropped. Inside of the nodes only the
-//! relay shows.
+//! Degrades the networks between nodes. It drops packets with a packet filter on the lab's bridges, lowers the MTU, and
+//! delays replies with a relay. Everything is restored when the value is dropped. Only the relay is visible inside the
+//! nodes.
 
 use anyhow::Result;
 
@@ -9,14 +9,14 @@ use lab_nodes::{Lab, cable};
 use xtask::command::Cmd;
 use xtask::tool;
 
-/// Where the relay of a node listens.
+/// The address on which a node's relay listens.
 const RELAY: &str = "127.0.0.1:7405";
-/// The emulator, which has the relay in it.
+/// The emulator binary, which includes the relay.
 const EMULATOR: &str = "/usr/lib/pve-lab/pve-lab";
-/// The networks' own.
-const USUAL_MTU: u32 = 1500;
+/// The default MTU of the lab's networks.
+const DEFAULT_MTU: u32 = 1500;
 
-/// Networks that are bad in some ways.
+/// A guard that holds the active network impairments.
 pub struct BadNetworks<'a> {
     lab: &'a Lab<'a>,
     cables: Vec<(Node, Link)>,
@@ -24,7 +24,7 @@ pub struct BadNetworks<'a> {
 }
 
 impl<'a> BadNetworks<'a> {
-    /// Networks that are good so far.
+    /// Creates the guard, without any impairments yet.
     pub fn new(lab: &'a Lab<'a>) -> Result<BadNetworks<'a>> {
         tool::require("nft", "nftables")?;
         let bad = BadNetworks { lab, cables: Vec::new(), relays: Vec::new() };
@@ -33,19 +33,19 @@ impl<'a> BadNetworks<'a> {
         Ok(bad)
     }
 
-    /// Drops packets that match an expression of nft(8).
+    /// Drops packets that match an nft(8) expression.
     pub fn drop_matching(&self, expression: &str) -> Result<()> {
         self.nft(&format!("add rule bridge {} forward {expression} counter drop", table()))
     }
 
-    /// Carries packets of so many bytes only on a node's link.
-    pub fn narrow(&mut self, node: Node, link: Link, mtu: u32) -> Result<()> {
+    /// Limits the MTU of a node's link.
+    pub fn limit_mtu(&mut self, node: Node, link: Link, mtu: u32) -> Result<()> {
         self.cables.push((node, link));
         cable::limit_mtu(node, link, mtu)
     }
 
-    /// Makes answers late that a node gets from another one on link 0, by milliseconds and up to so many more. The relay is
-    /// not root's, so that its own traffic is not turned to it.
+    /// Delays the replies that `node` receives from `from` on link 0 by `delay` milliseconds, plus up to `jitter` more.
+    /// The relay does not run as root, so that its own traffic is not redirected back to it.
     pub fn delay(&mut self, node: Node, from: Node, delay: u32, jitter: u32) -> Result<()> {
         self.relays.push(node);
         let (to, port) = (from.address(Link(0)), 5405);
@@ -69,16 +69,16 @@ impl Drop for BadNetworks<'_> {
     fn drop(&mut self) {
         let _ = self.nft(&format!("delete table bridge {}", table()));
         for (node, link) in &self.cables {
-            let _ = cable::limit_mtu(*node, *link, USUAL_MTU);
+            let _ = cable::limit_mtu(*node, *link, DEFAULT_MTU);
         }
         for node in &self.relays {
-            let end = "nft delete table ip relay; kill $(cat /run/relay.pid); rm /run/relay.pid";
-            let _ = self.lab.exec(*node, &["sh", "-c", end]);
+            let cleanup = "nft delete table ip relay; kill $(cat /run/relay.pid); rm /run/relay.pid";
+            let _ = self.lab.exec(*node, &["sh", "-c", cleanup]);
         }
     }
 }
 
-/// Each lab has its own.
+/// Returns the name of the nftables table, which is different for each lab.
 fn table() -> String {
     format!("{}bad", prefix()).replace('-', "_")
 }

@@ -1,5 +1,6 @@
-//! A node with a kernel of its own: a virtual machine made of the node image. Containers share the machine's kernel, which may have no
-//! device-mapper. It is emulated, so it works everywhere, and takes minutes for what a container does in seconds.
+//! A node with its own kernel: a virtual machine built from the node image. Containers share the host's kernel, which
+//! may lack device-mapper. The VM is fully emulated, so it works on any host, but it needs minutes where a container
+//! needs seconds.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -18,10 +19,10 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::tool;
 
-/// For a system of 1 GiB with its logs, and for each disk; files that take no more than was written.
-const SIZE: u64 = 8 << 30;
-/// Gives it the addresses that Docker gives a container, before the node's own start.
-const CARDS: &str = "\
+/// The size of each disk image, enough for a 1 GiB system and its logs. The files are sparse.
+const DISK_SIZE: u64 = 8 << 30;
+/// A unit that runs before the node's own boot unit and assigns the addresses that Docker would give a container.
+const NIC_UNIT: &str = "\
 [Unit]
 DefaultDependencies=no
 After=systemd-remount-fs.service systemd-udevd.service
@@ -32,7 +33,7 @@ Type=oneshot
 ExecStart=/usr/lib/pve-lab/cards
 ";
 
-/// Such a machine. It ends with its owner.
+/// A running virtual machine, which is killed when the value is dropped.
 pub struct Machine {
     dir: PathBuf,
     process: Child,
@@ -41,7 +42,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The first node of a lab with so many disks, booted. Its files are in `dir`.
+    /// Boots the lab's first node as a virtual machine with `disks` extra disks. Its files are stored in `dir`.
     pub fn boot(project: &Project, dir: PathBuf, disks: u8) -> Result<Machine> {
         tool::require("qemu-system-x86_64", "qemu-system-x86")?;
         fs::create_dir_all(&dir)?;
@@ -49,23 +50,23 @@ impl Machine {
         make_system(project, &access, node, &dir)?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         log_progress(&format!("starting {node} as a virtual machine"));
-        let process = command(&dir, node, disks, port)?.spawn().context("can't start qemu-system-x86_64")?;
+        let process = command(&dir, node, disks, port)?.spawn().context("cannot start qemu-system-x86_64")?;
         let machine = Machine { dir, process, port, key: access.key() };
         ready::until("the virtual machine has booted", || {
             let output = machine.ssh("systemctl is-system-running --wait").output()?;
             let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-            let noise = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            Ok(if state == "running" { Ok(()) } else { Err(format!("{state} {noise}")) })
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            Ok(if state == "running" { Ok(()) } else { Err(format!("{state} {stderr}")) })
         })?;
         Ok(machine)
     }
 
-    /// A shell line on it; its standard output.
+    /// Runs a shell command on the VM and returns its standard output.
     pub fn sh(&self, line: &str) -> Result<String> {
         self.ssh(line).read()
     }
 
-    /// An inventory with it alone.
+    /// Writes an inventory that contains only this VM, and returns its path.
     pub fn inventory(&self) -> Result<PathBuf> {
         let node = Node::first(1)[0];
         let links: String =
@@ -86,7 +87,7 @@ impl Machine {
             format!("-oIdentityFile={}", self.key.display()),
             format!("-oUserKnownHostsFile={}", self.dir.join("known_hosts").display()),
             "-oIdentitiesOnly=yes".to_owned(),
-            // It makes its key at its first start, and only this machine can reach the port.
+            // The VM generates its host key on first boot, and only this host can reach the port.
             "-oStrictHostKeyChecking=accept-new".to_owned(),
             "-oLogLevel=ERROR".to_owned(),
             "-oConnectTimeout=30".to_owned(),
@@ -106,7 +107,7 @@ impl Machine {
 }
 
 impl Drop for Machine {
-    /// As when the power is taken away. What it had on its disks is of no use to anybody.
+    /// Kills the VM as if it lost power, and deletes its disks, which are no longer needed.
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -114,10 +115,10 @@ impl Drop for Machine {
     }
 }
 
-/// Its system disk, kernel and first file system, from the node image.
+/// Creates the VM's system disk, kernel and initramfs from the node image.
 fn make_system(project: &Project, access: &Access, node: Node, dir: &Path) -> Result<()> {
     let root = unpack(project, Kind::Machine, dir)?;
-    settle_in(&root, access, node)?;
+    adapt_for_vm(&root, access, node)?;
     for name in ["vmlinuz", "initrd.img"] {
         let found = fs::read_dir(root.join("boot"))?
             .filter_map(|entry| Some(entry.ok()?.path()))
@@ -126,10 +127,10 @@ fn make_system(project: &Project, access: &Access, node: Node, dir: &Path) -> Re
         fs::copy(found, dir.join(name))?;
     }
     pack(&root, &dir.join("system.img"))?;
-    fs::remove_dir_all(&root).context("can't remove what the disk was made of")
+    fs::remove_dir_all(&root).context("cannot remove the unpacked image")
 }
 
-/// The files of an image, in a folder below `dir`.
+/// Unpacks an image into a directory below `dir`, and returns that directory.
 pub(super) fn unpack(project: &Project, kind: Kind, dir: &Path) -> Result<PathBuf> {
     let image = image::build(&project.lab(), &super::recipe(project), kind)?;
     let (container, archive, root) =
@@ -141,20 +142,20 @@ pub(super) fn unpack(project: &Project, kind: Kind, dir: &Path) -> Result<PathBu
     fs::create_dir_all(&root)?;
     Cmd::new("tar").arg("--extract").arg("--file").arg(&archive).arg("--directory").arg(&root).read()?;
     fs::remove_file(&archive)?;
-    // By it systemd takes itself for a container.
+    // This file would make systemd assume that it runs in a container.
     fs::remove_file(root.join(".dockerenv"))?;
     Ok(root)
 }
 
-/// Makes a disk of a folder.
+/// Creates a disk image from a directory.
 pub(super) fn pack(root: &Path, disk: &Path) -> Result<()> {
     tool::require("mke2fs", "e2fsprogs")?;
-    File::create(disk)?.set_len(SIZE)?;
+    File::create(disk)?.set_len(DISK_SIZE)?;
     Cmd::new("mke2fs").args(["-q", "-F", "-t", "ext4", "-d"]).arg(root).arg(disk).read().map(drop)
 }
 
-/// What a container has from Docker, and what was left out for containers.
-fn settle_in(root: &Path, access: &Access, node: Node) -> Result<()> {
+/// Adds what Docker provides to a container, and restores what the image omits for containers.
+fn adapt_for_vm(root: &Path, access: &Access, node: Node) -> Result<()> {
     let units = root.join("etc/systemd/system");
     fs::remove_file(units.join("systemd-udevd.service"))?;
     fs::rename(root.join("usr/lib/pve-lab/lsblk"), root.join("usr/bin/lsblk"))?;
@@ -163,17 +164,17 @@ fn settle_in(root: &Path, access: &Access, node: Node) -> Result<()> {
         fs::write(root.join("etc").join(name), "")?;
     }
     fs::copy(access.authorized_keys(), root.join("root/.ssh/authorized_keys"))?;
-    let mut cards = String::from("#!/bin/sh\nset -e\nmodprobe -a virtio_net fuse dm_crypt\n");
+    let mut nic_script = String::from("#!/bin/sh\nset -e\nmodprobe -a virtio_net fuse dm_crypt\n");
     for link in LINKS {
-        let (card, address) = (format!("eth{}", link.0), node.address(link));
-        cards.push_str(&format!(
-            "until ip link set {card} up; do sleep 0.2; done\nip address add {address}/24 dev {card}\n"
+        let (nic, address) = (format!("eth{}", link.0), node.address(link));
+        nic_script.push_str(&format!(
+            "until ip link set {nic} up; do sleep 0.2; done\nip address add {address}/24 dev {nic}\n"
         ));
     }
     let script = root.join("usr/lib/pve-lab/cards");
-    fs::write(&script, cards)?;
+    fs::write(&script, nic_script)?;
     Cmd::new("chmod").arg("755").arg(&script).read()?;
-    fs::write(units.join("cards.service"), CARDS)?;
+    fs::write(units.join("cards.service"), NIC_UNIT)?;
     symlink("../cards.service", units.join("sysinit.target.wants/cards.service"))?;
     Ok(())
 }
@@ -190,13 +191,13 @@ fn command(dir: &Path, node: Node, disks: u8, port: u16) -> Result<Command> {
     for name in names {
         let file = dir.join(format!("{name}.img"));
         if !file.exists() {
-            File::create(&file)?.set_len(SIZE)?;
+            File::create(&file)?.set_len(DISK_SIZE)?;
         }
         let drive = format!("file={},if=none,id={name},format=raw,cache=unsafe", file.display());
         command.args(["-drive", &drive, "-device", &format!("virtio-blk-pci,drive={name},serial={name}")]);
     }
     for link in LINKS {
-        // It reaches nothing beyond this machine's side of the link, and only ssh reaches it.
+        // The VM can reach nothing beyond the host's side of the link, and only SSH can reach the VM.
         let mut network =
             format!("user,id=link{},net={},host={},restrict=on", link.0, link.subnet(), link.gateway());
         if link.0 == 0 {

@@ -1,6 +1,6 @@
-//! Two nodes without a bridge as virtual machines, with a kernel that has bonds and VLANs. Two cards of each are
-//! on the lab's first network. Two more connect the machines directly, so that each is the other's partner for LACP.
-//! They share no store, so the emulator can't make them one cluster.
+//! Two virtual machines that act as nodes without a bridge, with a kernel that supports bonds and VLANs. Each has two
+//! NICs on the lab's first network. Two more NICs connect the VMs directly, so that each is the other's LACP partner.
+//! The VMs share no store, so the emulator cannot form a cluster from them.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use super::machine::{pack, unpack};
-use super::wired::{self, Wired};
+use super::vm_network::{self, VmNetwork};
 use lab_nodes::access::Access;
 use lab_nodes::image::Kind;
 use lab_nodes::layout::{LINKS, Node};
@@ -20,22 +20,22 @@ use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{lab_number, tool};
 
-/// Slots of the cards, which udev names `ens3` to `ens6`.
+/// The PCI slots of the NICs, which udev names `ens3` to `ens6`.
 const SLOTS: [u8; 4] = [3, 4, 5, 6];
 
-/// The machines. They end with their owner.
+/// The two running VMs, which are killed when the value is dropped.
 pub struct Rack {
-    wired: Wired,
+    network: VmNetwork,
     processes: Vec<Child>,
 }
 
 impl Rack {
-    /// The nodes that they are.
+    /// Returns the nodes that the VMs represent.
     pub fn nodes() -> Vec<Node> {
         Node::first(2)
     }
 
-    /// Both, booted. Their files are in `dir`.
+    /// Boots both VMs. Their files are stored in `dir`.
     pub fn boot(project: &Project, dir: PathBuf) -> Result<Rack> {
         tool::require("qemu-system-x86_64", "qemu-system-x86")?;
         fs::create_dir_all(&dir)?;
@@ -43,87 +43,87 @@ impl Rack {
         let root = unpack(project, Kind::DebianMachine, &dir)?;
         install(&root, &dir)?;
         fs::copy(access.authorized_keys(), root.join("root/.ssh/authorized_keys"))?;
-        let mut rack = Rack { wired: Wired { dir, key: access.key() }, processes: Vec::new() };
+        let mut rack = Rack { network: VmNetwork { dir, key: access.key() }, processes: Vec::new() };
         for node in Rack::nodes() {
-            name(&root, node)?;
+            set_name_and_address(&root, node)?;
             pack(&root, &rack.file(node, "img"))?;
             rack.start(node)?;
         }
         fs::remove_dir_all(&root)?;
-        Rack::nodes().into_iter().try_for_each(|node| rack.wired.until_booted(node))?;
+        Rack::nodes().into_iter().try_for_each(|node| rack.network.until_booted(node))?;
         Ok(rack)
     }
 
-    /// Waits until a shell line succeeds on a machine.
+    /// Waits until a shell command succeeds on a VM.
     pub fn until(&self, node: Node, condition: &str) -> Result<()> {
-        self.wired.until(node, condition)
+        self.network.until(node, condition)
     }
 
-    /// A shell line on a machine; its standard output.
+    /// Runs a shell command on a VM and returns its standard output.
     pub fn sh(&self, node: Node, line: &str) -> Result<String> {
-        self.wired.sh(node, line)
+        self.network.sh(node, line)
     }
 
-    /// Pulls or plugs the cable of a card, such as `ens3`.
-    pub fn plug(&self, node: Node, card: &str, is_plugged: bool) -> Result<()> {
+    /// Connects or disconnects the cable of a NIC, such as `ens3`.
+    pub fn plug(&self, node: Node, nic: &str, is_plugged: bool) -> Result<()> {
         let mut monitor = UnixStream::connect(self.file(node, "qmp"))?;
-        let order = serde_json::json!({"execute": "set_link", "arguments": {"name": card, "up": is_plugged}});
-        writeln!(monitor, "{{\"execute\": \"qmp_capabilities\"}}{order}")?;
-        // After its greeting, an answer to each.
+        let request = serde_json::json!({"execute": "set_link", "arguments": {"name": nic, "up": is_plugged}});
+        writeln!(monitor, "{{\"execute\": \"qmp_capabilities\"}}{request}")?;
+        // QEMU sends a greeting, followed by one response per command.
         let lines =
             BufReader::new(monitor).lines().map_while(Result::ok).filter(|line| !line.contains("\"event\""));
-        let answer = lines.take(3).last().context("QEMU does not answer")?;
-        ensure!(answer.contains("\"return\""), "QEMU answers {answer}");
+        let response = lines.take(3).last().context("QEMU did not respond")?;
+        ensure!(response.contains("\"return\""), "unexpected response from QEMU: {response}");
         Ok(())
     }
 
-    /// An inventory of both.
+    /// Writes an inventory that contains both VMs, and returns its path.
     pub fn inventory(&self) -> Result<PathBuf> {
-        self.wired.inventory(&Rack::nodes(), LINKS.len())
+        self.network.inventory(&Rack::nodes(), LINKS.len())
     }
 
-    fn file(&self, node: Node, ending: &str) -> PathBuf {
-        self.wired.dir.join(format!("{node}.{ending}"))
+    fn file(&self, node: Node, extension: &str) -> PathBuf {
+        self.network.dir.join(format!("{node}.{extension}"))
     }
 
     fn start(&mut self, node: Node) -> Result<()> {
         log_progress(&format!("starting {node} as a virtual machine"));
-        let [disk, monitor, console] = ["img", "qmp", "log"].map(|ending| self.file(node, ending));
-        let mut words = format!(
+        let [disk, monitor, console] = ["img", "qmp", "log"].map(|extension| self.file(node, extension));
+        let mut args = format!(
             "-accel tcg -cpu Westmere -m 1024 -display none -nodefaults -serial file:{} -qmp unix:{},server,nowait -kernel {} \
              -initrd {} -drive file={},if=none,id=disk,format=raw,cache=unsafe -device virtio-blk-pci,drive=disk,addr=2",
             console.display(),
             monitor.display(),
-            self.wired.dir.join("kernel").display(),
-            self.wired.dir.join("initrd").display(),
+            self.network.dir.join("kernel").display(),
+            self.network.dir.join("initrd").display(),
             disk.display(),
         );
         for slot in SLOTS {
             let (own, other) = (node.number(), 3 - node.number());
             let cable = if slot < 5 {
-                wired::cable(node, slot)?
+                vm_network::cable(node, slot)?
             } else {
-                // Over UDP, what a card that is down does not take is lost, as on a cable.
-                let end = |number: u8| {
+                // With UDP, packets sent to a NIC that is down are lost, as they would be on a cable.
+                let port = |number: u8| {
                     24000 + 100 * u16::from(lab_number::number()) + u16::from(10 * slot + number)
                 };
-                format!("socket,udp=127.0.0.1:{},localaddr=127.0.0.1:{}", end(other), end(own))
+                format!("socket,udp=127.0.0.1:{},localaddr=127.0.0.1:{}", port(other), port(own))
             };
-            // LACP needs a speed.
-            words.push_str(&format!(
+            // LACP requires the NIC to report a speed.
+            args.push_str(&format!(
                 " -netdev {cable},id=cable{slot} -device virtio-net-pci,id=ens{slot},netdev=cable{slot},addr={slot},\
                  mac=52:54:00:00:0{slot}:1{own},speed=1000,duplex=full,romfile="
             ));
         }
         let mut qemu = Command::new("qemu-system-x86_64");
         qemu.args(["-append", "root=/dev/vda rw console=ttyS0 mitigations=off cryptomgr.notests quiet"]);
-        self.processes.push(qemu.args(words.split(' ')).stdin(Stdio::null()).spawn()?);
+        self.processes.push(qemu.args(args.split(' ')).stdin(Stdio::null()).spawn()?);
         Ok(())
     }
 }
 
 impl Drop for Rack {
-    /// As when the power is taken away. What their consoles showed stays.
+    /// Kills the VMs as if they lost power. Their console logs are kept.
     fn drop(&mut self) {
         for process in &mut self.processes {
             let _ = process.kill();
@@ -132,13 +132,14 @@ impl Drop for Rack {
         for node in Rack::nodes() {
             let _ = fs::remove_file(self.file(node, "img"));
             for slot in &SLOTS[..2] {
-                wired::remove_cable(node, *slot);
+                vm_network::remove_cable(node, *slot);
             }
         }
     }
 }
 
-/// Installs the packages that stand in for Proxmox VE: an emulated processor would take half an hour for it. Leaves the kernel in `dir`.
+/// Installs the stand-in Proxmox VE packages in a chroot, because an emulated CPU would need half an hour. Leaves the
+/// kernel in `dir`.
 fn install(root: &Path, dir: &Path) -> Result<()> {
     let script = r"mount -t proc proc /proc; mount -t tmpfs tmpfs /dev; mknod -m 666 /dev/null c 1 3; mknod /dev/urandom c 1 9
         printf 'exit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
@@ -154,20 +155,20 @@ fn install(root: &Path, dir: &Path) -> Result<()> {
         touch /etc/.updated /var/.updated";
     Cmd::new("unshare").args(["--mount", "--net", "chroot"]).arg(root).args(["sh", "-ec", script]).read()?;
     ["kernel", "initrd"].iter().try_for_each(|file| fs::rename(root.join(file), dir.join(file)))?;
-    // ifupdown2 would look for the cards before udev has named them.
+    // Without this wait, ifupdown2 would look for the NICs before udev has named them.
     let boot =
         "#!/bin/sh\nset -e\nmodprobe virtio_net\nudevadm wait /sys/class/net/ens3 /sys/class/net/ens6\n";
     fs::write(root.join("usr/lib/pve-lab/boot"), boot)?;
-    let order = root.join("etc/systemd/system/networking.service.d");
-    fs::create_dir_all(&order)?;
-    Ok(fs::write(order.join("lab.conf"), "[Unit]\nAfter=pve-lab-boot.service\n")?)
+    let drop_in_dir = root.join("etc/systemd/system/networking.service.d");
+    fs::create_dir_all(&drop_in_dir)?;
+    Ok(fs::write(drop_in_dir.join("lab.conf"), "[Unit]\nAfter=pve-lab-boot.service\n")?)
 }
 
-/// The node's name, and its address on the first card.
-fn name(root: &Path, node: Node) -> Result<()> {
+/// Sets the node's host name, and its address on the first NIC.
+fn set_name_and_address(root: &Path, node: Node) -> Result<()> {
     let (address, gateway) = (node.address(LINKS[0]), LINKS[0].gateway());
     fs::write(root.join("etc/hostname"), format!("{node}\n"))?;
     fs::write(root.join("etc/hosts"), format!("127.0.0.1 localhost\n{address} {node}.sddc.test {node}\n"))?;
-    let card = format!("auto ens3\niface ens3 inet static\n\taddress {address}/24\n\tgateway {gateway}\n");
-    Ok(fs::write(root.join("etc/network/interfaces"), format!("auto lo\niface lo inet loopback\n\n{card}"))?)
+    let nic = format!("auto ens3\niface ens3 inet static\n\taddress {address}/24\n\tgateway {gateway}\n");
+    Ok(fs::write(root.join("etc/network/interfaces"), format!("auto lo\niface lo inet loopback\n\n{nic}"))?)
 }

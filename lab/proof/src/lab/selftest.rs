@@ -1,5 +1,5 @@
-//! Proves that the lab is what the tests above it take it for: hosts, networks and a corosync that notices when
-//! they break. Looks with the system's own tools. Recreates pve1 to pve3.
+//! Verifies that the lab behaves as the other tests assume: it has working hosts and networks, and corosync notices
+//! when they fail. The checks use the system's own tools. They recreate pve1 to pve3.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -16,31 +16,31 @@ use xtask::command::Cmd;
 type Check = (&'static str, fn(&Lab<'_>, &[Node]) -> Result<()>);
 
 const CHECKS: &[Check] = &[
-    ("each node has an identity of its own", identities_differ),
+    ("each node has its own identity", identities_differ),
     ("each name resolves to the address of the bridge vmbr0", names_resolve),
-    ("root may log in over ssh, by password too", root_may_log_in),
-    ("the clock counts as synchronised, and not without chrony", clock_is_synchronised),
-    ("no file or packet filter rule is Docker's", nothing_is_dockers),
+    ("root can log in over SSH, including with a password", root_can_log_in),
+    ("the clock is reported as synchronised, but only while chrony runs", clock_is_synchronised),
+    ("no file or packet filter rule is managed by Docker", files_are_not_managed_by_docker),
     ("transient units run, and apt works without a mirror", units_and_apt_work),
     ("three nodes form a quorate cluster over two links", cluster_forms),
-    ("a cable that is pulled breaks its link and no other", one_link_breaks),
-    ("a node without network loses quorum, the others keep it", lonely_node_loses_quorum),
-    ("a node that lost its power comes back by itself", power_loss_heals),
-    ("a node that was shut down comes back by itself", shutdown_heals),
-    ("a node that is removed leaves the network, whoever holds its namespace", no_ghost_stays),
-    ("a node recreated is fresh", reset_is_fresh),
+    ("disconnecting a cable breaks only its own link", one_link_breaks),
+    ("an isolated node loses quorum, and the other nodes keep it", isolated_node_loses_quorum),
+    ("a node rejoins automatically after a power loss", node_rejoins_after_power_loss),
+    ("a node rejoins automatically after a shutdown", node_rejoins_after_shutdown),
+    ("a removed node leaves the network even if its namespace is held open", removed_node_leaves_network),
+    ("a recreated node is freshly installed", reset_is_fresh),
 ];
 
-/// Runs all checks, on a lab of three fresh nodes.
+/// Runs all checks on three fresh nodes.
 pub fn run(lab: &Lab<'_>) -> Result<()> {
     let nodes = Node::first(3);
     lab.up(3)?;
     lab.reset(&nodes)?;
     let mut failed = 0;
     for (what, check) in CHECKS {
-        let begin = Instant::now();
+        let start = Instant::now();
         let found = check(lab, &nodes);
-        let took = begin.elapsed().as_secs_f32();
+        let took = start.elapsed().as_secs_f32();
         match found {
             Ok(()) => println!("ok    {what} ({took:.1} s)"),
             Err(error) => {
@@ -49,7 +49,7 @@ pub fn run(lab: &Lab<'_>) -> Result<()> {
             }
         }
     }
-    ensure!(failed == 0, "{failed} of {} checks of the lab failed: see above", CHECKS.len());
+    ensure!(failed == 0, "{failed} of {} lab checks failed: see above", CHECKS.len());
     lab.reset(&nodes)
 }
 
@@ -74,13 +74,13 @@ fn names_resolve(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-fn root_may_log_in(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+fn root_can_log_in(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let sshd = lab.exec_checked(*node, &["sshd", "-T"])?;
         for setting in ["permitrootlogin yes", "passwordauthentication yes"] {
-            ensure!(sshd.lines().any(|line| line == setting), "{node}: sshd has not {setting:?}");
+            ensure!(sshd.lines().any(|line| line == setting), "{node}: the sshd configuration lacks {setting:?}");
         }
-        // "P": the account has a password that can be used.
+        // "P" means that the account has a usable password.
         let account = lab.exec_checked(*node, &["passwd", "--status", "root"])?;
         ensure!(account.starts_with("root P "), "{node}: {account}");
     }
@@ -95,11 +95,11 @@ fn clock_is_synchronised(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.exec_checked(nodes[0], &["systemctl", "stop", "chrony"])?;
     let output = lab.exec(nodes[0], &["chronyc", "tracking"])?;
     lab.exec_checked(nodes[0], &["systemctl", "start", "chrony"])?;
-    ensure!(!output.status.success(), "chronyc answers although chrony was stopped");
+    ensure!(!output.status.success(), "chronyc succeeded although chrony was stopped");
     Ok(())
 }
 
-fn nothing_is_dockers(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+fn files_are_not_managed_by_docker(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let modes =
         lab.exec_checked(nodes[2], &["stat", "-c%a %U", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"])?;
     ensure!(modes == "644 root\n".repeat(3), "modes and owners are {modes:?}");
@@ -114,14 +114,14 @@ fn nothing_is_dockers(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 fn units_and_apt_work(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let run = ["systemd-run", "--wait", "--pipe", "--quiet", "--unit=lab-selftest", "echo", "ran"];
     let printed = lab.exec_checked(nodes[0], &run)?;
-    ensure!(printed == "ran\n", "systemd-run said {printed:?}");
+    ensure!(printed == "ran\n", "systemd-run printed {printed:?}");
     let journal = lab.exec_checked(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
-    ensure!(journal.contains("Started lab-selftest"), "the journal has {journal:?}");
+    ensure!(journal.contains("Started lab-selftest"), "unexpected journal content: {journal:?}");
     lab.exec_checked(nodes[0], &["apt-get", "update", "-qq"])?;
     lab.exec_checked(nodes[0], &["apt-get", "install", "-y", "-qq", "chrony", "sudo"])?;
     let version =
         lab.exec_checked(nodes[0], &["dpkg-query", "-W", "-f", "${Status} ${Version}", "pve-manager"])?;
-    ensure!(version == "install ok installed 9.1.10", "dpkg says of pve-manager: {version}");
+    ensure!(version == "install ok installed 9.1.10", "unexpected dpkg status of pve-manager: {version}");
     Ok(())
 }
 
@@ -134,117 +134,117 @@ fn cluster_forms(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
         lab.exec_checked(*node, &["systemctl", "start", "--no-block", "corosync"])?;
     }
     for node in nodes {
-        members(lab, *node, true, 3)?;
-        links(lab, *node, [2, 2])?;
+        await_members(lab, *node, true, 3)?;
+        await_links(lab, *node, [2, 2])?;
     }
     Ok(())
 }
 
 fn one_link_breaks(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.unplug(nodes[2], Some(LINKS[1]))?;
-    links(lab, nodes[0], [2, 1])?;
-    links(lab, nodes[2], [2, 0])?;
-    members(lab, nodes[2], true, 3)?;
+    await_links(lab, nodes[0], [2, 1])?;
+    await_links(lab, nodes[2], [2, 0])?;
+    await_members(lab, nodes[2], true, 3)?;
     lab.plug_in(nodes[2], Some(LINKS[1]))?;
-    links(lab, nodes[0], [2, 2])?;
+    await_links(lab, nodes[0], [2, 2])?;
     lab.unplug(nodes[2], Some(LINKS[0]))?;
-    links(lab, nodes[0], [1, 2])?;
-    members(lab, nodes[2], true, 3)?;
+    await_links(lab, nodes[0], [1, 2])?;
+    await_members(lab, nodes[2], true, 3)?;
     lab.plug_in(nodes[2], None)?;
-    links(lab, nodes[2], [2, 2])
+    await_links(lab, nodes[2], [2, 2])
 }
 
-fn lonely_node_loses_quorum(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+fn isolated_node_loses_quorum(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.unplug(nodes[2], None)?;
-    members(lab, nodes[2], false, 1)?;
-    members(lab, nodes[0], true, 2)?;
+    await_members(lab, nodes[2], false, 1)?;
+    await_members(lab, nodes[0], true, 2)?;
     lab.plug_in(nodes[2], None)?;
-    members(lab, nodes[2], true, 3)
+    await_members(lab, nodes[2], true, 3)
 }
 
-fn power_loss_heals(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+fn node_rejoins_after_power_loss(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.exec_checked(nodes[2], &["logger", "--tag", "lab", "the lights go out"])?;
     lab.kill(nodes[2])?;
-    members(lab, nodes[0], true, 2)?;
+    await_members(lab, nodes[0], true, 2)?;
     lab.start(nodes[2])?;
-    members(lab, nodes[2], true, 3)?;
-    links(lab, nodes[2], [2, 2])?;
-    services(lab, nodes[2])?;
+    await_members(lab, nodes[2], true, 3)?;
+    await_links(lab, nodes[2], [2, 2])?;
+    await_services(lab, nodes[2])?;
     let journal = lab.exec_checked(nodes[2], &["journalctl", "--no-pager", "-o", "cat", "-t", "lab"])?;
-    ensure!(journal.contains("the lights go out"), "the journal lost what was before the power loss");
+    ensure!(journal.contains("the lights go out"), "the journal lost the entries from before the power loss");
     Ok(())
 }
 
-fn shutdown_heals(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+fn node_rejoins_after_shutdown(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     lab.stop(nodes[1])?;
-    members(lab, nodes[0], true, 2)?;
+    await_members(lab, nodes[0], true, 2)?;
     lab.start(nodes[1])?;
-    members(lab, nodes[1], true, 3)?;
-    services(lab, nodes[1])
+    await_members(lab, nodes[1], true, 3)?;
+    await_services(lab, nodes[1])
 }
 
 fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let before = lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?;
     lab.reset(&nodes[2..3])?;
-    ensure!(before != lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?, "it is the same machine");
+    ensure!(before != lab.exec_checked(nodes[2], &["cat", "/etc/machine-id"])?, "the machine ID did not change");
     ensure!(!lab.exec(nodes[2], &["test", "-e", "/etc/corosync/corosync.conf"])?.status.success());
     Ok(())
 }
 
-fn no_ghost_stays(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
+fn removed_node_leaves_network(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let inspect = ["inspect", "--format", "{{.NetworkSettings.SandboxKey}}", &nodes[2].container()];
     let _held = File::open(Cmd::new("docker").args(inspect).read()?.trim())?;
     let filter = LINKS.map(|link| format!("/sys/class/net/{}/brif/*/state", link.bridge())).join(" ");
-    // 3: the port forwards.
+    // State 3 means that the bridge port is forwarding.
     let ports = || Cmd::new("sh").args(["-c", &format!("cat {filter} | grep -c 3")]).read();
     let before = ports()?;
     lab.reset(&nodes[2..3])?;
     let after = ports()?;
-    ensure!(before == after, "the networks had {} ports, and have {}", before.trim(), after.trim());
+    ensure!(before == after, "the number of bridge ports changed from {} to {}", before.trim(), after.trim());
     Ok(())
 }
 
-/// Until a node sees so many members and is quorate or not.
-fn members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> Result<()> {
-    let what = format!("{node} has {count} members and quorum: {is_quorate}");
+/// Waits until a node sees `count` members and has the given quorum state.
+fn await_members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> Result<()> {
+    let what = format!("{node} sees {count} members (quorate: {is_quorate})");
     until(&what, || {
-        // Exit status 2 is its word for "not quorate".
-        let printed = text(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
+        // Ignore the exit status, which is 2 if the node is not quorate.
+        let printed = combined_output(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
         let has = |key: &str, value: &str| {
             printed
                 .lines()
                 .any(|line| line.split_once(':').is_some_and(|(k, v)| k.trim() == key && v.trim() == value))
         };
-        let is_so = has("Quorate", if is_quorate { "Yes" } else { "No" }) && has("Nodes", &count.to_string());
-        Ok(if is_so { Ok(()) } else { Err(printed) })
+        let is_reached = has("Quorate", if is_quorate { "Yes" } else { "No" }) && has("Nodes", &count.to_string());
+        Ok(if is_reached { Ok(()) } else { Err(printed) })
     })
 }
 
-/// Until a node's links 0 and 1 are connected to so many others.
-fn links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
+/// Waits until a node's links 0 and 1 have the given numbers of connected peers.
+fn await_links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
     until(&format!("{node} has {connected:?} connections on its links"), || {
-        let printed = text(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
-        let of = |link: &str| {
+        let printed = combined_output(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
+        let peers_on = |link: &str| {
             let section = printed.split("LINK ID ").find(|section| section.starts_with(link))?;
             Some(section.lines().filter(|line| line.trim_end().ends_with("\tconnected")).count())
         };
-        let is_so = [of("0"), of("1")] == connected.map(Some);
-        Ok(if is_so { Ok(()) } else { Err(printed) })
+        let is_reached = [peers_on("0"), peers_on("1")] == connected.map(Some);
+        Ok(if is_reached { Ok(()) } else { Err(printed) })
     })
 }
 
-/// Until the services of a member run.
-fn services(lab: &Lab<'_>, node: Node) -> Result<()> {
+/// Waits until all services that a member needs are running.
+fn await_services(lab: &Lab<'_>, node: Node) -> Result<()> {
     let units = ["corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh", "chrony"];
-    until(&format!("the services of {node} run"), || {
-        let printed = text(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
+    until(&format!("the services on {node} are running"), || {
+        let printed = combined_output(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
         let running = printed.lines().filter(|line| *line == "active").count();
         Ok(if running == units.len() { Ok(()) } else { Err(printed.replace('\n', " ")) })
     })
 }
 
-/// All that a program said.
-fn text(output: &Output) -> String {
+/// Returns a program's standard output followed by its standard error.
+fn combined_output(output: &Output) -> String {
     [&output.stdout, &output.stderr].map(|part| String::from_utf8_lossy(part)).concat()
 }
 

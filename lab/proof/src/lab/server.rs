@@ -1,4 +1,5 @@
-//! A server as hosters hand it over: a virtual machine whose firmware starts GRUB from its own disk. `lab/proof/servers` makes the disks.
+//! A server as a hosting provider delivers it: a virtual machine whose firmware starts GRUB from its own disk. The
+//! scripts in `lab/proof/servers` build the disks.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use super::machine::unpack;
-use super::wired::{self, Wired};
+use super::vm_network::{self, VmNetwork};
 use lab_nodes::access::Access;
 use lab_nodes::image::Kind;
 use lab_nodes::layout::{LINKS, Node};
@@ -16,12 +17,12 @@ use xtask::command::{Cmd, tail};
 use xtask::project::Project;
 use xtask::tool;
 
-/// The kernel's command line: a renamed kernel needs `nokaslr`, and the rest spares an emulated processor.
-const OPTIONS: &str =
+/// The kernel command line. A renamed kernel needs `nokaslr`; the other options reduce the load on the emulated CPU.
+const KERNEL_OPTIONS: &str =
     "console=ttyS0 nokaslr norandmaps mitigations=off cryptomgr.notests init_on_alloc=0 audit=0";
 const FIRMWARE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
 const VARIABLES: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
-/// Programs, and their packages.
+/// The required programs and the packages that provide them.
 const TOOLS: [(&str, &str); 8] = [
     ("qemu-system-x86_64", "qemu-system-x86"),
     ("sfdisk", "fdisk"),
@@ -32,167 +33,167 @@ const TOOLS: [(&str, &str); 8] = [
     ("zstd", "zstd"),
     ("dnsmasq", "dnsmasq-base"),
 ];
-/// All of a card's MAC address but its last digit, which is its slot.
-const MAC: &str = "52:54:00:00:00:1";
+/// A NIC's MAC address without its last digit, which is the slot number.
+const MAC_PREFIX: &str = "52:54:00:00:00:1";
 
-/// How a server boots, and what sets up its network.
+/// The kind of server: how it boots and what configures its network.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Make {
-    /// BIOS, with the GRUB of Debian's cloud images; a bond of two cards by cloud-init, under ifupdown.
+pub enum ServerKind {
+    /// BIOS with the GRUB of Debian's cloud images. cloud-init configures a bond of two NICs through ifupdown.
     Cloud,
-    /// UEFI with two EFI partitions; netplan.
+    /// UEFI with two EFI partitions, and netplan.
     Netplan,
-    /// BIOS, with grub-pc; NetworkManager and DHCP.
+    /// BIOS with grub-pc, and NetworkManager with DHCP.
     NetworkManager,
-    /// UEFI with two EFI partitions; Proxmox VE 8 on Debian 12.
+    /// UEFI with two EFI partitions, and Proxmox VE 8 on Debian 12.
     Bookworm,
 }
 
-impl Make {
-    fn word(self) -> &'static str {
+impl ServerKind {
+    fn id(self) -> &'static str {
         match self {
-            Make::Cloud => "cloud",
-            Make::Netplan => "netplan",
-            Make::NetworkManager => "network-manager",
-            Make::Bookworm => "bookworm",
+            ServerKind::Cloud => "cloud",
+            ServerKind::Netplan => "netplan",
+            ServerKind::NetworkManager => "network-manager",
+            ServerKind::Bookworm => "bookworm",
         }
     }
 
     fn has_uefi(self) -> bool {
-        matches!(self, Make::Netplan | Make::Bookworm)
+        matches!(self, ServerKind::Netplan | ServerKind::Bookworm)
     }
 
-    /// Slots of its cards, which udev names `ens3` and `ens4`.
+    /// Returns the PCI slots of the NICs, which udev names `ens3` and `ens4`.
     fn slots(self) -> &'static [u8] {
-        if self == Make::Cloud { &[3, 4] } else { &[3] }
+        if self == ServerKind::Cloud { &[3, 4] } else { &[3] }
     }
 }
 
-/// Such a machine. It ends with its owner, and what its console showed stays.
+/// A running server, which is killed when the value is dropped. Its console log is kept.
 pub struct Server {
-    make: Make,
-    wired: Wired,
-    /// The hoster's DHCP server, if there is one, and QEMU.
+    kind: ServerKind,
+    network: VmNetwork,
+    /// The provider's DHCP server, if there is one, and QEMU.
     processes: Vec<Child>,
 }
 
 impl Server {
-    /// The node that it is to be.
+    /// Returns the node that the server is to become.
     pub fn node() -> Node {
         Node::first(1)[0]
     }
 
-    /// Booted from its disk. Its files are in `dir`.
-    pub fn boot(project: &Project, dir: PathBuf, make: Make) -> Result<Server> {
+    /// Creates the server and boots it from its disk. Its files are stored in `dir`.
+    pub fn boot(project: &Project, dir: PathBuf, kind: ServerKind) -> Result<Server> {
         TOOLS.iter().try_for_each(|(program, package)| tool::require(program, package))?;
-        tool::ensure_installed("UEFI for QEMU", "ovmf", || Path::new(FIRMWARE).exists())?;
+        tool::ensure_installed("UEFI firmware for QEMU", "ovmf", || Path::new(FIRMWARE).exists())?;
         fs::create_dir_all(&dir)?;
         let access = Access::prepare(&project.lab())?;
-        let mut server = Server { make, wired: Wired { dir, key: access.key() }, processes: Vec::new() };
+        let mut server = Server { kind, network: VmNetwork { dir, key: access.key() }, processes: Vec::new() };
         server.make_disks(project, &access)?;
-        let cables = make.slots().iter().map(|slot| wired::cable(Server::node(), *slot));
+        let cables = kind.slots().iter().map(|slot| vm_network::cable(Server::node(), *slot));
         let cables = cables.collect::<Result<Vec<_>>>()?;
-        if make == Make::NetworkManager {
+        if kind == ServerKind::NetworkManager {
             server.serve_dhcp()?;
         }
-        log_progress("starting the server, to install GRUB");
-        let line = format!("root=LABEL=system {OPTIONS} quiet");
+        log_progress("starting the server to install GRUB");
+        let line = format!("root=LABEL=system {KERNEL_OPTIONS} quiet");
         server.start(&cables, &["-kernel", "kernel", "-initrd", "initrd", "-append", &line])?;
         server.sh("/root/install-grub && update-grub && systemd-run --on-active=1 --timer-property=AccuracySec=1 poweroff")?;
         let mut qemu = server.processes.pop().context("QEMU was not started")?;
-        let ended =
-            ready::until("the server has powered off", || Ok(qemu.try_wait()?.ok_or("it runs".to_owned())));
-        ended.inspect_err(|_| drop(qemu.kill()))?;
+        let exited =
+            ready::until("the server has powered off", || Ok(qemu.try_wait()?.ok_or("QEMU is still running".to_owned())));
+        exited.inspect_err(|_| drop(qemu.kill()))?;
         log_progress("starting the server from its disk");
         server.start(&cables, &[])?;
         Ok(server)
     }
 
-    /// A shell line on it; its standard output.
+    /// Runs a shell command on the server and returns its standard output.
     pub fn sh(&self, line: &str) -> Result<String> {
-        self.wired.sh(Server::node(), line)
+        self.network.sh(Server::node(), line)
     }
 
-    /// An inventory with it alone.
+    /// Writes an inventory that contains only this server, and returns its path.
     pub fn inventory(&self) -> Result<PathBuf> {
-        self.wired.inventory(&[Server::node()], 1)
+        self.network.inventory(&[Server::node()], 1)
     }
 
-    /// All that firmware, GRUB and kernels have shown.
+    /// Returns the console output of the firmware, GRUB and all kernels so far.
     pub fn console(&self) -> Result<String> {
-        let shown = String::from_utf8_lossy(&fs::read(self.wired.dir.join("console.log"))?).into_owned();
-        // The BIOS moves the cursor in the middle of words.
+        let output = String::from_utf8_lossy(&fs::read(self.network.dir.join("console.log"))?).into_owned();
+        // Strip escape sequences, because the BIOS moves the cursor in the middle of words.
         let text = |part: &'_ str| part.split_once(char::is_alphabetic).unwrap_or_default().1.to_owned();
-        Ok(shown.split('\x1b').map(text).collect())
+        Ok(output.split('\x1b').map(text).collect())
     }
 
-    /// Waits until it has booted, with no unit that failed.
+    /// Waits until the server has booted, and verifies that no unit has failed.
     pub fn until_booted(&self) -> Result<()> {
-        self.wired.until_booted(Server::node())
+        self.network.until_booted(Server::node())
     }
 
     fn make_disks(&self, project: &Project, access: &Access) -> Result<()> {
-        let (dir, node) = (&self.wired.dir, Server::node());
+        let (dir, node) = (&self.network.dir, Server::node());
         unpack(project, Kind::DebianMachine, dir)?;
-        log_progress("making the server's disks");
+        log_progress("building the server's disks");
         fs::write(dir.join("apt.conf"), base::apt_options()?)?;
         fs::copy(VARIABLES, dir.join("variables.img"))?;
         let log = dir.join("make.log");
-        let script = Cmd::new("bash").arg(project.path("lab/proof/servers/make.sh")).arg(self.make.word());
+        let script = Cmd::new("bash").arg(project.path("lab/proof/servers/make.sh")).arg(self.kind.id());
         let status = script
             .env("NAME", node.name())
             .env("ADDRESS", node.address(LINKS[0]))
             .env("GATEWAY", LINKS[0].gateway())
-            .env("MAC", MAC)
+            .env("MAC", MAC_PREFIX)
             .env("KEY", access.authorized_keys())
-            .env("OPTIONS", OPTIONS)
+            .env("OPTIONS", KERNEL_OPTIONS)
             .env("DEBIAN", base::mirror()?)
             .env("CACHE", project.target().join("kernels"))
             .dir(dir)
             .log(&File::create(&log)?)?;
-        ensure!(status.success(), "can't make the server's disks: {}", tail(&fs::read_to_string(&log)?));
+        ensure!(status.success(), "cannot build the server's disks: {}", tail(&fs::read_to_string(&log)?));
         Ok(())
     }
 
-    /// On the lab's bridge only, and to this server only.
+    /// Starts a DHCP server that listens only on the lab's bridge and answers only this server.
     fn serve_dhcp(&mut self) -> Result<()> {
         let (address, gateway) = (Server::node().address(LINKS[0]), LINKS[0].gateway());
-        let words = format!(
+        let args = format!(
             "--keep-in-foreground --conf-file= --pid-file= --leasefile-ro --port=0 --bind-interfaces --interface={} \
-             --except-interface=lo --dhcp-range={address},static --dhcp-host={MAC}3,{address},1h --dhcp-option=3,{gateway} \
+             --except-interface=lo --dhcp-range={address},static --dhcp-host={MAC_PREFIX}3,{address},1h --dhcp-option=3,{gateway} \
              --dhcp-option=6,{gateway}",
             LINKS[0].bridge()
         );
-        self.processes.push(Command::new("dnsmasq").args(words.split(' ')).stdin(Stdio::null()).spawn()?);
+        self.processes.push(Command::new("dnsmasq").args(args.split(' ')).stdin(Stdio::null()).spawn()?);
         Ok(())
     }
 
-    fn start(&mut self, cables: &[String], more: &[&str]) -> Result<()> {
-        let mut words = "-accel tcg,tb-size=1024 -cpu Westmere -m 2048 -display none -nodefaults -machine graphics=off \
+    fn start(&mut self, cables: &[String], extra_args: &[&str]) -> Result<()> {
+        let mut args = "-accel tcg,tb-size=1024 -cpu Westmere -m 2048 -display none -nodefaults -machine graphics=off \
                          -chardev file,id=console,path=console.log,append=on -serial chardev:console -device virtio-rng-pci,addr=7"
             .to_owned();
         for (order, disk) in
-            ["first", "second"].iter().enumerate().take(1 + usize::from(self.make.has_uefi()))
+            ["first", "second"].iter().enumerate().take(1 + usize::from(self.kind.has_uefi()))
         {
-            words += &format!(
+            args += &format!(
                 " -drive file={disk}.img,if=none,id={disk},format=raw,cache=unsafe -device virtio-blk-pci,drive={disk},addr={},bootindex={}",
                 5 + order,
                 1 + order
             );
         }
-        if self.make.has_uefi() {
-            words += &format!(
+        if self.kind.has_uefi() {
+            args += &format!(
                 " -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file=variables.img"
             );
         }
-        for (cable, slot) in cables.iter().zip(self.make.slots()) {
-            words += &format!(
-                " -netdev {cable},id=cable{slot} -device virtio-net-pci,netdev=cable{slot},addr={slot},mac={MAC}{slot},romfile="
+        for (cable, slot) in cables.iter().zip(self.kind.slots()) {
+            args += &format!(
+                " -netdev {cable},id=cable{slot} -device virtio-net-pci,netdev=cable{slot},addr={slot},mac={MAC_PREFIX}{slot},romfile="
             );
         }
         let mut qemu = Command::new("qemu-system-x86_64");
-        qemu.args(words.split(' ')).args(more).current_dir(&self.wired.dir).stdin(Stdio::null());
-        self.processes.push(qemu.spawn().context("can't start QEMU")?);
+        qemu.args(args.split(' ')).args(extra_args).current_dir(&self.network.dir).stdin(Stdio::null());
+        self.processes.push(qemu.spawn().context("cannot start QEMU")?);
         self.until_booted()
     }
 }
@@ -204,8 +205,8 @@ impl Drop for Server {
             let _ = process.wait();
         }
         for file in ["first.img", "second.img", "variables.img", "kernel", "initrd"] {
-            let _ = fs::remove_file(self.wired.dir.join(file));
+            let _ = fs::remove_file(self.network.dir.join(file));
         }
-        self.make.slots().iter().for_each(|slot| wired::remove_cable(Server::node(), *slot));
+        self.kind.slots().iter().for_each(|slot| vm_network::remove_cable(Server::node(), *slot));
     }
 }

@@ -1,4 +1,4 @@
-//! What `cargo xtask lab status` shows.
+//! Prints the table of `cargo xtask lab status`.
 
 use anyhow::Result;
 
@@ -6,16 +6,16 @@ use lab_nodes::cable;
 use lab_nodes::engine::{self, Container};
 use lab_nodes::layout::{DELAYS_FILE, LINKS, Node};
 
-const LOOK: &str = "systemctl is-system-running; \
+const STATUS_SCRIPT: &str = "systemctl is-system-running; \
                     corosync-quorumtool -s 2>/dev/null | sed -n 's/^Quorate: *//p' | grep . || echo -; \
                     cat \"$0\" 2>/dev/null || echo 1";
 
-/// Prints one line a node.
+/// Prints one line per node.
 pub fn print() -> Result<()> {
     let mut containers = engine::containers()?;
     containers.sort_by(|a, b| (a.name.len(), &a.name).cmp(&(b.name.len(), &b.name)));
     if containers.is_empty() {
-        println!("there is no lab: `cargo xtask lab up` makes one");
+        println!("there is no lab: create one with `cargo xtask lab up`");
         return Ok(());
     }
     println!(
@@ -31,13 +31,13 @@ pub fn print() -> Result<()> {
 
 fn line(node: Node, container: &Container) -> Result<String> {
     let mut links = Vec::new();
-    let mut seen = vec!["-".to_owned(); 3];
+    let mut values = vec!["-".to_owned(); 3];
     let is_on = container.state == "running";
     if is_on {
-        let output = engine::exec(&container.name, &["sh", "-c", LOOK, DELAYS_FILE], 20)?;
+        let output = engine::exec(&container.name, &["sh", "-c", STATUS_SCRIPT, DELAYS_FILE], 20)?;
         let output = String::from_utf8_lossy(&output.stdout).into_owned();
         for (at, word) in output.lines().take(3).enumerate() {
-            seen[at] = word.to_owned();
+            values[at] = word.to_owned();
         }
     }
     for link in LINKS {
@@ -49,9 +49,9 @@ fn line(node: Node, container: &Container) -> Result<String> {
         links[0],
         links[1],
         if is_on { "on" } else { "off" },
-        seen[0],
-        seen[1],
-        seen[2],
+        values[0],
+        values[1],
+        values[2],
         container.image,
     ))
 }

@@ -1,5 +1,5 @@
-//! What the rounds so far have shown, kept in a file: it survives whoever is cut off, and belongs to one state of what is
-//! tested.
+//! Stores the results of the rounds so far in a file, so that they survive an interrupted run. The results belong to
+//! one build of the collection.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,58 +7,59 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use super::figures::All;
+use super::counters::NodeCounters;
 
-/// The last rounds may cost this much more process time than the first ones: other work takes the caches away.
+/// The fraction by which the CPU time of the last rounds may exceed that of the first rounds. It allows for other work
+/// that evicts the caches.
 pub const TOLERANCE: f64 = 0.25;
-/// Rounds at each end that are compared.
-pub const END: usize = 10;
+/// The number of rounds that are compared at the start and at the end of a run.
+pub const COMPARED_ROUNDS: usize = 10;
 
-/// The rounds, and the rounds that failed.
+/// The completed and the failed rounds.
 #[derive(Default, Deserialize, Serialize)]
 pub struct Record {
-    /// Checksum of what was tested.
+    /// The checksum of the tested collection.
     tested: String,
-    /// The rounds that were run to their end.
+    /// The completed rounds.
     pub rounds: Vec<Round>,
-    /// Rounds that failed, and why.
+    /// The failed rounds, each with its reason.
     pub failures: Vec<String>,
     #[serde(skip)]
     path: PathBuf,
 }
 
-/// One round.
+/// The measurements of one round.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Round {
     pub number: usize,
-    /// Which nodes it was run on.
+    /// The machine IDs of the nodes that the round ran on.
     pub nodes: String,
-    /// Wall clock.
+    /// The elapsed time.
     pub seconds: f64,
-    /// Process time of the nodes and the controller.
+    /// The CPU time of the nodes and the controller.
     pub process_seconds: f64,
-    /// The machine's load average.
+    /// The host's load average.
     pub load_before: f64,
     pub load_after: f64,
-    /// Wall clock of each play.
+    /// The elapsed time of each play.
     pub plays: Vec<(String, f64)>,
-    /// Figures while the nodes were one cluster.
-    pub together: All,
-    /// Figures when they were in none again.
-    pub apart: All,
-    /// What was more than in the first rounds.
+    /// The counters while the nodes formed a cluster.
+    pub together: NodeCounters,
+    /// The counters after the nodes were reset.
+    pub apart: NodeCounters,
+    /// The counters that exceeded the baseline.
     pub leaks: Vec<String>,
 }
 
 impl Round {
-    /// As one line.
+    /// Summarises the round on one line.
     pub fn line(&self) -> String {
         let plays: Vec<String> =
             self.plays.iter().map(|(label, seconds)| format!("{label} {seconds:.1}")).collect();
-        let leaks = if self.leaks.is_empty() { "no leak".to_owned() } else { self.leaks.join("; ") };
+        let leaks = if self.leaks.is_empty() { "no leaks".to_owned() } else { self.leaks.join("; ") };
         format!(
-            "{:.1} s, {:.1} s of process time, load {:.1} to {:.1} ({}): {leaks}",
+            "{:.1} s, {:.1} s of CPU time, load {:.1} to {:.1} ({}): {leaks}",
             self.seconds,
             self.process_seconds,
             self.load_before,
@@ -68,53 +69,54 @@ impl Round {
     }
 }
 
-/// The first and the last rounds beside each other.
-pub struct Ends {
-    /// Rounds at each end.
+/// A comparison of the first and the last rounds.
+pub struct Comparison {
+    /// The number of rounds in each of the two samples.
     pub count: usize,
-    /// Medians of the first and the last: wall clock.
+    /// The median elapsed time of the first and of the last rounds.
     pub seconds: [f64; 2],
-    /// Process time.
-    pub process: [f64; 2],
-    /// Load average, of both looks at it.
+    /// The median CPU time of the first and of the last rounds.
+    pub cpu_seconds: [f64; 2],
+    /// The median load, averaging the readings before and after each round.
     pub load: [f64; 2],
 }
 
-impl Ends {
-    /// Process time that the last rounds cost more, as a part of the first ones'.
+impl Comparison {
+    /// Returns the increase in CPU time from the first to the last rounds, as a fraction.
     pub fn drift(&self) -> f64 {
-        self.process[1] / self.process[0] - 1.0
+        self.cpu_seconds[1] / self.cpu_seconds[0] - 1.0
     }
 }
 
 impl Record {
-    /// The record of what is tested: rounds over something else are dropped, as all are with `is_restart`.
-    pub fn open(path: PathBuf, tested: &str, is_restart: bool) -> Result<Record> {
-        let kept = fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
-        let kept = kept.filter(|kept| kept.tested == tested && !is_restart);
-        let record = kept.unwrap_or(Record { tested: tested.to_owned(), ..Record::default() });
+    /// Opens the record for the build with the checksum `tested`. Stored rounds are discarded if they belong to another
+    /// build or if `should_restart` is set.
+    pub fn open(path: PathBuf, tested: &str, should_restart: bool) -> Result<Record> {
+        let stored = fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
+        let stored = stored.filter(|stored| stored.tested == tested && !should_restart);
+        let record = stored.unwrap_or(Record { tested: tested.to_owned(), ..Record::default() });
         Ok(Record { path, ..record })
     }
 
-    /// One round more.
+    /// Adds a completed round and saves the record.
     pub fn add(&mut self, round: Round) -> Result<()> {
         self.rounds.push(round);
         self.save()
     }
 
-    /// A round that failed.
+    /// Adds a failed round and saves the record.
     pub fn fail(&mut self, number: usize, why: &str) -> Result<()> {
         self.failures.push(format!("round {number} failed: {why}"));
         self.save()
     }
 
     fn save(&self) -> Result<()> {
-        let aside = self.path.with_extension("new");
-        fs::write(&aside, serde_json::to_vec(self)?)?;
-        fs::rename(&aside, &self.path).with_context(|| format!("can't write {}", self.path.display()))
+        let temporary = self.path.with_extension("new");
+        fs::write(&temporary, serde_json::to_vec(self)?)?;
+        fs::rename(&temporary, &self.path).with_context(|| format!("cannot write {}", self.path.display()))
     }
 
-    /// What was more than in the first rounds, each with the rounds that it was seen in.
+    /// Returns all leaks, each with the round in which it was seen.
     pub fn leaks(&self) -> Vec<String> {
         let leaks = self
             .rounds
@@ -123,35 +125,35 @@ impl Record {
         leaks.collect()
     }
 
-    /// The first and the last rounds: ten each, or half of all.
-    pub fn ends(&self) -> Option<Ends> {
-        let count = END.min(self.rounds.len() / 2);
-        let ends = [self.rounds.get(..count)?, &self.rounds[self.rounds.len() - count..]];
-        let medians = |of: fn(&Round) -> f64| ends.map(|rounds| median(rounds.iter().map(of).collect()));
-        (count > 0).then(|| Ends {
+    /// Compares the first ten rounds with the last ten, or the two halves of a shorter run.
+    pub fn comparison(&self) -> Option<Comparison> {
+        let count = COMPARED_ROUNDS.min(self.rounds.len() / 2);
+        let samples = [self.rounds.get(..count)?, &self.rounds[self.rounds.len() - count..]];
+        let medians = |of: fn(&Round) -> f64| samples.map(|rounds| median(rounds.iter().map(of).collect()));
+        (count > 0).then(|| Comparison {
             count,
             seconds: medians(|round| round.seconds),
-            process: medians(|round| round.process_seconds),
+            cpu_seconds: medians(|round| round.process_seconds),
             load: medians(|round| (round.load_before + round.load_after) / 2.0),
         })
     }
 
-    /// Every fault of what was tested.
-    pub fn faults(&self) -> Vec<String> {
-        let mut faults = [self.failures.clone(), self.leaks()].concat();
-        if let Some(ends) = self.ends().filter(|ends| ends.count == END && ends.drift() > TOLERANCE) {
-            faults.push(format!(
-                "the last {END} rounds cost {:.0} % more process time than the first: {:.1} s and {:.1} s",
-                ends.drift() * 100.0,
-                ends.process[1],
-                ends.process[0]
+    /// Returns all problems found: failed rounds, leaks, and growing CPU time.
+    pub fn problems(&self) -> Vec<String> {
+        let mut problems = [self.failures.clone(), self.leaks()].concat();
+        if let Some(comparison) = self.comparison().filter(|comparison| comparison.count == COMPARED_ROUNDS && comparison.drift() > TOLERANCE) {
+            problems.push(format!(
+                "the last {COMPARED_ROUNDS} rounds used {:.0} % more CPU time than the first ones: {:.1} s compared with {:.1} s",
+                comparison.drift() * 100.0,
+                comparison.cpu_seconds[1],
+                comparison.cpu_seconds[0]
             ));
         }
-        faults
+        problems
     }
 
-    /// On how many sets of nodes it was run.
-    pub fn sets(&self) -> usize {
+    /// Returns the number of different node sets that the rounds ran on.
+    pub fn node_set_count(&self) -> usize {
         let mut sets: Vec<&str> = self.rounds.iter().map(|round| round.nodes.as_str()).collect();
         sets.dedup();
         sets.len()
@@ -180,36 +182,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_that_was_cut_off_goes_on_over_the_same_and_starts_over_with_another() {
+    fn interrupted_run_resumes_only_with_the_same_build() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("record.json");
         let mut record = Record::open(path.clone(), "one", false).unwrap();
         record.add(Round { number: 1, ..Round::default() }).unwrap();
-        let count = |tested, is_restart| Record::open(path.clone(), tested, is_restart).unwrap().rounds.len();
+        let count = |tested, should_restart| Record::open(path.clone(), tested, should_restart).unwrap().rounds.len();
         assert_eq!((count("one", false), count("two", false), count("one", true)), (1, 0, 0));
         fs::write(&path, "half a rec").unwrap();
         assert_eq!(count("one", false), 0);
     }
 
     #[test]
-    fn rounds_that_become_dearer_are_a_fault() {
+    fn growing_cpu_time_is_a_problem() {
         let slower = |by: f64| (0..50).map(move |round| 10.0 * (1.0 + by * f64::from(round) / 40.0));
-        assert!(example(slower(0.2)).faults().is_empty());
-        let faults = example(slower(0.4)).faults();
-        assert!(faults[0].contains("more process time"), "{faults:?}");
-        // One slow round is no drift.
+        assert!(example(slower(0.2)).problems().is_empty());
+        let problems = example(slower(0.4)).problems();
+        assert!(problems[0].contains("more CPU time"), "{problems:?}");
+        // A single slow round is not a drift.
         let once = (0..50).map(|round| if round == 48 { 90.0 } else { 10.0 });
-        assert!(example(once).faults().is_empty());
-        // Too few rounds to show.
-        assert!(example([1.0, 1.0, 9.0, 9.0]).faults().is_empty());
+        assert!(example(once).problems().is_empty());
+        // There are too few rounds to detect a drift.
+        assert!(example([1.0, 1.0, 9.0, 9.0]).problems().is_empty());
     }
 
     #[test]
-    fn leaks_and_failures_are_faults() {
+    fn leaks_and_failures_are_problems() {
         let mut record = example([1.0, 1.0]);
-        record.rounds[1].leaks.push("in no cluster: pve1: files /tmp: 4, at first 3".to_owned());
+        record.rounds[1].leaks.push("after the reset: pve1: files /tmp: 4, baseline 3".to_owned());
         record.failures.push("round 3 failed: x".to_owned());
-        let faults = ["round 3 failed: x", "round 2: in no cluster: pve1: files /tmp: 4, at first 3"];
-        assert_eq!(record.faults(), faults);
+        let problems = ["round 3 failed: x", "round 2: after the reset: pve1: files /tmp: 4, baseline 3"];
+        assert_eq!(record.problems(), problems);
     }
 }

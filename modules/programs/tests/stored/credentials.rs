@@ -1,5 +1,5 @@
-//! Tokens, keys, passwords and claims that were given with a program of version 1, and are used, listed and ended with the
-//! present one.
+//! Verifies that the current code can use, list and revoke the tokens, keys, passwords and node locks that a binary
+//! with format version 1 created.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use preparation::link_probe;
 use serde_json::json;
 use tools::services;
 
-use super::scene::{Scene, assert_kept};
+use super::fixture::{Fixture, assert_round_trip};
 
 const CLUSTER: &str = "sddc-cluster";
 const KEYS: &str = "/etc/pve/priv/authorized_keys";
@@ -28,37 +28,37 @@ const USED: &str = "dewnhei2j3";
 const FOR_PVECM: &str = "si8sjx53tu";
 const BEING_ISSUED: &str = "wefcxgju7w";
 
-/// A member; pve3, which has used a token, is not up yet.
+/// Returns a member whose cluster has admitted pve3 with a token. pve3 is not online yet.
 fn member() -> Fake {
-    let fake = Scene::read("credentials").machine();
+    let fake = Fixture::read("credentials").fake_node();
     fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
     fake
 }
 
 fn token(path: &str) -> Token {
-    Token::parse(&Scene::read("credentials").text(path).into()).unwrap()
+    Token::parse(&Fixture::read("credentials").text(path).into()).unwrap()
 }
 
-/// What a node asks with a token, as `pve_cluster_join` does.
-fn question(node: &Node, token: &Token, name: &str) -> Question {
+/// Builds the request that a node sends with a token, as `pve_cluster_join` does.
+fn join_request(node: &Node, token: &Token, name: &str) -> Question {
     let address = |number| LinkAddress {
         number,
         address: format!("10.9{number}.0.1{}", name.trim_start_matches("pve")),
         priority: None,
     };
-    let asked = join::question(node, token, name, &[address(0), address(1)], false).unwrap();
-    Question { action: Action::Join, ..asked }
+    let request = join::question(node, token, name, &[address(0), address(1)], false).unwrap();
+    Question { action: Action::Join, ..request }
 }
 
-/// Whether a member's answer holds what makes this node a member.
-fn opens(node: &Node, name: &str, reply: &Reply) -> bool {
+/// Returns whether a member's reply contains the join data that this node needs.
+fn has_join_data(node: &Node, name: &str, reply: &Reply) -> bool {
     let sealed = reply.material.as_deref().unwrap_or_else(|| panic!("{reply:?}"));
     let material = seal::JoinData::open(node, name, sealed).unwrap();
     material.cluster_name == CLUSTER && material.corosync_conf.contains(&format!("name: {name}\n"))
 }
 
 #[test]
-fn every_token_is_listed_as_it_stands() {
+fn every_token_is_listed_with_its_state() {
     let listed = issue::list(&member().node()).unwrap();
     let observed = |id: &str| {
         let token = listed.iter().find(|token| token.id == id).unwrap();
@@ -72,72 +72,72 @@ fn every_token_is_listed_as_it_stands() {
 }
 
 #[test]
-fn what_is_registered_of_a_token_is_read_whole() {
-    let scene = Scene::read("credentials");
-    let tokens: Vec<_> = scene.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
+fn token_registrations_are_read_without_loss() {
+    let fixture = Fixture::read("credentials");
+    let tokens: Vec<_> = fixture.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
     assert_eq!(tokens.len(), 4);
-    tokens.iter().for_each(|file| assert_kept::<Registered>(&file.text));
+    tokens.iter().for_each(|file| assert_round_trip::<Registered>(&file.text));
 }
 
 #[test]
-fn a_token_lets_its_node_in() {
+fn token_admits_its_node() {
     let (member, joiner) = (member(), Fake::standalone("pve4", "10.90.0.14"));
     joiner.machine().booted = member.machine().booted;
     let token = token("/root/join-token");
     let node = joiner.node();
     assert_eq!(client::problems(&node, &token, CLUSTER, "pve4"), Vec::<String>::new());
     assert_eq!(client::SshAccess::from_token(&token).members[0].address.to_string(), "10.90.0.11");
-    // pve3 has to be there: an admission never costs quorum.
+    // pve3 must be online, because an admission is refused if it would cost quorum.
     member.machine().online = None;
 
-    // sshd has the line, and runs what it says.
+    // sshd finds the token's line in authorized_keys and runs its forced command.
     let line =
-        Scene::read("credentials").text(KEYS).lines().find(|line| line.contains(UNUSED)).unwrap().to_owned();
+        Fixture::read("credentials").text(KEYS).lines().find(|line| line.contains(UNUSED)).unwrap().to_owned();
     assert!(line.contains(&token.public_key()));
     assert!(line.contains(&format!("/pve {} {UNUSED}\"", question::COMMAND)), "{line}");
-    let question = serde_json::to_string(&question(&node, &token, "pve4")).unwrap();
+    let question = serde_json::to_string(&join_request(&node, &token, "pve4")).unwrap();
     let reply = answer::answer(&member.node(), UNUSED, &question);
-    assert!(opens(&node, "pve4", &reply));
+    assert!(has_join_data(&node, "pve4", &reply));
 }
 
 #[test]
-fn a_node_that_has_used_its_token_gets_the_same_again() {
-    let (member, joiner) = (member(), Scene::read("join-late").machine());
+fn used_token_can_be_repeated_only_by_the_same_node() {
+    let (member, joiner) = (member(), Fixture::read("join-late").fake_node());
     let (node, token) = (joiner.node(), token("/root/join-token.used"));
-    let asked = question(&node, &token, "pve3");
-    assert!(admission::was_requested_by(&member.node(), "pve3", &asked.public_key).unwrap());
-    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&asked).unwrap());
-    assert!(opens(&node, "pve3", &reply));
+    let request = join_request(&node, &token, "pve3");
+    assert!(admission::was_requested_by(&member.node(), "pve3", &request.public_key).unwrap());
+    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&request).unwrap());
+    assert!(has_join_data(&node, "pve3", &reply));
 
     let stranger = Fake::standalone("pve3", "10.90.0.13");
     stranger.machine().booted = joiner.machine().booted;
-    let asked = question(&stranger.node(), &token, "pve3");
-    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&asked).unwrap());
+    let request = join_request(&stranger.node(), &token, "pve3");
+    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(reply.error.unwrap().contains("was used already, by node \"pve3\""));
 }
 
 #[test]
-fn the_dedicated_user_asks_with_the_key_that_it_had() {
-    let scene = Scene::read("asker");
-    let fake = scene.machine();
+fn dedicated_user_keeps_its_existing_key() {
+    let fixture = Fixture::read("asker");
+    let fake = fixture.fake_node();
     let path = "/var/lib/sddc-pve/asker-key.json";
     seal::persistent_request(&fake.node(), "pve2", &seal::Authentication::User, false).unwrap();
-    assert_eq!(fake.machine().read(path), scene.text(path), "another key was made");
+    assert_eq!(fake.machine().read(path), fixture.text(path), "another key was made");
 }
 
 #[test]
-fn a_join_request_waits_for_its_material() {
-    let scene = Scene::read("join-early");
-    let fake = scene.machine();
+fn pending_join_request_can_still_decrypt_its_join_data() {
+    let fixture = Fixture::read("join-early");
+    let fake = fixture.fake_node();
     let path = "/run/sddc-pve/join-key.json";
     let request = seal::request(&fake.node(), "pve2").unwrap();
-    assert_eq!(fake.machine().read(path), scene.text(path), "another key was made");
+    assert_eq!(fake.machine().read(path), fixture.text(path), "another key was made");
     let sealed = seal::seal_bytes(&request.public_key, b"material").unwrap();
     assert_eq!(*seal::open_bytes(&fake.node(), "it", &sealed).unwrap(), b"material");
 }
 
 #[test]
-fn tokens_are_revoked_and_nobody_elses_line_goes() {
+fn revoking_tokens_keeps_other_authorized_keys() {
     let fake = member();
     let node = fake.node();
     let ids = [UNUSED, USED, FOR_PVECM].map(str::to_owned);
@@ -149,7 +149,7 @@ fn tokens_are_revoked_and_nobody_elses_line_goes() {
 }
 
 #[test]
-fn a_token_that_nobody_got_is_revoked() {
+fn undelivered_token_is_revoked() {
     let fake = member();
     let node = fake.node();
     let mut lines = Vec::new();
@@ -160,13 +160,13 @@ fn a_token_that_nobody_got_is_revoked() {
 }
 
 #[test]
-fn roots_password_of_before_comes_back() {
+fn original_root_password_is_restored() {
     let fake = member();
     let node = fake.node();
-    let there = password::current(&node).unwrap().unwrap();
-    assert_eq!((there.id.as_str(), there.expires.as_str()), ("3k7j82b89p", "2026-12-17T21:48:54Z"));
+    let listed = password::current(&node).unwrap().unwrap();
+    assert_eq!((listed.id.as_str(), listed.expires.as_str()), ("3k7j82b89p", "2026-12-17T21:48:54Z"));
     let unit =
-        Scene::read("credentials").text("/etc/systemd/system/sddc-pve-restore-password.service").to_owned();
+        Fixture::read("credentials").text("/etc/systemd/system/sddc-pve-restore-password.service").to_owned();
     assert!(unit.contains(&format!("/pve {}\n", password::COMMAND)), "{unit}");
 
     assert_eq!(password::restore(&node).unwrap(), Restored::Original);
@@ -178,8 +178,8 @@ fn roots_password_of_before_comes_back() {
 }
 
 #[test]
-fn a_claim_holds_until_its_time() {
-    let fake = Scene::read("join-early").machine();
+fn node_lock_is_honoured_until_it_expires() {
+    let fake = Fixture::read("join-early").fake_node();
     let node = fake.node();
     node_lock::check(&node, Some("abcdefghij0123456789")).unwrap();
     let error = node_lock::check(&node, Some("another")).unwrap_err().to_string();
@@ -187,20 +187,20 @@ fn a_claim_holds_until_its_time() {
 }
 
 #[test]
-fn a_responder_reports_what_it_heard() {
+fn link_probe_responder_reports_its_results() {
     let fake = member();
-    let soon = Deadline::after(&fake.node(), Duration::from_secs(5));
-    let result = link_probe::unit::stop(&fake.node(), soon).unwrap().unwrap();
-    let ears: Vec<_> =
-        result.links.iter().map(|ear| (ear.number, ear.address.as_str(), ear.port, ear.is_beside)).collect();
+    let deadline = Deadline::after(&fake.node(), Duration::from_secs(5));
+    let result = link_probe::unit::stop(&fake.node(), deadline).unwrap().unwrap();
+    let sockets: Vec<_> =
+        result.links.iter().map(|socket| (socket.number, socket.address.as_str(), socket.port, socket.is_beside)).collect();
     assert_eq!(
-        (result.node.as_str(), ears),
+        (result.node.as_str(), sockets),
         ("pve1", vec![(0, "10.90.0.11", 5412, true), (1, "10.91.0.11", 5411, true)])
     );
 }
 
 #[test]
-fn who_validates_still_finds_what_was_written_for_him() {
+fn validation_keeps_the_entries_written_for_earlier_validators() {
     let fake = member();
     let path = "/etc/pve/priv/sddc-pve-seen/pve1";
     let before = fake.machine().read(path);
@@ -210,9 +210,10 @@ fn who_validates_still_finds_what_was_written_for_him() {
     assert!(after.ends_with(&before) && after.lines().count() == 3, "{after}");
 }
 
-/// These stand in files that outlive the program that wrote them: a unit, a line of keys, a rule of sudo.
+/// These names are stored in files that outlive the binary that wrote them: a unit, an authorized_keys line, or a sudo
+/// rule.
 #[test]
-fn kept_programs_are_called_by_the_words_of_version_1() {
+fn subcommands_units_and_binary_path_match_version_1() {
     let words =
         [question::COMMAND, answer::ADMIT, operation::COMMAND, password::COMMAND, link_probe::unit::COMMAND];
     assert_eq!(words, ["__token", "admit", "__operation", "__restore-password", "__link-responder"]);
@@ -223,12 +224,12 @@ fn kept_programs_are_called_by_the_words_of_version_1() {
 }
 
 #[test]
-fn a_quorum_device_is_whole() {
-    let scene = Scene::read("qdevice");
-    let fake = scene.machine();
+fn quorum_device_is_recognised_as_complete() {
+    let fixture = Fixture::read("qdevice");
+    let fake = fixture.fake_node();
     fake.machine().install_qdevice();
     services::systemctl(&fake.node(), &["enable", "--now", qdevice::UNIT], Duration::from_secs(5)).unwrap();
-    let authority = scene.text("/etc/corosync/qdevice/net/nssdb/QNet CA").to_owned();
+    let authority = fixture.text("/etc/corosync/qdevice/net/nssdb/QNet CA").to_owned();
     let request = qdevice::Request {
         cluster_name: CLUSTER.to_owned(),
         host: "10.90.0.13".to_owned(),

@@ -1,12 +1,12 @@
-//! What format version 1 stored on nodes and in clusters is read, taken up and ended by the present code. The scenes below
-//! `v1` were made by a program of that version, and stay as they are: `docs/stored-formats.md` says what follows from a
-//! test that fails here.
+//! Verifies that the current code can read, resume and clean up everything that format version 1 stored on nodes and in
+//! clusters. The fixtures below `v1` were produced by a binary of that version and must not be edited.
+//! `docs/stored-formats.md` explains what to do when one of these tests fails.
 
 #[cfg(test)]
 mod credentials;
 #[cfg(test)]
-mod cut_off;
+mod interrupted;
 #[cfg(test)]
 mod records;
 #[cfg(test)]
-mod scene;
+mod fixture;

@@ -1,4 +1,5 @@
-//! What nodes remember of their operations: the audit trail and the journals, of every kind and every end.
+//! Verifies that the stored records of operations can still be read: the audit log, and journals of every kind and
+//! outcome.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,19 +10,20 @@ use operation::audit::{self, Entry, LOG, log};
 use operation::{Journal, State};
 use serde_json::Value;
 
-use super::scene::{File, Scene, assert_kept};
+use super::fixture::{File, Fixture, assert_round_trip};
 
 const JOURNALS: &str = "/var/lib/sddc-pve/operations/";
 
-/// What else lies there is what a killed process had begun to write.
-fn journals(scene: &Scene) -> impl Iterator<Item = &File> {
-    scene.below(JOURNALS).filter(|file| file.path.ends_with(".json"))
+/// Returns the complete journals. Any other file in the directory is a partial write by a killed process.
+fn journals(fixture: &Fixture) -> impl Iterator<Item = &File> {
+    fixture.below(JOURNALS).filter(|file| file.path.ends_with(".json"))
 }
 
-/// The node with its trail: what logrotate packed is unpacked by gzip, and systemd's journal has each line too.
-fn with_trail(scene: &Scene) -> (Fake, Vec<String>) {
-    let fake = scene.machine();
-    let mut files: Vec<_> = scene.below(LOG).collect();
+/// Returns the node and the lines of its audit log. The fake gzip unpacks the rotated files, and the systemd journal
+/// has a copy of each line.
+fn with_audit_log(fixture: &Fixture) -> (Fake, Vec<String>) {
+    let fake = fixture.fake_node();
+    let mut files: Vec<_> = fixture.below(LOG).collect();
     files.sort_by_key(|file| std::cmp::Reverse(file.path.clone()));
     let lines: Vec<String> = files.iter().flat_map(|file| file.text.lines()).map(str::to_owned).collect();
     let journal = lines.join("\n");
@@ -42,8 +44,8 @@ fn keys(line: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_trail_holds_and_goes_on() {
-    let (fake, lines) = with_trail(&Scene::read("history-pve1"));
+fn audit_log_is_intact_and_can_be_extended() {
+    let (fake, lines) = with_audit_log(&Fixture::read("history-pve1"));
     let node = fake.node();
     let before = log::read(&node).unwrap();
     assert!(before.ok && before.is_complete, "{:?}", before.findings);
@@ -57,28 +59,29 @@ fn the_trail_holds_and_goes_on() {
 }
 
 #[test]
-fn each_line_of_the_trail_is_read_whole() {
+fn audit_log_entries_are_read_without_loss() {
     for name in ["history-pve1", "history-pve2"] {
-        let (_, lines) = with_trail(&Scene::read(name));
+        let (_, lines) = with_audit_log(&Fixture::read(name));
         for line in lines {
             let mut entry: Value = serde_json::from_str(&line).unwrap();
-            // The line's own, which the chain and its reader see to.
+            // These two fields belong to the line rather than the entry, and are handled by the hash chain and its
+            // reader.
             entry.as_object_mut().unwrap().retain(|key, _| key != "time" && key != "previous");
-            assert_kept::<Entry>(&entry.to_string());
+            assert_round_trip::<Entry>(&entry.to_string());
         }
     }
 }
 
 #[test]
-fn each_journal_is_read_whole_and_in_its_order() {
-    let ends = |name: &str| {
-        let scene = Scene::read(name);
-        journals(&scene).for_each(|file| assert_kept::<Journal>(&file.text));
-        let read = Journal::all(&scene.machine().node()).unwrap();
-        assert_eq!(read.len(), journals(&scene).count());
+fn journals_are_read_in_order_and_without_loss() {
+    let outcomes = |name: &str| {
+        let fixture = Fixture::read(name);
+        journals(&fixture).for_each(|file| assert_round_trip::<Journal>(&file.text));
+        let read = Journal::all(&fixture.fake_node().node()).unwrap();
+        assert_eq!(read.len(), journals(&fixture).count());
         read.iter().map(|journal| format!("{} {}", journal.kind, journal.state.as_str())).collect::<Vec<_>>()
     };
-    let of_member = [
+    let expected = [
         "create rolled_back",
         "create succeeded",
         "reset succeeded",
@@ -91,26 +94,26 @@ fn each_journal_is_read_whole_and_in_its_order() {
         "admit succeeded",
         "remove succeeded",
     ];
-    assert_eq!(ends("history-pve1"), of_member);
+    assert_eq!(outcomes("history-pve1"), expected);
     assert_eq!(
-        ends("history-pve2"),
+        outcomes("history-pve2"),
         ["join rolled_back", "join succeeded", "reset failed", "reset succeeded"]
     );
 }
 
-/// A journal with one mark more, and in another state.
-fn marked(mark: &str, state: &str) -> Fake {
-    let scene = Scene::read("admit");
-    let fake = scene.machine();
-    let file = journals(&scene).next().unwrap();
+/// Returns a node whose journal has an additional mark and the given state.
+fn with_mark(mark: &str, state: &str) -> Fake {
+    let fixture = Fixture::read("admit");
+    let fake = fixture.fake_node();
+    let file = journals(&fixture).next().unwrap();
     let text = file.text.replace("\"marks\":{", &format!("\"marks\":{{{mark},"));
     fake.write(&file.path, text.replace("\"state\":\"running\"", &format!("\"state\":{state:?}")));
     fake
 }
 
 #[test]
-fn one_that_only_could_not_say_how_it_ended_is_closed_as_that() {
-    let fake = marked("\"concluded\":\"succeeded\"", "running");
+fn concluded_operation_is_closed_with_its_recorded_outcome() {
+    let fake = with_mark("\"concluded\":\"succeeded\"", "running");
     let node = fake.node();
     let left = operation::unfinished(&node).unwrap().unwrap();
     let time = Duration::from_secs(60);
@@ -119,19 +122,19 @@ fn one_that_only_could_not_say_how_it_ended_is_closed_as_that() {
 }
 
 #[test]
-fn one_that_was_undone_half_is_tried_again() {
-    let is_open = |mark: &str| operation::unfinished(&marked(mark, "failed").node()).unwrap().is_some();
+fn failed_rollback_is_retried_once() {
+    let is_open = |mark: &str| operation::unfinished(&with_mark(mark, "failed").node()).unwrap().is_some();
     assert!(is_open("\"undo\":\"failed\""));
     assert!(!is_open("\"undo\":\"failed again\""));
 }
 
 #[test]
-fn copies_of_version_1_are_older_than_any_later_one() {
-    let fake = Scene::read("create").machine();
-    let folder = "/var/lib/sddc-pve/resets";
+fn version_1_copies_are_pruned_before_newer_ones() {
+    let fake = Fixture::read("create").fake_node();
+    let dir = "/var/lib/sddc-pve/resets";
     let names: Vec<String> = (0..10).map(|day| format!("17975{day}0103-536-reset-993.tar.gz")).collect();
-    names.iter().for_each(|name| fake.write(&format!("{folder}/{name}"), "a copy"));
-    // A day after the last.
+    names.iter().for_each(|name| fake.write(&format!("{dir}/{name}"), "a copy"));
+    // One day after the newest copy.
     fake.machine().booted = UNIX_EPOCH + Duration::from_secs(1_797_600_000);
     let journals = fake.path(JOURNALS);
     std::fs::remove_dir_all(journals).unwrap();
@@ -145,7 +148,7 @@ fn copies_of_version_1_are_older_than_any_later_one() {
         storages: Vec::new(),
     };
     let report = operation::perform(&fake.node(), request, Duration::from_secs(120)).unwrap();
-    let left = fake.node().list(folder).unwrap();
+    let left = fake.node().list(dir).unwrap();
     assert_eq!((left.len(), &left[..9]), (10, &names[1..]));
-    assert_eq!(report.result["copy"], format!("{folder}/{}", left[9]));
+    assert_eq!(report.result["copy"], format!("{dir}/{}", left[9]));
 }

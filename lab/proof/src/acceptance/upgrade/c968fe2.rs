@@ -11,7 +11,7 @@ use super::home::Home;
 use crate::acceptance::operator::issued_token_id;
 use crate::acceptance::scene::ensure_eq;
 use crate::lab::{LINKS, Node};
-use crate::second_opinion::OF_A_CLUSTER;
+use crate::second_opinion::LIST_CLUSTER_FILES;
 
 /// The cases in the order they run: those that change little come first, and removals last.
 pub const USERS: &[User] = &[
@@ -188,7 +188,7 @@ fn shared_storage(home: &Home<'_, '_>, nodes: &[Node]) -> Result<()> {
     home.succeed("shared-storage", ALL_HOSTS, "sddc.pve.remove", &["-e", "pve_remove=pve4"])?;
     scene.await_healthy(&nodes[..3])?;
     ensure_eq("storages of the cluster", &before, &scene.sh(nodes[0], STORAGES)?)?;
-    ensure_eq("cluster leftovers on the removed node", &String::new(), &scene.sh(nodes[3], OF_A_CLUSTER)?)
+    ensure_eq("cluster leftovers on the removed node", &String::new(), &scene.sh(nodes[3], LIST_CLUSTER_FILES)?)
 }
 
 const STORAGES: &str = "cat /etc/pve/storage.cfg";

@@ -81,11 +81,11 @@ fn interrupt_and_resume(home: &Home<'_, '_>, nodes: &[Node], number: usize, inte
     let marker = format!("controller={}", home.scene.dir().display());
     let args = [interruption.args, &["-e", &marker]].concat();
     home.downgrade()?;
-    let ahead = stop_at_step::ahead(on, interruption.kind, interruption.step)?;
+    let ahead = stop_at_step::watch(on, interruption.kind, interruption.step)?;
     thread::scope(|threads| {
         let label = format!("{number}-{}", interruption.kind);
         let play = threads.spawn(move || home.play(&label, "hosts-three.ini", interruption.playbook, &args));
-        ahead.struck()?.context("the operation finished before it could be killed")?;
+        ahead.await_paused()?.context("the operation finished before it could be killed")?;
         kill_controller(nodes, &marker)?;
         stop_at_step::kill(lab, on)?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;

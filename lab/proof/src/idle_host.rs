@@ -1,4 +1,4 @@
-//! Waits for a machine that has nothing else to do, before something is timed on it.
+//! Waits until the host is idle, so that other work does not distort a measurement.
 
 use std::fs;
 use std::thread;
@@ -6,25 +6,25 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-/// The machine is calm when this part of its processors is idle.
-pub const IDLE: f64 = 0.9;
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The fraction of CPU time that must be idle for the host to count as idle.
+pub const IDLE_THRESHOLD: f64 = 0.9;
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Waits until the machine is calm, but not forever; returns how idle it was at last.
+/// Waits until the host is idle or the timeout expires. Returns the last measured idle fraction.
 pub fn wait() -> Result<f64> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let before = ticks()?;
         thread::sleep(Duration::from_secs(1));
         let after = ticks()?;
         let idle = (after.0 - before.0) as f64 / (after.1 - before.1).max(1) as f64;
-        if idle >= IDLE || Instant::now() >= deadline {
+        if idle >= IDLE_THRESHOLD || Instant::now() >= deadline {
             return Ok(idle);
         }
     }
 }
 
-/// Idle ticks and all ticks since the machine was started (proc(5), /proc/stat).
+/// Returns the idle ticks and the total ticks since boot (proc(5), /proc/stat).
 fn ticks() -> Result<(u64, u64)> {
     let stat = fs::read_to_string("/proc/stat")?;
     let line = stat.lines().next().context("/proc/stat")?;

@@ -1,4 +1,4 @@
-//! Operations that were killed with a program of version 1, and what the next run makes of each with the present one.
+//! Verifies how the current code recovers operations that were killed while running with format version 1.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,47 +10,47 @@ use fake::{Fake, Port};
 use operation::{Journal, PreviousOperation, State};
 use serde_json::{Value, json};
 
-use super::scene::Scene;
+use super::fixture::Fixture;
 
 const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 
-/// The next run of the same, as far as it settles what was cut off.
-fn settle(fake: &Fake) -> PreviousOperation {
+/// Runs the part of a rerun that recovers the interrupted operation.
+fn recover(fake: &Fake) -> PreviousOperation {
     let node = fake.node();
     let left = operation::unfinished(&node).unwrap().expect("nothing is known to be cut off");
     operation::recover_previous(&node, &left.kind, &left.target, Duration::from_secs(120), false).unwrap()
 }
 
-fn finished(fake: &Fake) -> Value {
-    match settle(fake) {
+fn assert_finished(fake: &Fake) -> Value {
+    match recover(fake) {
         PreviousOperation::Finished(report, _) => report.result,
         other => panic!("{other:?}: {:?}", Journal::all(&fake.node()).unwrap().pop().unwrap().error),
     }
 }
 
-/// It was not finished; how its journal ended.
-fn recovered(fake: &Fake) -> (String, State) {
-    let settled = settle(fake);
-    assert!(matches!(settled, PreviousOperation::Recovered(_)), "{settled:?}");
+/// Asserts that the operation was closed without being completed, and returns the kind and final state in its journal.
+fn assert_closed(fake: &Fake) -> (String, State) {
+    let outcome = recover(fake);
+    assert!(matches!(outcome, PreviousOperation::Recovered(_)), "{outcome:?}");
     assert!(operation::unfinished(&fake.node()).unwrap().is_none());
     let last = Journal::all(&fake.node()).unwrap().pop().unwrap();
     (last.kind, last.state)
 }
 
-/// Every file of the scene's snapshot is on the node again, and what the snapshot knows to be absent is not.
-fn assert_restored(scene: &Scene, fake: &Fake) {
+/// Asserts that every file in the fixture's snapshot has been restored, and that paths recorded as absent do not exist.
+fn assert_restored(fixture: &Fixture, fake: &Fake) {
     let manifest =
-        scene.below("/var/lib/sddc-pve/snapshots/").find(|file| file.path.ends_with("manifest.json"));
+        fixture.below("/var/lib/sddc-pve/snapshots/").find(|file| file.path.ends_with("manifest.json"));
     let manifest = manifest.unwrap();
     let stored: Value = serde_json::from_str(&manifest.text).unwrap();
     let entries = stored["entries"].as_array().unwrap();
-    // pmxcfs has its files from its database.
+    // The files in /etc/pve come from the pmxcfs database, so they are not restored individually.
     let is_own = |path: &&str| !path.starts_with("/etc/pve/");
     let mut copies = 0;
     for entry in entries.iter().filter(|entry| is_own(&entry["path"].as_str().unwrap())) {
         let path = fake.path(entry["path"].as_str().unwrap());
         if let Some(name) = entry["content"]["file"].as_str() {
-            let copy = scene.text(&manifest.path.replace("manifest.json", name));
+            let copy = fixture.text(&manifest.path.replace("manifest.json", name));
             assert_eq!(fs::read_to_string(&path).unwrap(), copy, "{path:?}");
             let mode = u64::from(fs::metadata(&path).unwrap().permissions().mode() & 0o7777);
             assert_eq!(entry["mode"], mode, "{path:?}");
@@ -61,34 +61,34 @@ fn assert_restored(scene: &Scene, fake: &Fake) {
     }
     assert!(copies > 3, "the snapshot holds next to nothing");
     for root in stored["roots"].as_array().unwrap().iter().filter_map(Value::as_str).filter(is_own) {
-        let is_there = fs::symlink_metadata(fake.path(root)).is_ok();
-        assert_eq!(is_there, entries.iter().any(|entry| entry["path"] == root), "{root}");
+        let exists = fs::symlink_metadata(fake.path(root)).is_ok();
+        assert_eq!(exists, entries.iter().any(|entry| entry["path"] == root), "{root}");
     }
     assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty(), "it holds keys, and stays");
 }
 
 #[test]
-fn a_creation_whose_cluster_is_there_is_finished() {
-    let fake = Scene::read("create").machine();
-    let result = finished(&fake);
+fn create_is_finished_when_the_cluster_is_running() {
+    let fake = Fixture::read("create").fake_node();
+    let result = assert_finished(&fake);
     assert_eq!((&result["cluster"], &result["members"]), (&json!("sddc-cluster"), &json!(["pve1"])));
     assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty());
 }
 
 #[test]
-fn a_creation_whose_cluster_is_dead_is_undone() {
-    let scene = Scene::read("create");
+fn create_is_rolled_back_when_the_cluster_is_down() {
+    let fixture = Fixture::read("create");
     for had_known_hosts in [true, false] {
-        let fake = scene.machine();
+        let fake = fixture.fake_node();
         fake.machine().stop("corosync.service");
         if !had_known_hosts {
-            let journal = scene.below("/var/lib/sddc-pve/operations/").next().unwrap();
+            let journal = fixture.below("/var/lib/sddc-pve/operations/").next().unwrap();
             let (yes, no) = ("\"had_known_hosts\":\"yes\"", "\"had_known_hosts\":\"no\"");
             assert!(journal.text.contains(yes));
             fake.write(&journal.path, journal.text.replace(yes, no));
         }
-        assert_eq!(recovered(&fake), ("create".to_owned(), State::RolledBack));
-        assert_restored(&scene, &fake);
+        assert_eq!(assert_closed(&fake), ("create".to_owned(), State::RolledBack));
+        assert_restored(&fixture, &fake);
         for path in ["/etc/corosync/corosync.conf", "/etc/pve/corosync.conf", "/etc/corosync/authkey"] {
             assert!(!fake.node().exists(path), "{path} stays");
         }
@@ -97,76 +97,77 @@ fn a_creation_whose_cluster_is_dead_is_undone() {
 }
 
 #[test]
-fn a_join_that_made_no_member_is_undone() {
+fn join_is_rolled_back_when_the_node_is_not_a_member_yet() {
     for name in ["join-early", "join-pvecm"] {
-        let scene = Scene::read(name);
-        let fake = scene.machine();
-        assert_eq!(recovered(&fake), ("join".to_owned(), State::RolledBack), "{name}");
-        assert_restored(&scene, &fake);
+        let fixture = Fixture::read(name);
+        let fake = fixture.fake_node();
+        assert_eq!(assert_closed(&fake), ("join".to_owned(), State::RolledBack), "{name}");
+        assert_restored(&fixture, &fake);
         assert!(fake.machine().is_active("pve-cluster.service"), "{name}");
         assert_eq!(membership::join::nodes_before(&fake.node(), "pve2"), Some(1), "{name}");
     }
 }
 
 #[test]
-fn an_admission_and_a_withdrawal_give_the_lock_back() {
+fn interrupted_admit_and_withdraw_release_the_cluster_lock() {
     for name in ["admit", "withdraw"] {
-        let fake = Scene::read(name).machine();
+        let fake = Fixture::read(name).fake_node();
         fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
         assert!(fake.node().exists(LOCK));
-        assert_eq!(recovered(&fake), (name.to_owned(), State::Failed));
+        assert_eq!(assert_closed(&fake), (name.to_owned(), State::Failed));
         assert!(!fake.node().exists(LOCK), "others wait for the lock of {name}");
     }
 }
 
 #[test]
-fn a_join_that_made_a_member_is_finished() {
-    let fake = Scene::read("join-late").machine();
-    let result = finished(&fake);
+fn join_is_finished_when_the_node_is_already_a_member() {
+    let fake = Fixture::read("join-late").fake_node();
+    let result = assert_finished(&fake);
     assert_eq!(result["members"], json!(["pve1", "pve2", "pve3"]));
     for left in ["/var/lib/sddc-pve/token-key.json", "/run/sddc-pve/join-key.json"] {
         assert!(!fake.node().exists(left), "{left} stays");
     }
     assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty());
-    // The token that it was admitted with goes too.
+    // The token with which the node was admitted is removed too.
     assert!(fake.node().list("/etc/pve/priv/sddc-pve/tokens").unwrap().iter().all(|id| id != "dewnhei2j3"));
 }
 
 #[test]
-fn a_join_that_made_a_member_is_undone_for_nobody_but_who_leaves() {
-    let scene = Scene::read("join-late");
-    let fake = scene.machine();
+fn late_join_is_rolled_back_only_for_a_reset() {
+    let fixture = Fixture::read("join-late");
+    let fake = fixture.fake_node();
     fake.machine().stop("corosync.service");
-    let (node, soon) = (fake.node(), Duration::from_secs(60));
-    let again = operation::recover_previous(&node, "join", "pve3 into \"sddc-cluster\"", soon, false);
+    let (node, timeout) = (fake.node(), Duration::from_secs(60));
+    let again = operation::recover_previous(&node, "join", "pve3 into \"sddc-cluster\"", timeout, false);
     let error = again.unwrap_err().to_string();
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
     let leaving = membership::leave::reset::target("pve3", "sddc-cluster");
     let before = fake.calls().len();
-    let settled = operation::recover_previous(&node, "reset", &leaving, soon, false).unwrap();
-    assert!(matches!(settled, PreviousOperation::Recovered(_)), "{settled:?}");
-    assert_restored(&scene, &fake);
-    // Its database may be the last of the cluster's, and its API has served the cluster's certificate.
+    let outcome = operation::recover_previous(&node, "reset", &leaving, timeout, false).unwrap();
+    assert!(matches!(outcome, PreviousOperation::Recovered(_)), "{outcome:?}");
+    assert_restored(&fixture, &fake);
+    // The node's database may be the cluster's last copy, so it is backed up. The API has served the cluster's
+    // certificate, so it is restarted.
     let kept = node.list("/var/lib/pve-cluster/backup").unwrap();
-    assert!(kept.len() > scene.below("/var/lib/pve-cluster/backup/").count(), "{kept:?}");
+    assert!(kept.len() > fixture.below("/var/lib/pve-cluster/backup/").count(), "{kept:?}");
     assert!(
         fake.calls()[before..].iter().any(|line| line.starts_with("systemctl") && line.contains("pveproxy"))
     );
 }
 
 #[test]
-fn a_removal_is_finished_with_the_copy_that_there_is() {
-    let scene = Scene::read("remove");
-    let fake = scene.machine();
+fn removal_is_finished_using_the_existing_copy() {
+    let fixture = Fixture::read("remove");
+    let fake = fixture.fake_node();
     fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
-    // No machine answers there.
+    // The removed node does not respond at any of its addresses.
     for address in ["10.90.0.13:22", "10.90.0.13:8006", "10.91.0.13:22", "10.91.0.13:8006"] {
         fake.machine().ports.insert(address.parse().unwrap(), Port::Silent);
     }
-    let folder = "/var/lib/sddc-pve/removed";
-    let copy = scene.below(folder).next().unwrap();
-    let result = finished(&fake);
+    let dir = "/var/lib/sddc-pve/removed";
+    let copy = fixture.below(dir).next().unwrap();
+    let result = assert_finished(&fake);
     assert_eq!((&result["removed"], &result["copy"]), (&json!("pve3"), &json!(copy.path)));
     assert_eq!(fake.machine().read(&copy.path), copy.text);
     let shared = ["corosync.conf", "priv/authorized_keys", "priv/known_hosts"];
@@ -178,11 +179,11 @@ fn a_removal_is_finished_with_the_copy_that_there_is() {
 }
 
 #[test]
-fn a_reset_that_separated_nothing_is_closed_and_known() {
-    let fake = Scene::read("reset-early").machine();
+fn early_reset_is_closed_as_failed_and_remembered() {
+    let fake = Fixture::read("reset-early").fake_node();
     let node = fake.node();
     let target = membership::leave::reset::target("pve2", "sddc-cluster");
-    assert_eq!(recovered(&fake), ("reset".to_owned(), State::Failed));
+    assert_eq!(assert_closed(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
     assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "half a copy stays, with its keys");
     let known = membership::leave::reset::failed_request(&node, &target).unwrap().unwrap();
@@ -191,12 +192,12 @@ fn a_reset_that_separated_nothing_is_closed_and_known() {
 }
 
 #[test]
-fn a_reset_that_separated_the_node_is_finished() {
-    let scene = Scene::read("reset-late");
-    let fake = scene.machine();
+fn reset_is_finished_when_the_node_is_already_separated() {
+    let fixture = Fixture::read("reset-late");
+    let fake = fixture.fake_node();
     let node = fake.node();
-    let copy = scene.below("/var/lib/sddc-pve/resets/").last().unwrap();
-    let result = finished(&fake);
+    let copy = fixture.below("/var/lib/sddc-pve/resets/").last().unwrap();
+    let result = assert_finished(&fake);
     assert_eq!((&result["node"], &result["copy"]), (&json!("pve2"), &json!(copy.path)));
     assert_eq!(fake.machine().read(&copy.path), copy.text);
     assert_eq!(node.list("/etc/pve/nodes").unwrap(), ["pve2"]);

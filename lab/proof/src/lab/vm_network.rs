@@ -1,4 +1,4 @@
-//! Virtual machines on the lab's first network: their cables to its bridge, and the way in by ssh.
+//! Connects virtual machines to the bridge of the lab's first network, and provides SSH access to them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,32 +9,32 @@ use lab_nodes::layout::{CLUSTER, LINKS, Node, prefix};
 use lab_nodes::{nodes, ready};
 use xtask::command::Cmd;
 
-/// The way to the machines whose files are in one folder.
-pub struct Wired {
+/// SSH access to the VMs whose files are stored in one directory.
+pub struct VmNetwork {
     pub(super) dir: PathBuf,
     pub(super) key: PathBuf,
 }
 
-impl Wired {
-    /// Waits until a machine lets root in, and has started all of its units.
+impl VmNetwork {
+    /// Waits until a VM accepts a root login and has started all its units.
     pub fn until_booted(&self, node: Node) -> Result<()> {
         ready::listening(node, 22, ready::HANG_TIMEOUT)?;
         self.until(node, "true")?;
         self.sh(node, "systemctl is-system-running --wait || { systemctl --failed >&2; exit 1; }").map(drop)
     }
 
-    /// Waits until a shell line succeeds on a machine.
+    /// Waits until a shell command succeeds on a VM.
     pub fn until(&self, node: Node, condition: &str) -> Result<()> {
         crate::wait::until_ok(&format!("a condition on {node}"), || self.sh(node, condition).map(drop))
     }
 
-    /// A shell line on a machine; its standard output.
+    /// Runs a shell command on a VM and returns its standard output.
     pub fn sh(&self, node: Node, line: &str) -> Result<String> {
         let login = format!("root@{}", node.address(LINKS[0]));
         Cmd::new("ssh").args(self.ssh_options()).args(["-oBatchMode=yes", &login, line]).read()
     }
 
-    /// An inventory of these machines, with so many links.
+    /// Writes an inventory of these VMs with the given number of links, and returns its path.
     pub fn inventory(&self, nodes: &[Node], links: usize) -> Result<PathBuf> {
         let line = |node: &Node| {
             let more =
@@ -56,7 +56,7 @@ impl Wired {
         let files =
             [("IdentityFile", self.key.clone()), ("UserKnownHostsFile", self.dir.join("known_hosts"))];
         let files = files.map(|(option, file)| format!("-o{option}={}", file.display()));
-        // They have new keys, and only this machine can reach them.
+        // The VMs have new host keys, and only this host can reach them.
         let more = [
             "-oIdentitiesOnly=yes",
             "-oStrictHostKeyChecking=accept-new",
@@ -67,10 +67,10 @@ impl Wired {
     }
 }
 
-/// A cable from a slot of a machine to the bridge, as QEMU's `-netdev` takes it.
+/// Creates a TAP device that connects a VM's slot to the bridge. Returns the value for QEMU's `-netdev` option.
 pub(super) fn cable(node: Node, slot: u8) -> Result<String> {
     nodes::ensure_network(LINKS[0])?;
-    // A run that was killed leaves it.
+    // A killed run may have left the device behind.
     remove_cable(node, slot);
     let tap = tap(node, slot);
     Cmd::new("ip").args(["tuntap", "add", &tap, "mode", "tap"]).read()?;
@@ -78,7 +78,7 @@ pub(super) fn cable(node: Node, slot: u8) -> Result<String> {
     Ok(format!("tap,ifname={tap},script=no,downscript=no"))
 }
 
-/// Removes it, if it is there.
+/// Removes the TAP device if it exists.
 pub(super) fn remove_cable(node: Node, slot: u8) {
     Cmd::new("ip").args(["link", "delete", &tap(node, slot)]).succeeds();
 }

@@ -1,5 +1,6 @@
-//! A node as format version 1 left it: one text a scene with all its files, laid over a fake machine. Knows the form of
-//! these texts, and nothing of what is in the files.
+//! Loads fixtures of nodes as format version 1 left them. Each fixture is one text file that contains all the node's
+//! files, which are placed on a fake node. This file parses the fixture format, and does not interpret the files
+//! themselves.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -12,29 +13,29 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// What a node had at one moment.
-pub struct Scene {
-    /// Its name.
+/// The state of a node at one point in time.
+pub struct Fixture {
+    /// The node's name.
     pub node: String,
-    /// Seconds since 1970.
+    /// The time of the recording, in seconds since the Unix epoch.
     pub time: u64,
     running: Vec<String>,
     files: Vec<File>,
 }
 
-/// One path of it.
+/// A file, directory or symbolic link in a fixture.
 pub struct File {
-    /// Absolute.
+    /// The absolute path, which ends with a slash for a directory.
     pub path: String,
-    /// Nothing but a path that ends with a slash is a directory.
+    /// The file's content.
     pub text: String,
     mode: u32,
     time: u64,
     target: Option<String>,
 }
 
-impl Scene {
-    /// The scene of a name.
+impl Fixture {
+    /// Reads the fixture with the given name.
     pub fn read(name: &str) -> Self {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/stored/v1/{name}.txt"));
         let text = fs::read_to_string(&path).unwrap();
@@ -49,18 +50,18 @@ impl Scene {
         }
     }
 
-    /// The text of a file.
+    /// Returns the content of a file.
     pub fn text(&self, path: &str) -> &str {
         &self.files.iter().find(|file| file.path == path).unwrap_or_else(|| panic!("no {path}")).text
     }
 
-    /// Its files below a directory.
+    /// Returns the files below a directory.
     pub fn below(&self, directory: &str) -> impl Iterator<Item = &File> {
         self.files.iter().filter(move |file| file.path.starts_with(directory))
     }
 
-    /// The node, on a fake machine.
-    pub fn machine(&self) -> Fake {
+    /// Creates a fake node in the recorded state.
+    pub fn fake_node(&self) -> Fake {
         let number = self.node.trim_start_matches("pve");
         let fake = Fake::standalone(&self.node, &format!("10.90.0.1{number}"));
         let runs = |unit: &str| self.running.iter().any(|running| running == unit);
@@ -97,22 +98,23 @@ impl File {
     }
 
     fn place(&self, fake: &Fake) {
-        let place = fake.path(&self.path);
+        let path = fake.path(&self.path);
         match &self.target {
             Some(target) => {
-                fs::create_dir_all(place.parent().unwrap()).unwrap();
-                return symlink(target, place).unwrap();
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                return symlink(target, path).unwrap();
             }
-            None if self.path.ends_with('/') => fs::create_dir_all(&place).unwrap(),
-            None => fake.write(&self.path, self.owned(fake)),
+            None if self.path.ends_with('/') => fs::create_dir_all(&path).unwrap(),
+            None => fake.write(&self.path, self.with_current_owner(fake)),
         }
-        fs::set_permissions(&place, fs::Permissions::from_mode(self.mode)).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(self.mode)).unwrap();
         let time = UNIX_EPOCH + Duration::from_secs(self.time);
-        fs::File::open(&place).unwrap().set_times(fs::FileTimes::new().set_modified(time)).unwrap();
+        fs::File::open(&path).unwrap().set_times(fs::FileTimes::new().set_modified(time)).unwrap();
     }
 
-    /// Only root could give files to root again: a snapshot's are whoever's the test runs for.
-    fn owned(&self, fake: &Fake) -> String {
+    /// Returns the content, with the owners in a snapshot manifest replaced by the user who runs the test. Only root
+    /// could restore files that are owned by root.
+    fn with_current_owner(&self, fake: &Fake) -> String {
         if !self.path.ends_with("/manifest.json") {
             return self.text.clone();
         }
@@ -127,8 +129,9 @@ impl File {
     }
 }
 
-/// A text of JSON is read as a type, and nothing of it is lost: written again, each field is there with its value.
-pub fn assert_kept<T: DeserializeOwned + Serialize>(text: &str) {
+/// Asserts that JSON text can be parsed as `T` without loss: serialising it again gives every field with its original
+/// value.
+pub fn assert_round_trip<T: DeserializeOwned + Serialize>(text: &str) {
     let before: Value = serde_json::from_str(text).unwrap();
     let read: T = serde_json::from_str(text).unwrap();
     assert_subset(&before, &serde_json::to_value(read).unwrap(), "");
