@@ -1,6 +1,8 @@
-//! The format of an archive: a tar file, compressed by gzip, encrypted by age with a password, as text. Knows no node.
+//! The archive format: a tar file that is compressed with gzip, encrypted with age using a password, and
+//! ASCII-armoured. Nothing here accesses a node.
 //!
-//! Version 1 is promised: `manifest.json`, `etc/pve/…`, `etc/corosync/authkey`, and files of each member below `nodes/NAME/`.
+//! The layout of version 1 is stable: `manifest.json`, `etc/pve/…`, `etc/corosync/authkey`, and each member's own
+//! files under `nodes/NAME/`.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -20,64 +22,65 @@ use tar::{EntryType, Header};
 const MANIFEST: &str = "manifest.json";
 const FORMAT: &str = "sddc.pve archive";
 const VERSION: u32 = 1;
-/// The cluster's file system.
+/// The archive path of the cluster file system.
 pub const CLUSTER: &str = "etc/pve";
-/// corosync's key.
+/// The archive path of the corosync authentication key.
 pub const AUTHKEY: &str = "etc/corosync/authkey";
 const CONF: &str = "etc/pve/corosync.conf";
-const AUTHORITY: &str = "etc/pve/pve-root-ca.pem";
-/// Of the file. With base64 around it, it fits into a module's arguments.
-const LARGEST: usize = 20 << 20;
-/// Unpacked: pmxcfs holds 128 MiB at most, and tar pads each file (pve-cluster `src/pmxcfs/memdb.h`).
-const LARGEST_CONTENT: u64 = if cfg!(test) { 1 << 20 } else { 256 << 20 };
-/// scrypt's cost, as a power of two: what age itself takes. It needs 256 MiB for a second.
-const WORK: u8 = if cfg!(test) { 4 } else { 18 };
-/// A file that asks for more would take the memory of the guests.
-const MOST_WORK: u8 = 20;
+const CA_CERTIFICATE: &str = "etc/pve/pve-root-ca.pem";
+/// The maximum size of an archive file. A file of this size still fits into a module's arguments after base64 encoding.
+const MAX_FILE_SIZE: usize = 20 << 20;
+/// The maximum unpacked size. pmxcfs holds at most 128 MiB (pve-cluster `src/pmxcfs/memdb.h`), and tar pads each file.
+const MAX_UNPACKED_SIZE: u64 = if cfg!(test) { 1 << 20 } else { 256 << 20 };
+/// The scrypt work factor, as a power of two. This is the value that age itself uses. It requires 256 MiB for about a
+/// second.
+const WORK_FACTOR: u8 = if cfg!(test) { 4 } else { 18 };
+/// The highest work factor accepted for decryption. A higher one would take memory away from the guests.
+const MAX_WORK_FACTOR: u8 = 20;
 
-/// Contents by relative path; `None` for a directory.
+/// File contents by relative path. A directory is `None`.
 pub type Entries = BTreeMap<String, Option<Vec<u8>>>;
 
-/// What an archive says of itself.
+/// The metadata of an archive.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct Manifest {
     format: String,
     version: u32,
-    /// Cluster name.
+    /// The name of the archived cluster.
     pub cluster: String,
-    /// When it was taken, in UTC.
+    /// When the archive was created, in UTC.
     pub created: String,
-    /// The member that took it.
+    /// The member on which the archive was created.
     pub node: String,
-    /// That member's version of pve-manager.
+    /// The pve-manager version of that member.
     pub pve_manager: String,
-    /// Whether it has the files whose names begin with a dot, which release 1.1.0 left out.
+    /// Whether the archive includes files whose names begin with a dot. Release 1.1.0 omitted them.
     pub has_dot_files: bool,
 }
 
-/// An archive that is open. It holds the cluster's keys.
+/// A decrypted archive. It contains the cluster's secret keys.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Archive {
-    /// What it says of itself.
+    /// The archive's metadata.
     pub manifest: Manifest,
-    /// All else.
+    /// All files and directories other than the manifest.
     pub entries: Entries,
 }
 
 /// A guest in an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guest<'a> {
-    /// Its node.
+    /// The node that owns the guest.
     pub node: &'a str,
-    /// `qemu-server` or `lxc`.
+    /// The directory of the configuration file: `qemu-server` or `lxc`.
     pub directory: &'a str,
-    /// Its configuration.
+    /// The content of the guest's configuration file.
     pub config: &'a [u8],
 }
 
 impl Manifest {
-    /// That of a new archive.
+    /// Creates the manifest for a new archive, in the current format version.
     pub fn new(cluster: &str, created: String, node: String, pve_manager: String) -> Self {
         Self {
             format: FORMAT.to_owned(),
@@ -97,13 +100,13 @@ struct WrongPassword;
 
 impl std::fmt::Display for WrongPassword {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the password does not open the archive, or its beginning is damaged")
+        f.write_str("cannot decrypt the archive: the password is wrong, or the file's header is damaged")
     }
 }
 
 impl Archive {
-    /// The file's text.
-    pub fn seal(&self, password: &SecretString) -> anyhow::Result<String> {
+    /// Packs, compresses and encrypts the archive, and returns the text of the archive file.
+    pub fn to_encrypted(&self, password: &SecretString) -> anyhow::Result<String> {
         let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
         let manifest = (&MANIFEST.to_owned(), &Some(serde_json::to_vec(&self.manifest)?));
         for (path, content) in std::iter::once(manifest).chain(&self.entries) {
@@ -114,16 +117,16 @@ impl Archive {
             header.set_mode(mode);
             header.set_mtime(formats::dates::parse_utc(&self.manifest.created).unwrap_or(0));
             header.set_size(bytes.len() as u64);
-            tar.append_data(&mut header, path, bytes).with_context(|| format!("cannot pack {path:?}"))?;
+            tar.append_data(&mut header, path, bytes).with_context(|| format!("cannot add {path:?} to the archive"))?;
         }
         encrypt(&tar.into_inner()?.finish()?, password)
     }
 
-    /// Opens a file that comes in base64, as Ansible's `slurp` returns it. Also returns a warning if only another form of the
-    /// password opens it.
+    /// Opens a base64-encoded archive file, as returned by Ansible's `slurp`. Also returns a warning if only a variant
+    /// of the password decrypts the file.
     pub fn open_encoded(content: &str, password: &SecretString) -> anyhow::Result<(Self, Option<String>)> {
-        let file = base64::decode(content).context("the archive is not given in base64")?;
-        let wrong = match Self::open(&file, password) {
+        let file = base64::decode(content).context("the archive content is not valid base64")?;
+        let wrong_password = match Self::open(&file, password) {
             Err(error) if error.is::<WrongPassword>() => error,
             opened => return Ok((opened?, None)),
         };
@@ -138,87 +141,88 @@ impl Archive {
                 }
             }
         }
-        Err(wrong)
+        Err(wrong_password)
     }
 
-    /// What an archive of an earlier release lacks.
-    pub fn gaps(&self) -> Option<String> {
+    /// Returns a warning about missing files if the archive was created by an earlier release.
+    pub fn missing_files_warning(&self) -> Option<String> {
         let has_sdn = !self.text("etc/pve/sdn/zones.cfg").trim().is_empty();
-        let sdn = ". That includes the applied SDN configuration: after a whole restore, review the pending SDN settings, then run \
-                   \"pvesh set /cluster/sdn\" before you start guests";
+        let sdn = ". This includes the applied SDN configuration: after a full restore, review the pending SDN settings, \
+             then run \"pvesh set /cluster/sdn\" before you start guests";
         let gap =
-            "this archive was taken by sddc.pve 1.1.0, and lacks all files whose names begin with a dot";
+            "this archive was created by sddc.pve 1.1.0 and does not contain files whose names begin with a dot";
         (!self.manifest.has_dot_files).then(|| format!("{gap}{}", if has_sdn { sdn } else { "" }))
     }
 
-    /// Opens a file, and proves that it is whole.
+    /// Decrypts and unpacks an archive file, and verifies that it is complete.
     pub fn open(file: &[u8], password: &SecretString) -> anyhow::Result<Self> {
         ensure!(
-            file.len() <= LARGEST,
-            "the archive is larger than {} MiB, which is the limit",
-            LARGEST >> 20
+            file.len() <= MAX_FILE_SIZE,
+            "the archive is larger than the limit of {} MiB",
+            MAX_FILE_SIZE >> 20
         );
         let (packed, mut tar) = (decrypt(file, password)?, Vec::new());
-        let foreign = "the file is not an archive of sddc.pve.backup";
-        GzDecoder::new(packed.as_slice()).take(LARGEST_CONTENT + 1).read_to_end(&mut tar).context(foreign)?;
+        let not_an_archive = "the file is not an archive created by sddc.pve.backup";
+        GzDecoder::new(packed.as_slice()).take(MAX_UNPACKED_SIZE + 1).read_to_end(&mut tar).context(not_an_archive)?;
         ensure!(
-            tar.len() as u64 <= LARGEST_CONTENT,
-            "the archive unpacks to more than {} MiB, which is the limit",
-            LARGEST_CONTENT >> 20
+            tar.len() as u64 <= MAX_UNPACKED_SIZE,
+            "the archive unpacks to more than the limit of {} MiB",
+            MAX_UNPACKED_SIZE >> 20
         );
-        let mut entries = unpack(&tar).context(foreign)?;
+        let mut entries = unpack(&tar).context(not_an_archive)?;
         let manifest = entries
             .remove(MANIFEST)
             .flatten()
             .and_then(|text| serde_json::from_slice::<Manifest>(&text).ok());
-        let manifest = manifest.filter(|manifest| manifest.format == FORMAT).context(foreign)?;
+        let manifest = manifest.filter(|manifest| manifest.format == FORMAT).context(not_an_archive)?;
         ensure!(
             manifest.version == VERSION,
-            "the archive has format version {}: open it with a newer sddc.pve",
+            "the archive has format version {}: open it with a newer release of sddc.pve",
             manifest.version
         );
         let archive = Self { manifest, entries };
-        for path in [AUTHKEY, AUTHORITY, "etc/pve/priv/pve-root-ca.key"] {
-            ensure!(archive.file(path).is_some_and(|bytes| !bytes.is_empty()), "the archive lacks /{path}");
+        for path in [AUTHKEY, CA_CERTIFICATE, "etc/pve/priv/pve-root-ca.key"] {
+            ensure!(archive.file(path).is_some_and(|bytes| !bytes.is_empty()), "the archive does not contain /{path}");
         }
         ensure!(
             archive.conf()?.cluster_name() == Some(&archive.manifest.cluster),
-            "the archive's corosync.conf is of another cluster"
+            "the corosync.conf in the archive belongs to a different cluster"
         );
         Ok(archive)
     }
 
-    /// Refuses the archive of another cluster.
-    pub fn ensure_of(&self, cluster: &str) -> anyhow::Result<()> {
+    /// Fails if the archive belongs to a different cluster.
+    pub fn ensure_belongs_to(&self, cluster: &str) -> anyhow::Result<()> {
         let own = &self.manifest.cluster;
         ensure!(
             own == cluster,
-            "the archive is of cluster {own:?}, not of {cluster:?}: take another one, or correct cluster_name"
+            "the archive belongs to cluster {own:?}, not {cluster:?}: use a different archive, or correct \
+             cluster_name"
         );
         Ok(())
     }
 
-    /// The content of a file.
+    /// Returns the content of a file in the archive.
     pub fn file(&self, path: &str) -> Option<&[u8]> {
         self.entries.get(path)?.as_deref()
     }
 
-    /// The same as text; empty where there is none.
+    /// Returns the content of a file as text, or an empty string if the archive does not contain the file.
     pub fn text(&self, path: &str) -> String {
         String::from_utf8_lossy(self.file(path).unwrap_or_default()).into_owned()
     }
 
-    /// The cluster's corosync.conf.
+    /// Parses the archived corosync.conf.
     pub fn conf(&self) -> anyhow::Result<CorosyncConf> {
-        CorosyncConf::parse(&self.text(CONF)).context("the archive's corosync.conf can't be read")
+        CorosyncConf::parse(&self.text(CONF)).context("cannot parse the corosync.conf in the archive")
     }
 
-    /// The certificate of the cluster's CA, in PEM.
-    pub fn authority(&self) -> String {
-        self.text(AUTHORITY)
+    /// Returns the certificate of the cluster's CA, in PEM format.
+    pub fn ca_certificate(&self) -> String {
+        self.text(CA_CERTIFICATE)
     }
 
-    /// All guests, by id.
+    /// Returns all archived guests by ID.
     pub fn guests(&self) -> BTreeMap<u32, Guest<'_>> {
         let mut guests = BTreeMap::new();
         for (path, content) in &self.entries {
@@ -233,12 +237,12 @@ impl Archive {
         guests
     }
 
-    /// What it is, in a sentence's words.
+    /// Returns a summary of the archive, as a noun phrase for use in messages.
     pub fn describe(&self) -> anyhow::Result<String> {
         let Manifest { cluster, created, .. } = &self.manifest;
         let members = Vec::from_iter(self.conf()?.nodes().into_iter().map(|node| node.name)).join(", ");
         Ok(format!(
-            "cluster {cluster:?} at {created}, with {members} and the configuration of {} guests",
+            "cluster {cluster:?} as of {created}, with {members} and the configuration of {} guests",
             self.guests().len()
         ))
     }
@@ -246,7 +250,7 @@ impl Archive {
 
 pub(crate) fn encrypt(bytes: &[u8], password: &SecretString) -> anyhow::Result<String> {
     let mut recipient = age::scrypt::Recipient::new(password.clone());
-    recipient.set_work_factor(WORK);
+    recipient.set_work_factor(WORK_FACTOR);
     let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as &dyn age::Recipient))?;
     let mut writer = encryptor.wrap_output(ArmoredWriter::wrap_output(Vec::new(), Format::AsciiArmor)?)?;
     writer.write_all(bytes)?;
@@ -254,24 +258,24 @@ pub(crate) fn encrypt(bytes: &[u8], password: &SecretString) -> anyhow::Result<S
 }
 
 fn decrypt(file: &[u8], password: &SecretString) -> anyhow::Result<Vec<u8>> {
-    const DAMAGED: &str = "the archive is damaged or cut short: take another copy, or an older one";
-    // As text it may have been through an editor or a mail.
+    const DAMAGED: &str = "the archive is damaged or truncated: use another copy or an older archive";
+    // The file is text, so an editor or a mail program may have changed its white space.
     let mut text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file).trim_ascii_start().to_vec();
     if text.starts_with(b"-----BEGIN AGE ENCRYPTED FILE-----") {
         let lines = text.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
         text = Vec::from_iter(lines.filter(|line| !line.is_empty())).join(&b'\n');
     } else {
         let is_age = text.starts_with(b"age-encryption.org/");
-        ensure!(is_age, "the file is not an archive of sddc.pve.backup: it is not encrypted by age");
+        ensure!(is_age, "the file is not an archive created by sddc.pve.backup: it is not encrypted with age");
     }
     let mut identity = age::scrypt::Identity::new(password.clone());
-    identity.set_max_work_factor(MOST_WORK);
+    identity.set_max_work_factor(MAX_WORK_FACTOR);
     let opened = age::Decryptor::new_buffered(ArmoredReader::new(text.as_slice()))
         .and_then(|decryptor| decryptor.decrypt(std::iter::once(&identity as &dyn age::Identity)));
     let mut reader = opened.map_err(|error| match error {
         DecryptError::DecryptionFailed => anyhow!(WrongPassword),
-        DecryptError::NoMatchingKeys => anyhow!("the file is encrypted for a key, not by a password"),
-        DecryptError::ExcessiveWork { .. } => anyhow!("the file's encryption needs too much memory"),
+        DecryptError::NoMatchingKeys => anyhow!("the file is encrypted with a public key, not with a password"),
+        DecryptError::ExcessiveWork { .. } => anyhow!("decrypting the file would require too much memory"),
         _ => anyhow!(DAMAGED),
     })?;
     let mut bytes = Vec::new();
@@ -279,14 +283,14 @@ fn decrypt(file: &[u8], password: &SecretString) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Files and directories of a tar file. A path that leads out of it, a link or a device is an error.
+/// Reads the files and directories of a tar file. Fails on a link, a device, or a path that points outside the archive.
 pub(crate) fn unpack(tar: &[u8]) -> anyhow::Result<Entries> {
     let mut entries = Entries::new();
     for entry in tar::Archive::new(tar).entries()? {
         let mut entry = entry?;
         let path = String::from_utf8(entry.path_bytes().into_owned())?;
         let parts = Vec::from_iter(path.split('/').filter(|part| !part.is_empty() && *part != "."));
-        ensure!(!path.starts_with('/') && !parts.contains(&".."), "it has the path {path:?}");
+        ensure!(!path.starts_with('/') && !parts.contains(&".."), "it contains the unsafe path {path:?}");
         let content = match entry.header().entry_type() {
             EntryType::Directory => None,
             EntryType::Regular => {

@@ -1,7 +1,7 @@
-//! Takes an archive of a cluster that runs. It reads only.
+//! Creates an archive of a running cluster, without changing anything.
 //!
-//! It has the files of /etc/pve, not pmxcfs' database: files can be read without Proxmox VE, and an old database would lose against
-//! any member that has survived, or overwrite a newer one.
+//! The archive contains the files in /etc/pve rather than the pmxcfs database. Files can be read without Proxmox VE,
+//! and a restored database would either be replaced by that of a surviving member or overwrite a newer one.
 
 use std::time::Duration;
 
@@ -16,9 +16,10 @@ use tools::{member_ssh, names, packages};
 
 use crate::archive::{self, Archive, CLUSTER, Entries, Manifest};
 
-/// What is not archived, apart from HA's status. pmxcfs generates the first six, which are not in its database (pve-cluster
-/// `src/pmxcfs/pmxcfs.c`); the others only mean something to running processes. docs/stored-formats.md has the same list.
-const LEFT_OUT: [&str; 9] = [
+/// Paths that are not archived, in addition to the HA status files. pmxcfs generates the first six and does not store
+/// them in its database (pve-cluster `src/pmxcfs/pmxcfs.c`). The rest are only meaningful to running processes.
+/// docs/stored-formats.md has the same list.
+const EXCLUDED_PATHS: [&str; 9] = [
     "/etc/pve/.clusterlog",
     "/etc/pve/.debug",
     "/etc/pve/.members",
@@ -29,8 +30,9 @@ const LEFT_OUT: [&str; 9] = [
     "/etc/pve/sdn/.lock",
     NONCES,
 ];
-/// What helps to install a member as it was. Nothing of it is restored: another fstab would keep a new installation from booting.
-const OF_A_MEMBER: [&str; 16] = [
+/// Host configuration that helps to reinstall a member as it was. None of it is restored: an old fstab, for example,
+/// would prevent a new installation from booting.
+const MEMBER_PATHS: [&str; 16] = [
     "etc/hostname",
     "etc/hosts",
     "etc/resolv.conf",
@@ -48,67 +50,68 @@ const OF_A_MEMBER: [&str; 16] = [
     "etc/kernel/cmdline",
     "etc/default/grub",
 ];
-const ASK: Duration = Duration::from_secs(30);
+const SSH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The archive, and what it lacks.
-pub fn take(node: &Node, cluster: &str, deadline: Deadline) -> anyhow::Result<(Archive, Vec<String>)> {
+/// Creates the archive. Also returns a warning for each member whose own files could not be included.
+pub fn create_archive(node: &Node, cluster: &str, deadline: Deadline) -> anyhow::Result<(Archive, Vec<String>)> {
     let members = ensure_quorate(node, cluster)?;
-    let (mut of_members, mut lacking) = (Entries::new(), Vec::new());
+    let (mut member_entries, mut warnings) = (Entries::new(), Vec::new());
     for name in members {
-        match files_of(node, &name) {
-            Ok(files) => of_members
+        match member_files(node, &name) {
+            Ok(files) => member_entries
                 .extend(files.into_iter().map(|(path, content)| (format!("nodes/{name}/{path}"), content))),
-            Err(error) => lacking
-                .push(format!("the archive lacks the network and package settings of {name}: {error:#}")),
+            Err(error) => warnings
+                .push(format!("the archive does not contain the network and package settings of {name}: {error:#}")),
         }
     }
-    let mut entries = at_one_moment(node, deadline)?;
-    // Without quorum this node would not have seen what the others changed meanwhile.
+    let mut entries = consistent_snapshot(node, deadline)?;
+    // If this node lost quorum while reading, it may have missed changes made by other members.
     ensure_quorate(node, cluster)?;
     let key = node.read_bytes(AUTHKEY)?.with_context(|| format!("{AUTHKEY} is missing on this member"))?;
     entries.insert(archive::AUTHKEY.to_owned(), Some(key));
-    entries.extend(of_members);
+    entries.extend(member_entries);
     let version = packages::pve_version(node)?.unwrap_or_default().manager;
     let manifest = Manifest::new(cluster, format_utc(unix_seconds(node)), names::own_name(node)?, version);
-    Ok((Archive { manifest, entries }, lacking))
+    Ok((Archive { manifest, entries }, warnings))
 }
 
-/// The names of all members, if this is one with quorum.
+/// Fails unless this node is a quorate member of the cluster. Returns the names of all members.
 pub fn ensure_quorate(node: &Node, cluster: &str) -> anyhow::Result<Vec<String>> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
-    ensure!(conf.cluster_name() == Some(cluster), "this node is not in cluster {cluster:?}");
+    ensure!(conf.cluster_name() == Some(cluster), "this node is not a member of cluster {cluster:?}");
     ensure!(
         observe::is_pmxcfs_quorate(node)?,
-        "this node has no quorum, so its /etc/pve may be out of date: see sddc.pve.recover"
+        "this node has no quorum, so its /etc/pve may be out of date: run sddc.pve.recover to diagnose the problem"
     );
     Ok(conf.nodes().into_iter().map(|member| member.name).collect())
 }
 
-/// Where two readings in a row are the same, nothing has changed between the end of the first and the beginning of the second.
-fn at_one_moment(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
+/// Reads /etc/pve until two consecutive reads are identical. In that case nothing changed between the end of the first
+/// read and the start of the second, so the result is a consistent snapshot.
+fn consistent_snapshot(node: &Node, deadline: Deadline) -> anyhow::Result<Entries> {
     let mut last = cluster_files(node)?;
-    deadline.wait(node, "two readings of /etc/pve to be the same", Duration::from_millis(200), || {
+    deadline.wait(node, "two consecutive reads of /etc/pve to be identical", Duration::from_millis(200), || {
         let before = std::mem::replace(&mut last, cluster_files(node)?);
         let mut paths = before.keys().chain(last.keys());
         Ok(match paths.find(|path| before.get(*path) != last.get(*path)).cloned() {
-            Some(path) => Progress::Pending(format!("/{path} has changed")),
+            Some(path) => Progress::Pending(format!("/{path} changed between the reads")),
             None => Progress::Done(before),
         })
     })
 }
 
-/// Everything in /etc/pve that belongs into an archive.
+/// Reads everything in /etc/pve that belongs in an archive.
 pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
     let (mut entries, mut directories) = (Entries::new(), vec![format!("/{CLUSTER}")]);
     while let Some(directory) = directories.pop() {
         for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
-            let place = node.path(&path);
-            // pmxcfs stores no links: it generates the four that it shows.
-            if LEFT_OUT.contains(&path.as_str()) || is_ha_status(&path) || place.is_symlink() {
+            let real_path = node.path(&path);
+            // pmxcfs does not store symbolic links. The four that it shows are generated.
+            if EXCLUDED_PATHS.contains(&path.as_str()) || is_ha_status(&path) || real_path.is_symlink() {
                 continue;
             }
-            if place.is_dir() {
+            if real_path.is_dir() {
                 entries.insert(path[1..].to_owned(), None);
                 directories.push(path);
             } else if let Some(content) = node.pmxcfs().read_bytes(&path)? {
@@ -116,7 +119,7 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
             } else {
                 ensure!(
                     !name.contains('\u{fffd}'),
-                    "{path:?} can't be archived, since its name is not valid UTF-8: rename it"
+                    "cannot archive {path:?} because its name is not valid UTF-8: rename the file"
                 );
             }
         }
@@ -124,7 +127,8 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<Entries> {
     Ok(entries)
 }
 
-/// HA rewrites these files every few seconds, through `NAME.tmp.PID` (PVE/File.pm, `file_set_contents`).
+/// Whether the path is one of the status files that HA rewrites every few seconds, or its temporary file `NAME.tmp.PID`
+/// (PVE/File.pm, `file_set_contents`).
 fn is_ha_status(path: &str) -> bool {
     let path = path
         .rsplit_once(".tmp.")
@@ -137,14 +141,14 @@ fn is_ha_status(path: &str) -> bool {
     )
 }
 
-fn files_of(node: &Node, name: &str) -> anyhow::Result<Entries> {
+fn member_files(node: &Node, name: &str) -> anyhow::Result<Entries> {
     let pack =
         ["tar", "--create", "--dereference", "--hard-dereference", "--ignore-failed-read", "--directory=/"];
-    let words = [&pack[..], &OF_A_MEMBER, &["2>/dev/null", "|", "base64", "--wrap=0"]].concat();
-    let output = member_ssh::run(node, name, &words, ASK)?;
+    let command = [&pack[..], &MEMBER_PATHS, &["2>/dev/null", "|", "base64", "--wrap=0"]].concat();
+    let output = member_ssh::run(node, name, &command, SSH_TIMEOUT)?;
     ensure!(output.is_success(), "{}", output.stderr.trim());
-    // Somebody's .bashrc may print before it.
+    // Only the last line is used, because .bashrc may print something first.
     let tar = base64::decode(output.stdout.lines().last().unwrap_or_default())
-        .context("its answer is not base64")?;
+        .context("the node's output is not valid base64")?;
     archive::unpack(&tar)
 }

@@ -1,8 +1,9 @@
-//! Whether two configurations with the same id belong to the same guest. Proxmox VE gives the id of a deleted guest to the next new one.
+//! Determines whether two configurations with the same ID belong to the same guest. Proxmox VE reuses the ID of a
+//! deleted guest for the next new one.
 
 use formats::guest_config;
 
-/// Why the present guest is not the archived one; `None` if it is.
+/// Returns the reason why the current guest is not the archived one, or `None` if they are the same guest.
 pub fn difference(archived: &[u8], present: &[u8]) -> Option<&'static str> {
     let [archived, present] = [archived, present].map(String::from_utf8_lossy);
     if let Some((one, other)) = uuid(&archived).zip(uuid(&present)) {
@@ -14,7 +15,7 @@ pub fn difference(archived: &[u8], present: &[u8]) -> Option<&'static str> {
             addresses.into_iter().filter(|address| address.len() == 17 && address.matches(':').count() == 5),
         )
     };
-    // Nothing is lost with a file that was emptied.
+    // Overwriting a configuration file that has been emptied loses nothing.
     let is_empty = present.name.is_none() && present.used_storages().is_empty();
     let (one, other) = (macs(archived.addresses), macs(present.addresses));
     match one.is_empty() || other.is_empty() {

@@ -1,11 +1,11 @@
-//! Root's keys of a member's former installation. Proxmox VE only ever adds to the shared file, so whoever has the old boot disk would
-//! stay root on every member.
+//! Finds the root SSH keys of a member's previous installation. Proxmox VE only ever adds keys to the shared file, so
+//! anyone with the old boot disk would keep root access to every member.
 
 use formats::root_keys;
 use host::Node;
 use tools::root_access;
 
-/// The public keys that root has on this node, in base64. One of them may be the controller's.
+/// Returns root's public keys on this node, in base64. One of them may be the controller's key.
 pub fn own(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut keys = Vec::new();
     for name in node.list("/root/.ssh")?.iter().filter(|name| name.ends_with(".pub")) {
@@ -15,7 +15,7 @@ pub fn own(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(keys)
 }
 
-/// The keys that this node authorises under the names of these members, apart from those that they have now.
+/// Returns the keys that this node authorises under the names of the given members, except for their current keys.
 pub fn former(node: &Node, names: &[String], present: &[String]) -> anyhow::Result<Vec<String>> {
     let (files, mut keys) = (root_access::key_files(node, &[])?, Vec::new());
     for name in names {

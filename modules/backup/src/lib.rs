@@ -1,6 +1,8 @@
-//! The worst day: an archive of all that makes the cluster, the cluster again from it, and members that were installed again.
+//! Disaster recovery: archiving a cluster's configuration, restoring the cluster from an archive, and reinstating
+//! reinstalled members.
 //!
-//! A restore gives one node the archive, with a list of all members. The others then are reinstalled members like any other.
+//! A restore writes the archive to one node, with a node list that contains all members. The other nodes then join like
+//! any other reinstalled member.
 
 pub mod archive;
 mod capture;
@@ -8,7 +10,7 @@ mod identity;
 mod keys;
 mod locks;
 pub mod modules;
-mod parts;
+mod selective;
 mod password;
 mod reinstate;
 mod restore;

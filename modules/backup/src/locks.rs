@@ -1,8 +1,9 @@
-//! Locks in the configurations of an archive. No task that held one survives a restore.
+//! Handles locks in archived guest configurations. The task that held a lock does not survive a restore.
 
 use formats::guest_config;
 
-/// The configuration without a backup lock, which Proxmox VE removes at boot too (PVE/API2/Nodes.pm, `remove_locks_on_startup`).
+/// Removes a backup lock from a guest configuration, as Proxmox VE does at boot (PVE/API2/Nodes.pm,
+/// `remove_locks_on_startup`).
 pub fn without_backup_lock(config: &[u8]) -> Vec<u8> {
     let mut is_current = true;
     let is_kept = |line: &&[u8]| {
@@ -12,12 +13,13 @@ pub fn without_backup_lock(config: &[u8]) -> Vec<u8> {
     config.split_inclusive(|byte| *byte == b'\n').filter(is_kept).flatten().copied().collect()
 }
 
-/// A warning if the guest comes back with a lock that keeps it from starting.
+/// Returns a warning if the guest is restored with a lock that prevents it from starting.
 pub fn warning(vmid: u32, directory: &str, config: &[u8]) -> Option<String> {
     let lock = guest_config::parse(&String::from_utf8_lossy(config)).lock;
     let lock = lock.filter(|lock| !["backup", "suspended"].contains(&lock.as_str()))?;
     let program = if directory == "lxc" { "pct" } else { "qm" };
     Some(format!(
-        "guest {vmid} was locked ({lock}) when the archive was taken, and does not start: check its disks, then run \"{program} unlock {vmid}\""
+        "guest {vmid} was locked ({lock}) when the archive was created and will not start: check its disks, then run \
+         \"{program} unlock {vmid}\""
     ))
 }

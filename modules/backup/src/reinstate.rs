@@ -1,5 +1,5 @@
-//! How reinstalled members come back. They stay in the cluster's list, so votes, guests, rules and jobs stay as they are, and each
-//! joins under its former node id. Pure.
+//! Plans how reinstalled members rejoin the cluster. They stay in the node list, so votes, guests, rules and jobs are
+//! unaffected, and each joins under its previous node ID. Pure.
 
 use std::collections::BTreeSet;
 
@@ -10,83 +10,85 @@ use membership::join::check::node_problems;
 use observe::membership_state::MembershipState;
 use serde::Serialize;
 
-/// What is asked for.
+/// The input for planning a reinstatement.
 pub struct Request<'a> {
-    /// All nodes of the inventory.
+    /// All nodes in the inventory.
     pub nodes: &'a [DesiredNode],
-    /// Those that were reinstalled.
+    /// The names of the reinstalled nodes.
     pub names: &'a [String],
-    /// How many hosts the controller speaks with at once.
+    /// The number of hosts that the controller works on in parallel.
     pub forks: usize,
 }
 
-/// A node that joins, as `pve_cluster_member` takes it.
+/// A joining node, in the form that `pve_cluster_member` accepts.
 #[derive(Debug, Serialize)]
 pub struct Join {
-    /// Node name.
+    /// The node's name in the cluster.
     pub name: String,
-    /// As the cluster lists them.
+    /// The node's links, as configured in corosync.conf.
     pub links: Vec<LinkAddress>,
 }
 
-/// Who joins, as this member sees the cluster; the error is every reason against it. `ever` names all that have files in /etc/pve.
+/// Returns the nodes that must join, based on this member's view of the cluster, or all the problems that prevent it.
+/// `known_nodes` lists every node that has files in /etc/pve.
 pub fn plan(
     member: &NodeFacts,
-    ever: &BTreeSet<String>,
+    known_nodes: &BTreeSet<String>,
     request: &Request<'_>,
 ) -> Result<Vec<Join>, Vec<String>> {
     let Some((cluster, conf)) =
         member.cluster.as_ref().and_then(|cluster| Some((cluster, CorosyncConf::parse(&cluster.text).ok()?)))
     else {
         return Err(vec![
-            "no member is left: sddc.pve.restore rebuilds the cluster from an archive".to_owned(),
+            "no member is left: run sddc.pve.restore to rebuild the cluster from an archive".to_owned(),
         ]);
     };
     let standing = MembershipState::from_facts(&conf, cluster, member.state == ClusterState::Member);
-    let (mut joins, mut faults) = (Vec::new(), Vec::new());
+    let (mut joins, mut problems) = (Vec::new(), Vec::new());
     for name in request.names {
         let Some(facts) = request.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts)
         else {
-            faults.push(format!("{name} does not answer. If ssh refuses its new host key, remove the old one from your known_hosts"));
+            problems.push(format!("{name} does not respond. If SSH rejects its new host key, remove the old key from your known_hosts"));
             continue;
         };
         let is_joining = facts.operation.as_ref().is_some_and(|operation| operation.kind == "join");
-        let is_listed = conf.node(name).map(|listed| Join { name: name.clone(), links: links(&listed) });
-        match (&facts.cluster, is_listed) {
+        let configured_join = conf.node(name).map(|listed| Join { name: name.clone(), links: links(&listed) });
+        match (&facts.cluster, configured_join) {
             (_, Some(join)) if is_joining => joins.push(join),
             (Some(own), _) if own.name != cluster.name || facts.ca_fingerprint != member.ca_fingerprint => {
-                faults.push(format!(
-                    "{name} is in another cluster, or its /etc/pve is not mounted: see sddc.pve.recover"
+                problems.push(format!(
+                    "{name} is in another cluster, or its /etc/pve is not mounted: run sddc.pve.recover to diagnose \
+                     the problem"
                 ));
             }
             (Some(_), _) => {}
             (None, Some(_)) if standing.online.contains(name) => {
-                faults.push(format!("the former installation of {name} is still online: switch it off"));
+                problems.push(format!("the previous installation of {name} is still online: power it off"));
             }
             (None, Some(join)) => {
-                faults.extend(unfit(
+                problems.extend(join_problems(
                     facts,
                     &join.links,
                     member.version.as_ref().map(|version| version.major),
                 ));
                 joins.push(join);
             }
-            // The cluster has gone on without it, and admits it as a new node.
-            (None, None) if ever.contains(name) => {}
-            (None, None) => faults.push(format!("{name} was never a member: sddc.pve.site joins it")),
+            // The node has been removed from the node list, so the cluster admits it as a new node.
+            (None, None) if known_nodes.contains(name) => {}
+            (None, None) => problems.push(format!("{name} was never a member: run sddc.pve.site to add it to the cluster")),
         }
     }
-    if faults.is_empty() && !joins.is_empty() {
-        faults.extend(no_quorum(
+    if problems.is_empty() && !joins.is_empty() {
+        problems.extend(quorum_problem(
             &standing,
             &Vec::from_iter(joins.iter().map(|join| join.name.clone())),
             request.forks,
         ));
     }
-    if faults.is_empty() { Ok(joins) } else { Err(faults) }
+    if problems.is_empty() { Ok(joins) } else { Err(problems) }
 }
 
-/// The links of a listed node.
+/// Returns the link addresses of a node in corosync.conf.
 pub fn links(listed: &ConfNode) -> Vec<LinkAddress> {
     listed
         .links
@@ -95,41 +97,44 @@ pub fn links(listed: &ConfNode) -> Vec<LinkAddress> {
         .collect()
 }
 
-/// Why a freshly installed node can't take a place with these links, in a cluster of this major version.
-pub fn unfit(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32>) -> Vec<String> {
-    let mut faults = node_problems(facts, links, false);
-    if let Some((own, theirs)) = facts.version.as_ref().map(|version| version.major).zip(major)
-        && own != theirs
+/// Returns the problems that prevent a freshly installed node from joining with these links, in a cluster of this major
+/// version.
+pub fn join_problems(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32>) -> Vec<String> {
+    let mut problems = node_problems(facts, links, false);
+    if let Some((own, cluster_major)) = facts.version.as_ref().map(|version| version.major).zip(major)
+        && own != cluster_major
     {
-        faults.push(format!("it has Proxmox VE {own}, and the cluster has {theirs}: install that"));
+        problems.push(format!("it runs Proxmox VE {own}, but the cluster runs {cluster_major}: install the cluster's version"));
     }
-    faults.into_iter().map(|fault| format!("{}: {fault}", facts.node)).collect()
+    problems.into_iter().map(|problem| format!("{}: {problem}", facts.node)).collect()
 }
 
-/// A warning if a freshly installed node has an older pve-manager than the cluster had.
-pub fn outdated(facts: &NodeFacts, wanted: &str) -> Option<String> {
+/// Returns a warning if a freshly installed node has an older pve-manager than the cluster had.
+pub fn outdated_warning(facts: &NodeFacts, wanted: &str) -> Option<String> {
     let numbers = |version: &str| {
         Vec::from_iter(version.split(['.', '-', '~', '+']).map_while(|word| word.parse::<u32>().ok()))
     };
     let own = &facts.version.as_ref()?.manager;
     (numbers(own) < numbers(wanted)).then(|| {
         format!(
-            "{} has Proxmox VE {own}, and the cluster had {wanted}. A VM with a newer machine version does not start there: update \
-             the node first",
+            "{} runs Proxmox VE {own}, but the cluster ran {wanted}. A VM with a newer machine version will not \
+             start on this node: update the node first",
             facts.node
         )
     })
 }
 
-/// Why these nodes would wait for quorum in vain. Each waits within its task, so enough of them must be at it at once.
-pub fn no_quorum(standing: &MembershipState, joiners: &[String], forks: usize) -> Option<String> {
+/// Returns the reason why these joining nodes would never reach quorum, if there is one. Each node waits for quorum
+/// within its own task, so enough of those tasks must run in parallel.
+pub fn quorum_problem(standing: &MembershipState, joiners: &[String], forks: usize) -> Option<String> {
     match (0..=joiners.len()).find(|count| standing.after_joining(&joiners[..*count]).is_quorate) {
         Some(count) if count <= forks => None,
         Some(count) => {
-            Some(format!("{count} nodes must join at once for quorum: run this with --forks {count}"))
+            Some(format!("{count} nodes must join at the same time to reach quorum: run this again with --forks {count}"))
         }
         None => Some(
-            "the cluster has no quorum even with these nodes: bring more members up, or see sddc.pve.recover"
+            "the cluster would have no quorum even with these nodes: bring more members online, or run \
+             sddc.pve.recover"
                 .to_owned(),
         ),
     }

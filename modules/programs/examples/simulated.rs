@@ -100,7 +100,7 @@ impl Caller for Host {
             Call::Prepare(_) => ("pve_node_prepare", String::new()),
             Call::Responder(args) => ("pve_link_probe", format!("{:?}", args.state)),
             Call::Measure(_) => ("pve_link_probe_info", String::new()),
-            Call::JudgeLinks(_) => ("pve_link_findings_info", String::new()),
+            Call::EvaluateLinks(_) => ("pve_link_findings_info", String::new()),
             Call::Create(args) => ("pve_cluster_create", format!("{:?}", args.state)),
             Call::Member(args) => ("pve_cluster_member", format!("{:?}", args.state)),
             Call::Join(args) => ("pve_cluster_join", format!("{:?}", args.state)),
@@ -112,7 +112,7 @@ impl Caller for Host {
             return Err(Failure::new(format!("simulated failure of {}", name.trim_end())));
         }
         Ok(match (call, state.as_str()) {
-            (call @ Call::JudgeLinks(_), _) => return (&self.fresh()?.node()).call(call, is_check),
+            (call @ Call::EvaluateLinks(_), _) => return (&self.fresh()?.node()).call(call, is_check),
             (Call::Preflight(_), _) => done.with("checks", passed_checks()),
             (Call::Responder(_), "listening") => done.with("listener", self.listener(&[])?),
             (Call::Responder(_), _) => done.with("listener", self.listener(&self.others()?)?),

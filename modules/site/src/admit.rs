@@ -1,5 +1,5 @@
-//! Before a wave of joins: its nodes have keys, the member admits them or issues their credentials, and each gets the arguments of
-//! its `pve_cluster_join`.
+//! The steps before a batch of joins. The joining nodes generate keys, the member admits them or issues their
+//! credentials, and each node receives the arguments for its `pve_cluster_join` task.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +11,25 @@ use membership::modules::pve_cluster_member::spec::NodeArgs;
 use membership::modules::{pve_cluster_join, pve_join_credential};
 use serde::{Deserialize, Serialize};
 
-use super::fields::{Fields, fields, read, sharing};
-use super::plan::{Key, Method, Part};
+use super::fields::{Fields, fields, read, share};
+use super::plan::{Key, Method, HostPlan};
 use super::step::Step;
-use super::{claim, resume};
+use super::{lock, resume};
 
-/// What the member has done for one node.
+/// The result of admitting one node on the member.
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Admission {
-    /// Id of the credential that was issued.
+    /// The ID of the credential that was issued.
     pub credential: Option<String>,
     pub failure: Option<String>,
-    /// The member refused before it listed anybody: a node that is listed all the same is another controller's.
+    /// Whether the member refused before it added any node to the node list. If the node is in the list anyway, another
+    /// controller added it.
     pub is_refused: bool,
 }
 
-/// The arguments of a join that no variable has.
+/// The join arguments that do not come directly from a role variable.
 #[derive(Default, Serialize)]
-struct Entry {
+struct JoinArgs {
     method: Method,
     links: Vec<LinkAddress>,
     nodeid: Option<u32>,
@@ -41,19 +42,19 @@ struct Entry {
     ssh_key: Option<String>,
 }
 
-/// What the role reads of an admission; all by host.
+/// The result of the admission step, as the role reads it. All fields identify nodes by inventory host name.
 #[derive(Default, Serialize)]
 struct Admitted {
-    /// The hosts that join now.
+    /// The hosts that join in this batch, with their join arguments.
     joins: BTreeMap<String, Fields>,
-    /// Those whose join has failed before it began.
+    /// The hosts whose admission failed, so that their join does not start.
     unadmitted: Vec<String>,
     share: BTreeMap<String, Admission>,
 }
 
 impl Admitted {
-    fn add(&mut self, part: &Part, entry: Entry, admission: Admission) {
-        // Where it was refused, another controller may have made it a member meanwhile.
+    fn add(&mut self, part: &HostPlan, entry: JoinArgs, admission: Admission) {
+        // If the admission was refused, another controller may have made the node a member in the meantime.
         if admission.failure.is_some() && !admission.is_refused {
             self.unadmitted.push(part.host.clone());
         } else if part.join.as_ref().is_some_and(|join| join.is_tried) {
@@ -63,8 +64,8 @@ impl Admitted {
     }
 }
 
-/// Makes the key of a node that is to join. One that is new enough stays.
-pub(crate) fn make_key(step: &mut Step<'_>, part: &Part) -> Result<Option<Key>, Failure> {
+/// Generates the key of a joining node. An existing key is kept if it is recent enough.
+pub(crate) fn make_key(step: &mut Step<'_>, part: &HostPlan) -> Result<Option<Key>, Failure> {
     #[derive(Deserialize)]
     struct Requested {
         join_request: JoinRequest,
@@ -77,7 +78,7 @@ pub(crate) fn make_key(step: &mut Step<'_>, part: &Part) -> Result<Option<Key>, 
     if !part.join.as_ref().is_some_and(|join| join.needs_key) {
         return Ok(None);
     }
-    let requested = step.ask(pve_cluster_join::spec::Args {
+    let requested = step.query(pve_cluster_join::spec::Args {
         cluster_name: step.plan()?.cluster_name.clone(),
         state: pve_cluster_join::spec::State::Requested,
         audit: part.variables()?.pve_audit,
@@ -87,59 +88,62 @@ pub(crate) fn make_key(step: &mut Step<'_>, part: &Part) -> Result<Option<Key>, 
     Ok(Some(key.map_err(|failure| failure.msg)))
 }
 
-/// On every node before each wave but the first: claims and keys would expire during many waves.
-pub(crate) fn stay_ready(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.part()?;
-    claim::renew(step, part);
-    Ok(sharing(make_key(step, part)?))
+/// Renews the node's lock and key, which would otherwise expire in a run with many batches. Runs on every node before
+/// each batch except the first.
+pub(crate) fn renew(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let part = step.host_plan()?;
+    lock::renew(step, part);
+    Ok(share(make_key(step, part)?))
 }
 
-/// On the member. What goes wrong for a node fails that node's join, after which it proves that its corosync is stopped.
+/// Admits the current batch. Runs on the member. An error that concerns one node fails that node's join, and the node
+/// then verifies that its corosync is stopped.
 pub(crate) fn admit(step: &mut Step<'_>) -> Result<Fields, Failure> {
     resume::disarm(step)?;
-    let (mut admitted, mut newcomers) = (Admitted::default(), Vec::new());
-    for part in wave(step)? {
+    let (mut admitted, mut new_nodes) = (Admitted::default(), Vec::new());
+    for part in batch(step)? {
         let Some(join) = &part.join else { continue };
         let method = part.variables()?.pve_join_method;
-        // pvecm add has the member list its node and nothing else. An admission of ours takes outgrown quorum options out itself.
-        if join.has_member && step.plan()?.is_outgrown && method.is_over_api() {
-            step.apply(member(step, part, pve_cluster_member::spec::State::Prepared, vec![asked(part)])?)?;
+        // With pvecm add, the member only adds the node to the node list, so obsolete quorum options must be removed
+        // first. Our own admission removes them itself.
+        if join.has_member && step.plan()?.is_outgrown && method.uses_api() {
+            step.apply(member_args(step, part, pve_cluster_member::spec::State::Prepared, vec![requested_node(part)])?)?;
         }
-        let introduced = match step.shared(&part.host)?.or_else(|| join.key.clone()).transpose() {
+        let prepared = match step.shared(&part.host)?.or_else(|| join.key.clone()).transpose() {
             Err(reason) => Err(Failure::new(reason)),
             Ok(public_key @ Some(_)) if method == Method::Brokered && join.has_member => {
-                newcomers.push((part, NodeArgs { public_key, ..asked(part) }));
+                new_nodes.push((part, NodeArgs { public_key, ..requested_node(part) }));
                 continue;
             }
-            Ok(public_key) => introduce(step, part, public_key),
+            Ok(public_key) => prepare_join(step, part, public_key),
         };
-        match introduced {
+        match prepared {
             Ok((entry, credential)) => {
                 admitted.add(part, entry, Admission { credential, ..Admission::default() })
             }
             Err(failure) => admitted.add(
                 part,
-                Entry::default(),
+                JoinArgs::default(),
                 Admission { failure: Some(failure.msg), ..Admission::default() },
             ),
         }
     }
-    list(step, newcomers, &mut admitted)?;
+    add_to_node_list(step, new_nodes, &mut admitted)?;
     Ok(fields(admitted))
 }
 
-/// Lists nodes all at once, so that each gets the one corosync.conf that has them all.
-fn list(step: &mut Step<'_>, newcomers: Vec<(&Part, NodeArgs)>, admitted: &mut Admitted) -> Result<(), Failure> {
+/// Adds all nodes to the node list in one change, so that they all receive the same, complete corosync.conf.
+fn add_to_node_list(step: &mut Step<'_>, new_nodes: Vec<(&HostPlan, NodeArgs)>, admitted: &mut Admitted) -> Result<(), Failure> {
     #[derive(Deserialize)]
     struct Listed {
         #[serde(default)]
         join_material: BTreeMap<String, String>,
     }
 
-    let (parts, nodes): (Vec<&Part>, Vec<NodeArgs>) = newcomers.into_iter().unzip();
+    let (parts, nodes): (Vec<&HostPlan>, Vec<NodeArgs>) = new_nodes.into_iter().unzip();
     let Some(first) = parts.first() else { return Ok(()) };
     let (mut material, admission) =
-        match step.apply(member(step, first, pve_cluster_member::spec::State::Present, nodes)?) {
+        match step.apply(member_args(step, first, pve_cluster_member::spec::State::Present, nodes)?) {
             Ok(result) => (read::<Listed>(&result)?.join_material, Admission::default()),
             Err(failure) => {
                 let is_refused = !failure.data.contains_key("operation");
@@ -148,19 +152,20 @@ fn list(step: &mut Step<'_>, newcomers: Vec<(&Part, NodeArgs)>, admitted: &mut A
         };
     for part in parts {
         let entry =
-            Entry { links: part.links(), material: material.remove(&part.node.name), ..Entry::default() };
+            JoinArgs { links: part.links(), material: material.remove(&part.node.name), ..JoinArgs::default() };
         admitted.add(part, entry, admission.clone());
     }
     Ok(())
 }
 
-/// For a node that asks the member itself: by what it knows the member, and its credential with the id of that. Where the user has not
-/// said by what the member is known, the member says it.
-fn introduce(
+/// Prepares the join of a node that contacts the member itself. Returns the join arguments, with the member's identity
+/// and the node's credential, and the ID of that credential. If the user has not specified the member's fingerprint or
+/// host keys, the member supplies its own.
+fn prepare_join(
     step: &mut Step<'_>,
-    part: &Part,
+    part: &HostPlan,
     public_key: Option<String>,
-) -> Result<(Entry, Option<String>), Failure> {
+) -> Result<(JoinArgs, Option<String>), Failure> {
     #[derive(Default, Deserialize)]
     struct Issued {
         credential: Option<String>,
@@ -170,21 +175,21 @@ fn introduce(
     let (plan, variables) = (step.plan()?, part.variables()?);
     let peer = plan.primary().map(|primary| primary.node.address.clone());
     let own =
-        Entry { links: part.links(), nodeid: part.node.nodeid, votes: part.node.votes, ..Entry::default() };
+        JoinArgs { links: part.links(), nodeid: part.node.nodeid, votes: part.node.votes, ..JoinArgs::default() };
     let entry = match variables.pve_join_method {
-        Method::Brokered => Entry { links: part.links(), ..Entry::default() },
-        Method::Token => Entry { method: Method::Token, ..own },
+        Method::Brokered => JoinArgs { links: part.links(), ..JoinArgs::default() },
+        Method::Token => JoinArgs { method: Method::Token, ..own },
         Method::Ssh => {
-            let shown = || {
+            let member_host_keys = || {
                 step.facts().host_keys.iter().map(|key| format!("{} {}", key.algorithm, key.key)).collect()
             };
-            let host_keys = Some(variables.pve_join_host_keys.clone().unwrap_or_else(shown));
+            let host_keys = Some(variables.pve_join_host_keys.clone().unwrap_or_else(member_host_keys));
             let ssh_key = (variables.pve_join_ssh_user != "root").then(|| variables.pve_join_ssh_key.clone());
-            Entry { method: Method::Ssh, peer, host_keys, ssh_key, ..own }
+            JoinArgs { method: Method::Ssh, peer, host_keys, ssh_key, ..own }
         }
         method => {
             let fingerprint = variables.pve_join_fingerprint.clone().or_else(|| step.facts().fingerprint);
-            Entry {
+            JoinArgs {
                 method: if method == Method::Auto { Method::Expect } else { method },
                 peer,
                 fingerprint,
@@ -197,9 +202,10 @@ fn introduce(
     else {
         return Ok((entry, None));
     };
-    // It lasts as long as the join may take, and its undoing over ssh: it expires by itself should nobody come to revoke it.
-    let ttl = |spare: u64| Some((variables.pve_join_timeout + spare).clamp(60, 3600));
-    // Whichever of its addresses the node speaks from.
+    // The credential is valid for the maximum duration of the join and of a rollback over SSH. It expires automatically
+    // if it is never revoked.
+    let ttl = |margin: u64| Some((variables.pve_join_timeout + margin).clamp(60, 3600));
+    // The node may connect from any of its addresses.
     let addresses = [part.node.address.clone()].into_iter().chain(part.node.addresses().into_values());
     let issued = step.apply(pve_join_credential::spec::Args {
         cluster_name: plan.cluster_name.clone(),
@@ -217,13 +223,13 @@ fn introduce(
         ..step.defaults()?
     })?;
     let Issued { credential, id } = read(&issued)?;
-    Ok((Entry { credential, ..entry }, id))
+    Ok((JoinArgs { credential, ..entry }, id))
 }
 
-/// What the member is asked for nodes of which this one is the first.
-pub(crate) fn member(
+/// Builds the `pve_cluster_member` arguments for a set of nodes, using the variables of `part`, the first of them.
+pub(crate) fn member_args(
     step: &Step<'_>,
-    part: &Part,
+    part: &HostPlan,
     state: pve_cluster_member::spec::State,
     nodes: Vec<NodeArgs>,
 ) -> Result<pve_cluster_member::spec::Args, Failure> {
@@ -238,7 +244,7 @@ pub(crate) fn member(
     })
 }
 
-fn asked(part: &Part) -> NodeArgs {
+fn requested_node(part: &HostPlan) -> NodeArgs {
     let node = &part.node;
     let (address, links) = (Some(node.address.clone()), Some(part.links()));
     NodeArgs {
@@ -251,12 +257,12 @@ fn asked(part: &Part) -> NodeArgs {
     }
 }
 
-/// The nodes that join now.
-pub(crate) fn wave<'a>(step: &Step<'a>) -> Result<Vec<&'a Part>, Failure> {
+/// Returns the nodes of the current batch.
+pub(crate) fn batch<'a>(step: &Step<'a>) -> Result<Vec<&'a HostPlan>, Failure> {
     let parts = &step.plan()?.parts;
     let find = |name: &String| {
         let part = parts.iter().find(|part| part.node.name == *name);
-        part.ok_or_else(|| Failure::new(format!("the plan has no node {name:?}")))
+        part.ok_or_else(|| Failure::new(format!("the plan does not contain node {name:?}")))
     };
     step.args.wave.iter().flatten().map(find).collect()
 }

@@ -1,5 +1,5 @@
-//! The modules that steps call, each with its own type of arguments. Tests and the simulation of large clusters answer in their
-//! place.
+//! The modules that steps call, each with its own argument type. Tests and the simulation of large clusters substitute
+//! their own implementations.
 
 use std::time::Duration;
 
@@ -15,15 +15,15 @@ use membership::modules::{
 use module_support::requirements::with_proxmox;
 use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info, pve_node_prepare};
 
-/// How long each small program may take while facts are gathered.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for each command that runs while facts are gathered.
+const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Does on a node what a step asks for.
+/// Gathers facts and runs modules on a node on behalf of a step.
 pub trait Caller {
-    /// The facts of the node now.
+    /// Gathers the node's current facts.
     fn facts(&mut self) -> NodeFacts;
 
-    /// Runs a module, in check mode or not.
+    /// Runs a module, optionally in check mode.
     fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure>;
 }
 
@@ -34,7 +34,7 @@ pub(crate) trait Arguments: Options + Into<Call> {
 
 macro_rules! calls {
     ($($name:ident($module:ident),)*) => {
-        /// One call of a module.
+        /// A module call with its arguments.
         #[derive(Clone)]
         pub enum Call {
             $(#[doc = concat!("`", stringify!($module), "`.")] $name($module::spec::Args),)*
@@ -61,7 +61,7 @@ calls! {
     Preflight(pve_preflight),
     Responder(pve_link_probe),
     Measure(pve_link_probe_info),
-    JudgeLinks(pve_link_findings_info),
+    EvaluateLinks(pve_link_findings_info),
     Create(pve_cluster_create),
     Member(pve_cluster_member),
     Credential(pve_join_credential),
@@ -74,7 +74,7 @@ calls! {
 
 impl Caller for &Node {
     fn facts(&mut self) -> NodeFacts {
-        observe::gather::gather(self, TOOL_LIMIT)
+        observe::gather::gather(self, TOOL_TIMEOUT)
     }
 
     fn call(&mut self, call: Call, is_check: bool) -> Result<Outcome, Failure> {
@@ -83,7 +83,7 @@ impl Caller for &Node {
             Call::Preflight(args) => pve_preflight::run(self, args, is_check),
             Call::Responder(args) => pve_link_probe::run(self, args, is_check),
             Call::Measure(args) => pve_link_probe_info::run(self, args, is_check),
-            Call::JudgeLinks(args) => pve_link_findings_info::run(self, args, is_check),
+            Call::EvaluateLinks(args) => pve_link_findings_info::run(self, args, is_check),
             Call::Create(args) => with_proxmox(self, || pve_cluster_create::run(self, args, is_check)),
             Call::Member(args) => with_proxmox(self, || pve_cluster_member::run(self, args, is_check)),
             Call::Credential(args) => with_proxmox(self, || pve_join_credential::run(self, args, is_check)),

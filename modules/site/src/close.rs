@@ -1,5 +1,5 @@
-//! After a wave of joins: a node whose join has failed is left in a state that is certain, and the member cleans up. The failure is
-//! noted in the plan; the other nodes go on.
+//! The steps after a batch of joins. A node whose join failed is brought into a known state, and the member cleans up.
+//! The failure is recorded in the plan, and the other nodes continue.
 
 use ansible_module::Failure;
 use membership::credential::Kind;
@@ -9,47 +9,50 @@ use membership::modules::pve_join_credential;
 use serde::{Deserialize, Serialize};
 
 use super::admit::{self, Admission};
-use super::fields::{Fields, read, sharing};
-use super::plan::{Part, Plan};
+use super::fields::{Fields, read, share};
+use super::plan::{HostPlan, Plan};
 use super::resume;
 use super::step::Step;
 
-/// What a node shares whose join has failed.
+/// The data that a node shares after its join has failed.
 #[derive(Deserialize, Serialize)]
-struct Failed {
+struct FailedJoin {
     reason: String,
-    left: Left,
+    left: StateAfterFailure,
 }
 
-/// What `pve_cluster_join` shows of a node after a failure.
+/// The state of a node after a failed join, as reported by `pve_cluster_join`.
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
-struct Left {
-    /// Its corosync is stopped: a cluster that lost quorum through the admission needs to know.
+struct StateAfterFailure {
+    /// Whether the node's corosync is stopped. A cluster that lost quorum because of the admission needs this
+    /// information.
     stopped: bool,
-    /// No journal of the member has this of a join over its API.
+    /// The number of nodes before the join. For a join through the API, no journal on the member records it.
     nodes_before: Option<usize>,
 }
 
-/// On a node that was not admitted, or whose join has failed. One whose process was killed may have left corosync running.
+/// Recovers a node that was not admitted or whose join failed. If the join process was killed, corosync may still be
+/// running.
 pub(crate) fn stop(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let part = step.part()?;
+    let part = step.host_plan()?;
     let own = step.registered(&part.host)?.and_then(|join| join.reason());
     let reason =
         admission_of(step, part).and_then(|admission| admission.failure.clone()).or(own).unwrap_or_default();
-    let left = match resume::settle_join(step, part) {
-        // It was finished after all.
+    let left = match resume::recover_join(step, part) {
+        // The recovery completed the join after all.
         Ok(result) if result.contains_key("operation") => return Ok(result),
         Ok(result) => result,
-        // Why the join failed says more.
-        Err(unsettled) => unsettled.data,
+        // The recovery error is dropped, because the reason for the failed join is more informative.
+        Err(error) => error.data,
     };
-    Ok(sharing(Failed { reason, left: read(&left)? }))
+    Ok(share(FailedJoin { reason, left: read(&left)? }))
 }
 
-/// On the member: takes nodes that did not join off its list, revokes credentials, and returns the plan for what is left.
+/// Removes nodes that did not join from the node list, revokes credentials, and returns the plan for the rest of the
+/// run. Runs on the member.
 pub(crate) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (planned, wave) = (step.plan()?, admit::wave(step)?);
+    let (planned, batch) = (step.plan()?, admit::batch(step)?);
     let mut plan = planned.clone();
     let (mut lost, mut failed) = (Vec::new(), Vec::new());
     for (part, next) in planned.parts.iter().zip(&mut plan.parts) {
@@ -59,49 +62,52 @@ pub(crate) fn close(step: &mut Step<'_>) -> Result<Fields, Failure> {
             lost.push(part.node.name.as_str());
             continue;
         };
-        if wave.iter().any(|joiner| joiner.host == part.host) {
+        if batch.iter().any(|joiner| joiner.host == part.host) {
             join.needs_key = false;
-            // Without a share the program did not end properly, and nothing is known of the node.
-            let unknown = stopped.reason().map(|reason| Failed { reason, left: Left::default() });
+            // If a failed node shared nothing, the `pve` binary did not exit normally and the node's state is unknown.
+            let unknown = stopped.reason().map(|reason| FailedJoin { reason, left: StateAfterFailure::default() });
             failed.extend(stopped.shared()?.or(unknown).map(|failed| (part, failed)));
         }
     }
     let is_refused =
-        wave.iter().filter_map(|part| admission_of(step, part)).any(|admission| admission.is_refused);
-    let undone = withdraw(step, if is_refused { &[] } else { &failed })?;
-    for (part, Failed { reason, .. }) in failed {
+        batch.iter().filter_map(|part| admission_of(step, part)).any(|admission| admission.is_refused);
+    let rollback = remove_from_node_list(step, if is_refused { &[] } else { &failed })?;
+    for (part, FailedJoin { reason, .. }) in failed {
         let name = &part.node.name;
-        plan.give_up(
+        plan.record_failed_join(
             name,
-            format!("{name} did not join {}: {reason} (undoing the join: {undone})", plan.cluster_name),
+            format!("{name} did not join {}: {reason} (rollback: {rollback})", plan.cluster_name),
         );
     }
-    for part in wave {
+    for part in batch {
         revoke(step, part)
             .map_err(|failure| Failure { msg: with_failed_joins(&failure.msg, &plan), ..failure })?;
     }
     if lost.is_empty() {
         return plan.into_fields(step.args.run_id.as_deref());
     }
-    // What the other members would find wrong follows from it, and says less.
+    // Fail here, because any problem that the other members would report is a consequence of this one and is less
+    // informative.
     let text = format!(
-        "{} could not be reached any more while joining {}, which may list the node already: bring it up and run this again to \
-         finish the join. If it is gone for good, sddc.pve.remove removes it from the cluster",
+        "{} became unreachable while joining {}, and may already be in its node list: bring the node back online and \
+         run this again to finish the join. If the node is permanently lost, run sddc.pve.remove to remove it from \
+         the cluster",
         lost.join(", "),
         plan.cluster_name
     );
     Err(Failure::new(with_failed_joins(&text, &plan)))
 }
 
-fn admission_of<'a>(step: &Step<'a>, part: &Part) -> Option<&'a Admission> {
+fn admission_of<'a>(step: &Step<'a>, part: &HostPlan) -> Option<&'a Admission> {
     step.args.admissions.as_ref()?.get(&part.host)
 }
 
-/// Fails only for a temporary password: without quorum nothing else can be revoked, and it expires by itself.
-fn revoke(step: &mut Step<'_>, part: &Part) -> Result<(), Failure> {
+/// Revokes the credential that was issued for a node. Only the failure to revoke a temporary password is an error.
+/// Other credentials cannot be revoked without quorum, and they expire automatically.
+fn revoke(step: &mut Step<'_>, part: &HostPlan) -> Result<(), Failure> {
     let variables = part.variables()?;
     let id = admission_of(step, part).and_then(|admission| admission.credential.clone());
-    // Nothing can end a ticket earlier than Proxmox VE does.
+    // A ticket cannot be revoked. It is valid until Proxmox VE lets it expire.
     let Some(kind) = variables.credential().filter(|kind| id.is_some() && *kind != Kind::Ticket) else {
         return Ok(());
     };
@@ -115,40 +121,42 @@ fn revoke(step: &mut Step<'_>, part: &Part) -> Result<(), Failure> {
     });
     match revoked {
         Err(failure) if kind == Kind::TemporaryPassword => return Err(failure),
-        Err(failure) => step.say(&failure.msg),
+        Err(failure) => step.add_message(&failure.msg),
         Ok(_) => {}
     }
     Ok(())
 }
 
-/// A failure of the member ends the run without the new plan, so it has to say why nodes did not join.
+/// Appends the reasons for all failed joins to a message. A failure on the member ends the run without returning the
+/// new plan, so these reasons would otherwise be lost.
 fn with_failed_joins(text: &str, plan: &Plan) -> String {
-    [text].into_iter().chain(plan.parts.iter().filter_map(Part::failure)).collect::<Vec<_>>().join("\n")
+    [text].into_iter().chain(plan.parts.iter().filter_map(HostPlan::failure)).collect::<Vec<_>>().join("\n")
 }
 
-/// Takes nodes off the member's list, and returns what came of it: a refusal is reported with the failure of the join.
-fn withdraw(step: &mut Step<'_>, failed: &[(&Part, Failed)]) -> Result<String, Failure> {
-    let has_member = |part: &Part| part.join.as_ref().is_some_and(|join| join.has_member);
+/// Removes the failed nodes from the node list, and returns a description of the outcome. A refusal is not an error
+/// here: it is reported together with the failed join.
+fn remove_from_node_list(step: &mut Step<'_>, failed: &[(&HostPlan, FailedJoin)]) -> Result<String, Failure> {
+    let has_member = |part: &HostPlan| part.join.as_ref().is_some_and(|join| join.has_member);
     let Some((first, _)) = failed.first().filter(|(part, _)| has_member(part)) else {
-        return Ok("not tried".to_owned());
+        return Ok("not attempted".to_owned());
     };
-    let asked = |(part, Failed { left, .. }): &(&Part, Failed)| NodeArgs {
+    let to_request = |(part, FailedJoin { left, .. }): &(&HostPlan, FailedJoin)| NodeArgs {
         name: part.node.name.clone(),
         proven_stopped: left.stopped,
         nodes_before: left.nodes_before,
         ..NodeArgs::default()
     };
-    let args = admit::member(
+    let args = admit::member_args(
         step,
         first,
         pve_cluster_member::spec::State::Absent,
-        failed.iter().map(asked).collect(),
+        failed.iter().map(to_request).collect(),
     )?;
-    Ok(match step.ask(pve_cluster_member::spec::Args { only_pending: true, ..args }) {
+    Ok(match step.query(pve_cluster_member::spec::Args { only_pending: true, ..args }) {
         Err(failure) => failure.msg,
         Ok(outcome) => {
             let text = outcome.msg.clone();
-            step.adopt(outcome);
+            step.merge(outcome);
             text
         }
     })

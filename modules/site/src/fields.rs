@@ -1,33 +1,34 @@
-//! Results of modules and steps, between their types and JSON.
+//! Converts the results of modules and steps between Rust types and JSON.
 
 use ansible_module::Failure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-/// Fields of a result.
+/// The fields of a module or step result.
 pub(crate) type Fields = Map<String, Value>;
 
-/// The fields of an object that have a value.
+/// Serialises an object into fields, omitting those that are null.
 pub(crate) fn fields(object: impl Serialize) -> Fields {
     let Value::Object(mut fields) = json!(object) else { return Fields::new() };
     fields.retain(|_, value| !value.is_null());
     fields
 }
 
-/// The fields of a module's result that a step needs.
+/// Deserialises the fields that a step needs from a module's result.
 pub(crate) fn read<T: DeserializeOwned>(result: &Fields) -> Result<T, Failure> {
-    T::deserialize(result).map_err(|error| unreadable("the result of a module", &error))
+    T::deserialize(result).map_err(|error| parse_failure("a module result", &error))
 }
 
-/// What this program wrote in an earlier step does not fit its type.
-pub(crate) fn unreadable(what: &str, error: &serde_json::Error) -> Failure {
-    Failure::new(format!("can't read {what}: {error}: please report it"))
+/// Builds the failure for data that the `pve` binary wrote in an earlier step but that does not match its type.
+pub(crate) fn parse_failure(what: &str, error: &serde_json::Error) -> Failure {
+    Failure::new(format!("cannot parse {what}: {error}: please report this as a bug"))
 }
 
-/// A result that shares this with the next step, as one text: Ansible copies, tags and searches every value of a result several
-/// times. Not for a step that has a password, which is removed from texts wherever it stands.
-pub(crate) fn sharing(found: impl Serialize) -> Fields {
-    let found = json!(found);
-    fields(json!({ "share": (!found.is_null()).then(|| found.to_string()) }))
+/// Builds a result that shares `value` with the next step as a single string, because Ansible copies, tags and searches
+/// every value of a result several times. Do not use this in a step that has a password: the password is redacted
+/// wherever it occurs in a string.
+pub(crate) fn share(value: impl Serialize) -> Fields {
+    let value = json!(value);
+    fields(json!({ "share": (!value.is_null()).then(|| value.to_string()) }))
 }

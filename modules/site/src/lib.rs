@@ -1,13 +1,14 @@
-//! `pve_site`: what the roles `cluster` and `node_prepare` do between their tasks of the public modules. One step makes the plan; in
-//! the others a node does its part of it, and shares what the next step needs. The order of the steps is the roles'.
+//! `pve_site`: the steps that the `cluster` and `node_prepare` roles run between their calls to the public modules. One
+//! step creates the plan. In the other steps, a node carries out its part of the plan and shares the data that the next
+//! step needs. The roles define the order of the steps.
 
 mod admit;
 mod call;
 mod check;
-mod claim;
+mod lock;
 mod close;
 mod fields;
-mod look;
+mod inspect;
 mod password;
 mod plan;
 mod planner;
@@ -24,10 +25,10 @@ use host::Node;
 
 pub use call::{Call, Caller};
 pub use spec::SPEC;
-use spec::{Args, Name};
+use spec::{Args, StepName};
 use step::Step;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module = Module {
     spec: &SPEC,
     run: |invocation| {
@@ -36,37 +37,37 @@ pub static MODULE: Module = Module {
     },
 };
 
-/// Runs a step on a node; the caller runs the modules that it calls.
+/// Runs one step on a node. `caller` runs the modules that the step calls.
 pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Result<Outcome, Failure> {
     let args: Args = invocation.args()?;
     let mut step = Step::new(&args, invocation, caller);
-    let ended = match args.step {
-        Name::Begin => {
+    let result = match args.step {
+        StepName::Begin => {
             Err(Failure::new("the step \"begin\" runs on the controller: call it through Ansible"))
         }
-        Name::Look => look::look(node, &mut step),
-        Name::Plan => planner::plan(&mut step),
-        Name::Disarm => resume::disarm(&mut step),
-        Name::Settle => resume::settle(&mut step),
-        Name::Arm => resume::arm(&mut step),
-        Name::Try => check::try_first(node, &mut step),
-        Name::Judge => check::judge(&mut step),
-        Name::Prepare => prepare::prepare(&mut step),
-        Name::Return => resume::bring_back(&mut step),
-        Name::Claim => claim::claim(node, &mut step),
-        Name::Measure => probe::measure(&mut step),
-        Name::Recheck => look::look_again(node, &mut step),
-        Name::Renew => admit::stay_ready(&mut step),
-        Name::Admit => admit::admit(&mut step),
-        Name::Stop => close::stop(&mut step),
-        Name::Close => close::close(&mut step),
-        Name::Release => claim::release(&mut step),
-        Name::Keep => validate::keep(&mut step),
-        Name::Trust => validate::trust(&mut step),
-        Name::Compare => validate::compare(&mut step),
-        Name::Summarise => summary::summarise(&mut step),
+        StepName::Look => inspect::inspect_node(node, &mut step),
+        StepName::Plan => planner::plan(&mut step),
+        StepName::Disarm => resume::disarm(&mut step),
+        StepName::Settle => resume::recover(&mut step),
+        StepName::Arm => resume::arm(&mut step),
+        StepName::Try => check::test_sources_and_password(node, &mut step),
+        StepName::Judge => check::evaluate(&mut step),
+        StepName::Prepare => prepare::prepare(&mut step),
+        StepName::Return => resume::update_stale_member(&mut step),
+        StepName::Claim => lock::lock_node(node, &mut step),
+        StepName::Measure => probe::measure(&mut step),
+        StepName::Recheck => inspect::inspect_again(node, &mut step),
+        StepName::Renew => admit::renew(&mut step),
+        StepName::Admit => admit::admit(&mut step),
+        StepName::Stop => close::stop(&mut step),
+        StepName::Close => close::close(&mut step),
+        StepName::Release => lock::release(&mut step),
+        StepName::Keep => validate::keep(&mut step),
+        StepName::Trust => validate::trust(&mut step),
+        StepName::Compare => validate::compare(&mut step),
+        StepName::Summarise => summary::summarise(&mut step),
     };
-    step.end(ended)
+    step.finish(result)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The trial of root's password before the cluster is created or changed: a node that is to join by it logs in to the member's API.
+//! Tests the root password before the cluster is created or changed. A node that will join with the password logs in to
+//! the member's API.
 
 use std::time::Duration;
 
@@ -10,33 +11,33 @@ use tools::api::{self, Peer};
 
 use super::step::Step;
 
-/// Ports that are still closed may drop a connection without an answer.
-const CONNECT: Duration = Duration::from_secs(3);
+/// Timeout for connecting to the member's API. Ports that are still closed may drop the connection without a response.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What came of it.
+/// The result of the password test.
 #[derive(Clone, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Trial {
-    /// There is nothing to try, or the API can't be reached before the nodes are prepared.
+pub(crate) enum PasswordTest {
+    /// There is no password to test, or the API is unreachable until the nodes are prepared.
     #[default]
     NotMade,
     Accepted,
     Refused(String),
 }
 
-/// Tries the password where the plan says so.
-pub(crate) fn try_it(node: &Node, step: &Step<'_>) -> Result<Trial, Failure> {
-    let (Some(login), Some(password)) = (step.part()?.login(), &step.args.password) else {
-        return Ok(Trial::NotMade);
+/// Tests the password if the plan requires it for this host.
+pub(crate) fn test_login(node: &Node, step: &Step<'_>) -> Result<PasswordTest, Failure> {
+    let (Some(login), Some(password)) = (step.host_plan()?.login(), &step.args.password) else {
+        return Ok(PasswordTest::NotMade);
     };
-    // The check peer-ports-reachable reports that.
-    if let Err(HttpsError::Unreachable { .. }) = api::served_certificate(node, login.address, CONNECT) {
-        return Ok(Trial::NotMade);
+    // An unreachable API is reported by the peer-ports-reachable check.
+    if let Err(HttpsError::Unreachable { .. }) = api::served_certificate(node, login.address, CONNECT_TIMEOUT) {
+        return Ok(PasswordTest::NotMade);
     }
     Ok(match Peer::login(node, login.address, login.fingerprint, password, "password") {
-        Ok(_) => Trial::Accepted,
+        Ok(_) => PasswordTest::Accepted,
         Err(error) => {
-            Trial::Refused(format!("can't log in to {} with pve_join_password: {error:#}", login.member))
+            PasswordTest::Refused(format!("cannot log in to {} with pve_join_password: {error:#}", login.member))
         }
     })
 }

@@ -1,4 +1,4 @@
-//! What a node gets before the cluster changes: what the variables of the role `node_prepare` ask for.
+//! Prepares a node before the cluster changes, as specified by the variables of the `node_prepare` role.
 
 use ansible_module::Failure;
 use preparation::modules::pve_node_prepare::spec::{Args, TimeService};
@@ -8,11 +8,12 @@ use super::fields::{Fields, read};
 use super::plan::Preparation;
 use super::step::Step;
 
-/// New connections that are tried. One that gets in only once the node has gone back to its former rules puts the new ones on trial
-/// again.
-const CONNECTIONS: u32 = 2;
+/// The maximum number of new connections that are attempted. If a connection only succeeds after the node has reverted
+/// to its previous firewall rules, the new rules are applied provisionally again.
+const MAX_RECONNECTS: u32 = 2;
 
-/// Supplies what the node lacks. New firewall rules hold only once a new connection got in: the step asks the controller for one.
+/// Applies whatever the node is missing. New firewall rules only become permanent once a new connection has succeeded,
+/// so the step asks the controller to reconnect.
 pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
     #[derive(Deserialize)]
     struct Prepared {
@@ -20,35 +21,37 @@ pub(crate) fn prepare(step: &mut Step<'_>) -> Result<Fields, Failure> {
         on_trial: String,
     }
 
-    let (part, connection) = (step.part()?, step.args.connection);
+    let (part, connection) = (step.host_plan()?, step.args.connection);
     let Some(preparation) = &part.preparation else { return Ok(Fields::new()) };
-    let args = if connection == 0 { everything(step, preparation)? } else { only_ports(step, preparation)? };
+    let args = if connection == 0 { full_args(step, preparation)? } else { firewall_args(step, preparation)? };
     let mut result = step.apply(args)?;
     let Prepared { on_trial } = read(&result)?;
     if on_trial.is_empty() {
         return Ok(result);
     }
     let blocked = format!(
-        "{} lets no new connection in since its ports were changed, and loads its former rules again within two minutes. Its \
-         other rules drop {on_trial}: allow that there (see \"iptables -S\" or the datacenter firewall), and run this again",
+        "{} has not accepted new connections since its firewall rules were changed, and will reload its previous \
+         rules within two minutes. Its other rules drop {on_trial}: allow this traffic in those rules (see \"iptables \
+         -S\" or the datacenter firewall), then run this again",
         part.host
     );
-    if connection >= CONNECTIONS {
-        return Err(Failure::new(format!("{blocked}\n  the connection is still the old one")));
+    if connection >= MAX_RECONNECTS {
+        return Err(Failure::new(format!("{blocked}\n  the old connection is still in use")));
     }
     result.insert("unless_reconnected".to_owned(), blocked.into());
     Ok(result)
 }
 
-/// A node without a subscription refuses the enterprise repository, and then no node changes.
-pub(crate) fn try_sources(step: &mut Step<'_>) -> Result<(), Failure> {
-    match step.part()?.preparation.as_ref().filter(|preparation| preparation.changes_sources()) {
-        Some(preparation) => step.preview(everything(step, preparation)?).map(drop),
+/// Tests new package sources in check mode. A node without a subscription refuses the enterprise repository, and in
+/// that case no node is changed.
+pub(crate) fn test_sources(step: &mut Step<'_>) -> Result<(), Failure> {
+    match step.host_plan()?.preparation.as_ref().filter(|preparation| preparation.changes_sources()) {
+        Some(preparation) => step.preview(full_args(step, preparation)?).map(drop),
         None => Ok(()),
     }
 }
 
-fn everything(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failure> {
+fn full_args(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failure> {
     let variables = &preparation.variables;
     Ok(Args {
         repository: variables.pve_repository,
@@ -61,11 +64,11 @@ fn everything(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failur
         audit_rotate: variables.pve_audit_rotate,
         audit_keep: variables.pve_audit_keep,
         trial: preparation.is_on_trial,
-        ..only_ports(step, preparation)?
+        ..firewall_args(step, preparation)?
     })
 }
 
-fn only_ports(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failure> {
+fn firewall_args(step: &Step<'_>, preparation: &Preparation) -> Result<Args, Failure> {
     let (plan, variables) = (step.plan()?, &preparation.variables);
     Ok(Args {
         cluster_name: plan.cluster_name.clone(),

@@ -1,4 +1,5 @@
-//! The probe of corosync's links, step by step. The responders are gone when it ends, so nothing here is a change.
+//! The steps of the corosync link probe. The responders are stopped when the probe finishes, so none of these steps
+//! counts as a change.
 
 use ansible_module::Failure;
 use preparation::modules::pve_link_probe;
@@ -7,29 +8,30 @@ use preparation::modules::{pve_link_findings_info, pve_link_probe_info};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::fields::{Fields, read, sharing};
+use super::fields::{Fields, read, share};
 use super::plan::Plan;
 use super::step::Step;
 
-/// What a node knows of the probe so far, in the fields that the probe's modules return and take.
+/// A node's probe data so far, in the fields that the probe modules return and accept.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
-pub(crate) struct Measured {
-    /// The cluster has changed since the plan was made: another controller was at work, and has measured the links.
+pub(crate) struct ProbeData {
+    /// Whether the cluster has changed since the plan was made. If so, another controller has been active and has
+    /// already measured the links.
     pub is_outdated: bool,
-    /// Where its responder answers; in the end, what it heard.
+    /// The addresses on which the node's responder listens and, once it has stopped, what it received.
     listener: Value,
-    /// What it measured.
+    /// The node's measurements.
     row: Value,
 }
 
 /// Starts the responder.
-pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<Measured, Failure> {
-    let part = step.part()?;
+pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<ProbeData, Failure> {
+    let part = step.host_plan()?;
     if is_outdated || !step.plan()?.is_probed {
-        return Ok(Measured { is_outdated, ..Measured::default() });
+        return Ok(ProbeData { is_outdated, ..ProbeData::default() });
     }
-    let listening = step.ask(pve_link_probe::spec::Args {
+    let listening = step.query(pve_link_probe::spec::Args {
         state: State::Listening,
         node: Some(part.node.name.clone()),
         links: Some(part.links()),
@@ -42,14 +44,14 @@ pub(crate) fn listen(step: &mut Step<'_>, is_outdated: bool) -> Result<Measured,
 
 /// Measures every link to every node.
 pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.part()?);
-    let mut all: Vec<Measured> = Vec::new();
+    let (plan, part) = (step.plan()?, step.host_plan()?);
+    let mut all: Vec<ProbeData> = Vec::new();
     for host in &plan.hosts {
         all.extend(step.shared(host)?);
     }
     let is_outdated = all.iter().any(|one| one.is_outdated);
     if is_outdated || !plan.is_probed {
-        return Ok(sharing(Measured { is_outdated, ..Measured::default() }));
+        return Ok(share(ProbeData { is_outdated, ..ProbeData::default() }));
     }
     let variables = part.variables()?;
     let measured = step.apply(pve_link_probe_info::spec::Args {
@@ -61,28 +63,29 @@ pub(crate) fn measure(step: &mut Step<'_>) -> Result<Fields, Failure> {
         loss_limit: variables.pve_probe_loss_limit,
         ..step.defaults()?
     })?;
-    Ok(sharing(read::<Measured>(&measured)?))
+    Ok(share(read::<ProbeData>(&measured)?))
 }
 
-/// Stops the responder. What it heard is half of the proof.
-pub(crate) fn stop(step: &mut Step<'_>) -> Result<Measured, Failure> {
-    let measured = step.shared(&step.part()?.host)?.unwrap_or_default();
-    Ok(Measured { listener: stop_listening(step)?.listener, ..measured })
+/// Stops the responder and collects what it received, which is the other half of the evidence about the links.
+pub(crate) fn stop(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
+    let measured = step.shared(&step.host_plan()?.host)?.unwrap_or_default();
+    Ok(ProbeData { listener: stop_listening(step)?.listener, ..measured })
 }
 
-pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<Measured, Failure> {
+pub(crate) fn stop_listening(step: &mut Step<'_>) -> Result<ProbeData, Failure> {
     match step.plan()?.is_probed {
         true => {
-            read(&step.ask(pve_link_probe::spec::Args { state: State::Absent, ..step.defaults()? })?.data)
+            read(&step.query(pve_link_probe::spec::Args { state: State::Absent, ..step.defaults()? })?.data)
         }
-        false => Ok(Measured::default()),
+        false => Ok(ProbeData::default()),
     }
 }
 
-/// Refuses links that are not fit for corosync; else returns their table, which is empty where nothing was measured.
-pub(crate) fn verdict(step: &mut Step<'_>, plan: &Plan, all: &[&Measured]) -> Result<Vec<String>, Failure> {
+/// Fails if the links are unsuitable for corosync. Otherwise returns the table of measurements, which is empty if
+/// nothing was measured.
+pub(crate) fn evaluate(step: &mut Step<'_>, plan: &Plan, all: &[&ProbeData]) -> Result<Vec<String>, Failure> {
     #[derive(Deserialize)]
-    struct Judged {
+    struct Evaluated {
         report: Vec<String>,
     }
 
@@ -90,12 +93,12 @@ pub(crate) fn verdict(step: &mut Step<'_>, plan: &Plan, all: &[&Measured]) -> Re
         return Ok(Vec::new());
     };
     let variables = first.variables()?;
-    let judged = step.ask(pve_link_findings_info::spec::Args {
+    let evaluated = step.query(pve_link_findings_info::spec::Args {
         rows: all.iter().map(|one| one.row.clone()).collect(),
         listeners: Some(all.iter().map(|one| one.listener.clone()).collect()),
         latency_limit: variables.pve_probe_latency_limit,
         loss_limit: variables.pve_probe_loss_limit,
         ignore: variables.pve_probe_ignore.clone(),
     })?;
-    Ok(read::<Judged>(&judged.data)?.report)
+    Ok(read::<Evaluated>(&evaluated.data)?.report)
 }

@@ -1,20 +1,21 @@
-//! What an earlier run has left, a member that was off while the cluster changed, and high availability while it changes.
+//! The steps that recover an interrupted operation, update a member that was offline while the cluster changed, and
+//! disarm and rearm HA around a change.
 
 use ansible_module::Failure;
 use ha::modules::pve_ha_disarm;
 use membership::modules::{pve_cluster_create, pve_cluster_join, pve_cluster_recover};
 
 use super::fields::Fields;
-use super::plan::{Part, Unsettled};
+use super::plan::{HostPlan, UnfinishedOperation};
 use super::step::Step;
 
-/// Finishes or undoes the creation or join that this node was in.
-pub(crate) fn settle(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.part()?);
+/// Resumes or rolls back the cluster creation or join that was interrupted on this node.
+pub(crate) fn recover(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let (plan, part) = (step.plan()?, step.host_plan()?);
     let variables = part.variables()?;
     match part.unsettled {
-        Some(Unsettled::Join) => settle_join(step, part),
-        Some(Unsettled::Creation) => step.apply(pve_cluster_create::spec::Args {
+        Some(UnfinishedOperation::Join) => recover_join(step, part),
+        Some(UnfinishedOperation::Creation) => step.apply(pve_cluster_create::spec::Args {
             cluster_name: plan.cluster_name.clone(),
             audit: variables.pve_audit,
             timeout: variables.pve_create_timeout,
@@ -24,7 +25,7 @@ pub(crate) fn settle(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
 }
 
-pub(crate) fn settle_join(step: &mut Step<'_>, part: &Part) -> Result<Fields, Failure> {
+pub(crate) fn recover_join(step: &mut Step<'_>, part: &HostPlan) -> Result<Fields, Failure> {
     let variables = part.variables()?;
     step.apply(pve_cluster_join::spec::Args {
         cluster_name: step.plan()?.cluster_name.clone(),
@@ -35,9 +36,10 @@ pub(crate) fn settle_join(step: &mut Step<'_>, part: &Part) -> Result<Fields, Fa
     })
 }
 
-/// A member that was off while nodes joined or left has an older corosync.conf, with which corosync keeps it out.
-pub(crate) fn bring_back(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, variables) = (step.plan()?, step.part()?.variables()?);
+/// Updates a member that was offline while nodes joined or left. Its corosync.conf is outdated, so corosync keeps it
+/// out of the cluster.
+pub(crate) fn update_stale_member(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let (plan, variables) = (step.plan()?, step.host_plan()?.variables()?);
     step.apply(pve_cluster_recover::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         nodes: plan.facts.iter().map(Into::into).collect(),
@@ -47,7 +49,7 @@ pub(crate) fn bring_back(step: &mut Step<'_>) -> Result<Fields, Failure> {
     })
 }
 
-/// On the member that admits, where the plan says so.
+/// Disarms HA if the plan requires it. Runs on the member that admits the nodes.
 pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let plan = step.plan()?;
     let Some(primary) = plan.primary().filter(|part| part.disarms) else { return Ok(Fields::new()) };
@@ -55,7 +57,7 @@ pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
     step.apply(pve_ha_disarm::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         state: pve_ha_disarm::spec::State::Present,
-        // A join that fails is settled before it is armed again.
+        // The lifetime also covers the recovery of a failed join, which happens before HA is rearmed.
         lifetime: (2 * variables.pve_join_timeout + 360).min(3600),
         audit: variables.pve_audit,
         ..step.defaults()?
@@ -63,7 +65,7 @@ pub(crate) fn disarm(step: &mut Step<'_>) -> Result<Fields, Failure> {
 }
 
 pub(crate) fn arm(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.part()?);
+    let (plan, part) = (step.plan()?, step.host_plan()?);
     if !part.arms {
         return Ok(Fields::new());
     }

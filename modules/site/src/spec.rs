@@ -1,4 +1,4 @@
-//! The table of `pve_site`.
+//! The options, return values and documentation of `pve_site`.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ use serde_json::{Map, Value};
 use super::admit::Admission;
 use super::plan::Plan;
 
-/// A step.
+/// The name of a step.
 #[derive(Clone, Copy, Deserialize, Choices)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Name {
+pub(crate) enum StepName {
     Begin,
     Look,
     Plan,
@@ -43,97 +43,100 @@ pub(crate) enum Name {
     Summarise,
 }
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Deserialize, Options)]
 pub(crate) struct Args {
-    /// The step.
-    pub step: Name,
-    /// For the step V(begin): the groups of nodes that the inventory names.
+    /// The step to run.
+    pub step: StepName,
+    /// For the V(begin) step, the node groups that the inventory defines.
     pub node_groups: Option<Vec<String>>,
-    /// RV(document) of the latest plan, or what RV(own) has for this host.
+    /// The RV(document) of the latest plan, or this host's entry in RV(own).
     #[option(kind = Dict)]
     pub plan: Option<Plan>,
-    /// For steps that prepare a node or repair its keys: RV(nodes) of that plan.
+    /// For the steps that prepare a node or repair its keys, the RV(nodes) of the latest plan.
     #[option(kind = Dict, most = limits::NODES)]
     pub nodes: Option<Vec<NodeWithFacts<PublicFacts>>>,
-    /// For the step V(recheck): RV(peers) of that plan.
+    /// For the V(recheck) step, the RV(peers) of the latest plan.
     #[option(kind = Dict, most = limits::NODES)]
     pub peers: Option<Vec<NodeWithFacts<ComparedFacts>>>,
-    /// For a plan: as O(sddc.pve.pve_inventory_info#module:hosts).
+    /// For planning, the inventory hosts in the format of O(sddc.pve.pve_inventory_info#module:hosts).
     #[option(most = limits::NODES)]
     pub hosts: Option<Vec<HostEntry>>,
-    /// For a look: the file that says that the user's script has run.
+    /// For inspecting a node, the path of the marker file that records that the user's script has run.
     pub script_mark: Option<String>,
-    /// For a look: Ansible runs on the node itself.
+    /// For inspecting a node, whether Ansible runs on the node itself.
     #[option(default = false)]
     pub is_local: bool,
-    /// For a look: the role C(node_prepare) has run before.
+    /// For inspecting a node, whether the C(node_prepare) role has already run.
     #[option(default = false)]
     pub is_prepared: bool,
-    /// Names of the nodes that join now.
+    /// The names of the nodes that join in the current batch.
     pub wave: Option<Vec<String>>,
-    /// RV(share) of the step V(admit).
+    /// The RV(share) of the V(admit) step.
     pub admissions: Option<BTreeMap<String, Admission>>,
-    /// Root's password on the member, to be tried before a join needs it.
+    /// The root password on the member, which is tested before a join needs it.
     #[option(kind = Str, no_log)]
     pub password: Option<SecretString>,
-    /// The controller checks the variables of these roles, and sends them as O(variables).
+    /// The roles whose variables the controller validates and sends as O(variables).
     pub roles: Option<Vec<String>>,
-    /// The controller sends what each host has registered by these names as O(results).
+    /// The names of the registered results that the controller collects from each host and sends as O(results).
     pub after: Option<Vec<String>>,
-    /// It sends only those of this host.
+    /// Whether the controller sends only this host's results.
     #[option(default = false)]
     pub only_own: bool,
-    /// The controller sends C(pve_join_password) as O(password).
+    /// Whether the controller sends C(pve_join_password) as O(password).
     #[option(default = false)]
     pub logs_in: bool,
-    /// The controller closes its connection after this step.
+    /// Whether the controller closes its connection after this step.
     #[option(default = false)]
     pub disconnect: bool,
-    /// Set by the controller: see O(roles).
+    /// Set by the controller. See O(roles).
     pub variables: Option<Map<String, Value>>,
-    /// Set by the controller: see O(after).
+    /// Set by the controller. See O(after).
     pub results: Option<BTreeMap<String, String>>,
-    /// Set by the controller: the fields of a view that O(results) leave out where they are the same.
+    /// Set by the controller. The fields that the views have in common, which are omitted from O(results).
     pub common_view: Option<Map<String, Value>>,
-    /// Set by the controller: the inventory name of the host.
+    /// Set by the controller. The inventory name of the host.
     pub host: Option<String>,
-    /// Set by the controller: the name under which this run claims nodes.
+    /// Set by the controller. The name under which this run locks nodes.
     pub run_id: Option<String>,
-    /// Set by the controller: the key of this run's link probe, and of the digests by which nodes compare secrets.
+    /// Set by the controller. The key for this run's link probe, and for the digests that nodes use to compare secrets.
     #[option(kind = Str, no_log)]
     pub key: Option<SecretString>,
-    /// Set by the controller: how many new connections this step has asked for.
+    /// Set by the controller. The number of new connections that this step has requested so far.
     #[option(default = 0)]
     pub connection: u32,
 }
 
-/// Its options and documentation.
+/// The module's options and documentation.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
     is_internal: true,
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["The plan then has only what can be foretold, and no step changes anything."],
+    check_mode_details: &["The plan contains only what can be predicted, and no step changes anything."],
     supports_diff: true,
     examples: EXAMPLES,
     returns: RETURNS,
     notes: &[REQUIRES_ROOT],
     seealso: &[SeeAlso::Module(
         "sddc.pve.pve_cluster_plan_info",
-        "Decides who creates the cluster and who joins it.",
+        "Decides which node creates the cluster and which nodes join it.",
     )],
     author: AUTHOR,
     ..Spec::new(
         "pve_site",
-        "Run one step of the roles cluster and node_prepare",
+        "Run one step of the cluster and node_prepare roles",
         &[
-            "The step V(plan) makes one document of the facts and variables of all nodes: who acts, and in which order. \
-             The other steps do what lies between the role's tasks that check, create, join and validate.",
-            "Every playbook begins with the step V(begin), which reaches no host: the controller warns of misspelt variables, and \
-             fails if C(-e) has truncated a value at a space, or O(node_groups) leaves no node to work on.",
-            "For these two roles and the collection's playbooks only: options and results may change in any release. In a role of your own, use the other modules.",
+            "The V(plan) step turns the facts and variables of all nodes into one document that specifies which \
+             nodes act, and in which order. The other steps do the work between the role's tasks that check, create, \
+             join and validate.",
+            "Every playbook starts with the V(begin) step, which does not connect to any host. In this step, the \
+             controller warns about misspelt variables. It fails if C(-e) has truncated a value at a space, or if \
+             O(node_groups) leaves no node to work on.",
+            "This module is only for these two roles and the collection's playbooks. Its options and results may \
+             change in any release. In your own roles, use the other modules.",
         ],
     )
 };
@@ -146,30 +149,30 @@ const EXAMPLES: &str = r#"- name: Gather the facts of the nodes for a plan
 
 const RETURNS: &[Ret] = &[
     Ret::new("document", Kind::Str, &["The plan, as JSON."])
-        .returned("by steps that make or change the plan"),
-    Ret::new("own", Kind::Dict, &["For each host, as much of the plan as its steps need, as JSON."])
+        .returned("by steps that create or change the plan"),
+    Ret::new("own", Kind::Dict, &["For each host, the part of the plan that its steps need, as JSON."])
         .returned("with a plan"),
     Ret::new("nodes", Kind::List, &["Each node with its names, addresses and host keys, as JSON."])
         .elements(Kind::Str)
         .returned("with a plan"),
-    Ret::new("peers", Kind::List, &["Each node with what checks compare between nodes, as JSON."])
+    Ret::new("peers", Kind::List, &["Each node with the facts that checks compare between nodes, as JSON."])
         .elements(Kind::Str)
         .returned("with a plan"),
     Ret::new(
         "phase",
         Kind::Str,
-        &["What is next: V(resume), V(ready), V(device), V(form), V(sources) or V(keep)."],
+        &["The next phase, which is V(resume), V(ready), V(device), V(form), V(sources) or V(keep)."],
     )
     .returned("with a plan"),
     Ret::new("acts", Kind::Dict, &["The hosts that act in each step."]).returned("with a plan"),
-    Ret::new("waves", Kind::List, &["As RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
+    Ret::new("waves", Kind::List, &["The same as RV(sddc.pve.pve_cluster_plan_info#module:waves)."])
         .elements(Kind::List)
         .returned("with a plan"),
-    Ret::new("share", Kind::Raw, &["What the next step needs of this host, as JSON where it is large."])
-        .returned("by steps that find something out"),
-    Ret::new("is_proven", Kind::Bool, &["False where a member has shared no view."])
-        .returned("by the step V(compare)"),
-    Ret::new("shown", Kind::Str, &["The lines that are shown on the screen."])
-        .returned("by the steps V(plan) and V(summarise)"),
+    Ret::new("share", Kind::Raw, &["The data that the next step needs from this host. Large values are encoded as JSON."])
+        .returned("by steps that gather data"),
+    Ret::new("is_proven", Kind::Bool, &["Whether every member has shared its view of the cluster."])
+        .returned("by the V(compare) step"),
+    Ret::new("shown", Kind::Str, &["The lines to display to the user."])
+        .returned("by the V(plan) and V(summarise) steps"),
     MSG,
 ];

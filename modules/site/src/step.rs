@@ -1,4 +1,5 @@
-//! One step on one node: the modules that it calls, and what they changed, said and warned of, as one result.
+//! The context of one step on one node. It calls modules, and merges their changes, messages and warnings into one
+//! result.
 
 use ansible_module::{Failure, Invocation, Outcome};
 use formats::facts::NodeFacts;
@@ -10,51 +11,51 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::call::{Arguments, Caller};
-use super::fields::{Fields, fields, read, sharing, unreadable};
-use super::plan::{Part, Plan};
+use super::fields::{Fields, fields, read, share, parse_failure};
+use super::plan::{HostPlan, Plan};
 use super::spec::Args;
 
-/// What a host has registered in the tasks before, as far as steps read it.
+/// The result that a host registered in the preceding tasks, limited to the fields that steps read.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Registered {
     pub failed: bool,
-    /// The host has failed or was lost.
+    /// Whether the host has left the play because it failed or became unreachable.
     pub has_left: bool,
     pub msg: Option<String>,
-    /// Of a step.
+    /// The data shared by a step.
     share: Option<Value>,
-    /// Of `pve_preflight`.
+    /// The findings of `pve_preflight`.
     pub checks: Option<Vec<Finding>>,
-    /// Of `pve_cluster_join`.
+    /// The cause of a `pve_cluster_join` failure.
     pub cause: Option<String>,
-    /// Of `pve_cluster_validate`: the view without what all have in common.
+    /// The view returned by `pve_cluster_validate`, without the fields that all views have in common.
     view: Option<Fields>,
     pub looks: Option<u32>,
 }
 
 impl Registered {
-    /// What a step has shared; nothing where it was skipped or got no result.
+    /// Returns the data that a step shared, or `None` if the step was skipped or produced no result.
     pub fn shared<T: DeserializeOwned>(&self) -> Result<Option<T>, Failure> {
         let parsed = |share: &Value| match share.as_str() {
             Some(text) => serde_json::from_str(text),
             None => <(T,)>::deserialize(share).map(|(found,)| found),
         };
-        self.share.as_ref().map(parsed).transpose().map_err(|error| unreadable("share", &error))
+        self.share.as_ref().map(parsed).transpose().map_err(|error| parse_failure("share", &error))
     }
 
-    /// Why it has failed.
+    /// Returns the reason for the failure, if the task failed.
     pub fn reason(&self) -> Option<String> {
         let reason = self.cause.as_deref().or(self.msg.as_deref());
         self.failed.then(|| reason.unwrap_or("no reason was given").to_owned())
     }
 }
 
-/// A step under way.
+/// A running step.
 pub(crate) struct Step<'a> {
     pub args: &'a Args,
     pub is_check: bool,
-    /// What the step has to say so far.
+    /// The changes, messages and warnings collected so far.
     pub outcome: Outcome,
     invocation: &'a Invocation,
     caller: &'a mut dyn Caller,
@@ -66,36 +67,37 @@ impl<'a> Step<'a> {
     }
 
     pub fn plan(&self) -> Result<&'a Plan, Failure> {
-        self.args.plan.as_ref().ok_or_else(|| Failure::new("this step needs the option \"plan\""))
+        self.args.plan.as_ref().ok_or_else(|| Failure::new("this step requires the option \"plan\""))
     }
 
-    /// All nodes of the inventory.
+    /// Returns all nodes in the inventory.
     pub fn nodes(&self) -> Result<Vec<DesiredNode>, Failure> {
         let nodes =
-            self.args.nodes.as_ref().ok_or_else(|| Failure::new("this step needs the option \"nodes\""))?;
+            self.args.nodes.as_ref().ok_or_else(|| Failure::new("this step requires the option \"nodes\""))?;
         Ok(nodes.iter().map(Into::into).collect())
     }
 
-    /// What the plan has for this host.
-    pub fn part(&self) -> Result<&'a Part, Failure> {
+    /// Returns this host's part of the plan.
+    pub fn host_plan(&self) -> Result<&'a HostPlan, Failure> {
         let host = self.args.host.as_deref().unwrap_or_default();
         let part = self.plan()?.parts.iter().find(|part| part.host == host);
-        part.ok_or_else(|| Failure::new(format!("the plan has no host {host:?}")))
+        part.ok_or_else(|| Failure::new(format!("the plan does not contain host {host:?}")))
     }
 
-    /// Nothing where the host is lost.
+    /// Returns the result that a host registered, or `None` if the host is unreachable.
     pub fn registered(&self, host: &str) -> Result<Option<Registered>, Failure> {
         let text = self.args.results.as_ref().and_then(|results| results.get(host));
-        text.map(|text| serde_json::from_str(text).map_err(|error| unreadable("a result", &error)))
+        text.map(|text| serde_json::from_str(text).map_err(|error| parse_failure("a registered result", &error)))
             .transpose()
     }
 
-    /// What a host shared in the step before; nothing where it is lost, was skipped or got no result.
+    /// Returns the data that a host shared in the previous step, or `None` if the host is unreachable, was skipped or
+    /// produced no result.
     pub fn shared<T: DeserializeOwned>(&self, host: &str) -> Result<Option<T>, Failure> {
         self.registered(host)?.unwrap_or_default().shared()
     }
 
-    /// What a host saw when it validated the cluster.
+    /// Returns the view that a host reported when it validated the cluster.
     pub fn view_of(&self, host: &str) -> Result<Option<View>, Failure> {
         let Some(own) = self.registered(host)?.and_then(|registered| registered.view) else {
             return Ok(None);
@@ -103,55 +105,58 @@ impl<'a> Step<'a> {
         read(&self.args.common_view.clone().into_iter().flatten().chain(own).collect()).map(Some)
     }
 
-    /// The facts of this node now.
+    /// Gathers this node's current facts. Problems in gathering them become warnings.
     pub fn facts(&mut self) -> NodeFacts {
         let facts = self.caller.facts();
         self.outcome.warnings.extend(facts.problems.iter().cloned());
         facts
     }
 
-    /// A module's arguments where the plan says nothing: its defaults, and the user's `module_defaults`.
+    /// Returns a module's default arguments, including the user's `module_defaults`. They apply wherever the plan sets
+    /// no value.
     pub fn defaults<A: Arguments>(&self) -> Result<A, Failure> {
         self.invocation.defaults(A::spec())
     }
 
-    /// Calls a module that reads, or whose traces are gone when the run ends. Only its warnings become the step's.
-    pub fn ask(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
+    /// Calls a module that only reads, or whose changes are gone by the end of the run. Only its warnings are added to
+    /// the step's result.
+    pub fn query(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
         self.call(args, self.is_check)
     }
 
-    /// Asks a module what it would change.
+    /// Calls a module in check mode to find out what it would change.
     pub fn preview(&mut self, args: impl Arguments) -> Result<Outcome, Failure> {
         self.call(args, true)
     }
 
-    /// Calls a module whose changes and message are the step's, and returns its fields.
+    /// Calls a module, adds its changes and message to the step's result, and returns its fields.
     pub fn apply(&mut self, args: impl Arguments) -> Result<Fields, Failure> {
-        let outcome = self.ask(args)?;
-        Ok(self.adopt(outcome))
+        let outcome = self.query(args)?;
+        Ok(self.merge(outcome))
     }
 
-    /// Makes a module's changes and message the step's, and returns its fields.
-    pub fn adopt(&mut self, outcome: Outcome) -> Fields {
+    /// Adds a module's changes and message to the step's result, and returns the module's fields.
+    pub fn merge(&mut self, outcome: Outcome) -> Fields {
         self.outcome.changed |= outcome.changed;
         self.outcome.diff.extend(outcome.diff);
-        self.say(&outcome.msg);
+        self.add_message(&outcome.msg);
         outcome.data
     }
 
-    /// As [`sharing`], but value by value where the step has a password: in a list of one, since a value may be a text itself.
-    pub fn sharing(&self, found: impl Serialize) -> Fields {
-        if self.args.password.is_some() { fields(json!({ "share": [found] })) } else { sharing(found) }
+    /// Like [`share`], but shares structured data instead of one string if the step has a password. The data is wrapped
+    /// in a one-element list, because it may itself be a string.
+    pub fn share(&self, value: impl Serialize) -> Fields {
+        if self.args.password.is_some() { fields(json!({ "share": [value] })) } else { share(value) }
     }
 
-    pub fn say(&mut self, text: &str) {
+    pub fn add_message(&mut self, text: &str) {
         let separator = if self.outcome.msg.is_empty() { "" } else { "; " };
         self.outcome.msg = format!("{}{separator}{text}", self.outcome.msg);
     }
 
-    /// The result of the step.
-    pub fn end(self, ended: Result<Fields, Failure>) -> Result<Outcome, Failure> {
-        match ended {
+    /// Builds the step's final result, including the collected warnings.
+    pub fn finish(self, result: Result<Fields, Failure>) -> Result<Outcome, Failure> {
+        match result {
             Ok(fields) => Ok(self.outcome.with_fields(fields)),
             Err(failure) => Err(self.outcome.warnings.into_iter().fold(failure, Failure::warn)),
         }
@@ -160,11 +165,11 @@ impl<'a> Step<'a> {
     fn call<A: Arguments>(&mut self, args: A, is_check: bool) -> Result<Outcome, Failure> {
         args.check_ranges()
             .map_err(|failure| Failure::new(format!("{}: {}", A::spec().name, failure.msg)))?;
-        let mut ended = self.caller.call(args.into(), is_check);
-        self.outcome.warnings.append(match &mut ended {
+        let mut result = self.caller.call(args.into(), is_check);
+        self.outcome.warnings.append(match &mut result {
             Ok(outcome) => &mut outcome.warnings,
             Err(failure) => &mut failure.warnings,
         });
-        ended
+        result
     }
 }

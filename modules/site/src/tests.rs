@@ -1,4 +1,5 @@
-//! Runs of the roles over fake nodes. The plan and the steps are the real ones; the modules answer as a test says.
+//! A test harness that runs the roles against fake nodes. The planner and the steps are real, and each test controls
+//! what the modules return.
 
 mod joins;
 mod plans;
@@ -20,26 +21,26 @@ use serde_json::{Value, json};
 use super::fields::Fields;
 use super::*;
 
-/// A call of a module: on which host, its name without `pve_`, and its arguments.
-type Called = (String, &'static str, Value);
-type Answer = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failure>>>;
+/// A recorded module call: the host, the module name without `pve_`, and the arguments.
+type RecordedCall = (String, &'static str, Value);
+type ModuleStub = Box<dyn Fn(&str, &str, &Value) -> Option<Result<Outcome, Failure>>>;
 
-/// A controller with its hosts.
+/// A simulated controller and its hosts.
 struct Run {
-    /// The facts and the variables of each host; no facts where it does not answer.
+    /// The facts and variables of each host. The facts are null if the host is unreachable.
     hosts: BTreeMap<String, (Value, Value)>,
     is_check: bool,
     script_mark: Option<&'static str>,
-    /// Files on the nodes: host, path and content.
+    /// Files on the nodes, each as host, path and content.
     files: Vec<[&'static str; 3]>,
-    answer: Answer,
-    /// What the member's API answers to a login; nothing where it can't be reached.
+    stub: ModuleStub,
+    /// The HTTP status with which the member's API responds to a login, or `None` if it is unreachable.
     api_status: Option<u16>,
-    calls: Vec<Called>,
-    /// What each host has registered last.
+    calls: Vec<RecordedCall>,
+    /// The result that each host registered last.
     results: Fields,
     plan: Value,
-    /// What the member has registered of the last admission.
+    /// The result that the member registered for the last admission.
     admitted: Value,
 }
 
@@ -47,7 +48,7 @@ fn address(name: &str) -> String {
     format!("10.88.0.{}", 10 + name.trim_start_matches("pve").parse::<u8>().unwrap())
 }
 
-/// The defaults of the roles.
+/// Returns the default variables of the roles.
 fn variables() -> Value {
     let mut variables = json!({ "inventory": { "cluster_name": "oracle", "pve_links": null } });
     variables["node_prepare"] = json!({
@@ -72,8 +73,8 @@ fn facts(fake: &Fake) -> Value {
     json!(gather(&fake.node(), Duration::from_secs(1)))
 }
 
-/// What a module answers where all is well.
-fn well(host: &str, module: &str, args: &Value) -> Outcome {
+/// Returns the result that a module gives when everything succeeds.
+fn success(host: &str, module: &str, args: &Value) -> Outcome {
     let outcome = Outcome::unchanged(format!("{module} is done"));
     match (module, args["state"].as_str()) {
         ("preflight", _) => outcome.with("checks", json!([])),
@@ -94,8 +95,9 @@ fn well(host: &str, module: &str, args: &Value) -> Outcome {
     }
 }
 
-/// The module of a call, and the arguments that tests look at. The state `present` is none.
-fn seen(call: Call) -> (&'static str, Value) {
+/// Returns the module name of a call and the arguments that tests inspect. The default state `present` is recorded as
+/// null, except for `cluster_member`.
+fn record(call: Call) -> (&'static str, Value) {
     let word = |state: &dyn std::fmt::Debug| {
         Some(format!("{state:?}").to_lowercase()).filter(|word| word != "present")
     };
@@ -104,7 +106,7 @@ fn seen(call: Call) -> (&'static str, Value) {
         Call::Preflight(args) => ("preflight", json!({ "only": args.only, "ignore": args.ignore })),
         Call::Responder(args) => ("link_probe", json!({ "state": word(&args.state) })),
         Call::Measure(args) => ("link_probe", json!({ "state": "probed", "listeners": args.listeners })),
-        Call::JudgeLinks(args) => ("link_probe", json!({ "state": "compared", "rows": args.rows })),
+        Call::EvaluateLinks(args) => ("link_probe", json!({ "state": "compared", "rows": args.rows })),
         Call::Create(args) => ("cluster_create", json!({ "state": word(&args.state) })),
         Call::Member(args) => {
             let node = |node: &NodeArgs| json!({ "name": node.name, "public_key": node.public_key, "proven_stopped": node.proven_stopped });
@@ -125,22 +127,22 @@ fn seen(call: Call) -> (&'static str, Value) {
     }
 }
 
-/// One host of a run.
-struct On<'a>(&'a mut Run, &'a str);
+/// The module caller for one host of a run.
+struct HostCaller<'a>(&'a mut Run, &'a str);
 
-impl Caller for On<'_> {
+impl Caller for HostCaller<'_> {
     fn facts(&mut self) -> NodeFacts {
         serde_json::from_value(self.0.hosts[self.1].0.clone()).unwrap()
     }
 
     fn call(&mut self, call: Call, _: bool) -> Result<Outcome, Failure> {
-        let (module, args) = seen(call);
+        let (module, args) = record(call);
         self.0.call(self.1, module, args)
     }
 }
 
 impl Run {
-    /// Over so many nodes that are in no cluster.
+    /// Creates a run with `count` standalone nodes.
     fn fresh(count: usize) -> Self {
         let mut one = facts(&Fake::standalone("pve1", "10.88.0.11"));
         one["host_keys"] = json!([]);
@@ -157,7 +159,7 @@ impl Run {
             is_check: false,
             script_mark: None,
             files: Vec::new(),
-            answer: Box::new(|_, _, _| None),
+            stub: Box::new(|_, _, _| None),
             api_status: None,
             calls: Vec::new(),
             results: Fields::new(),
@@ -166,8 +168,8 @@ impl Run {
         }
     }
 
-    /// The same where pve1 is a cluster of one.
-    fn grown(count: usize) -> Self {
+    /// Like `fresh`, but pve1 is already a single-node cluster.
+    fn with_existing_cluster(count: usize) -> Self {
         let mut run = Self::fresh(count);
         let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
         run.host("pve1").0 = facts(&Fake::member("pve1", "10.88.0.11", &conf));
@@ -178,7 +180,7 @@ impl Run {
         self.hosts.get_mut(name).unwrap()
     }
 
-    /// Gives every host a variable of the role `cluster`.
+    /// Sets a variable of the `cluster` role on every host.
     fn with(mut self, name: &str, value: Value) -> Self {
         self.hosts.values_mut().for_each(|(_, variables)| variables["cluster"][name] = value.clone());
         self
@@ -186,10 +188,10 @@ impl Run {
 
     fn call(&mut self, host: &str, module: &'static str, args: Value) -> Result<Outcome, Failure> {
         self.calls.push((host.to_owned(), module, args.clone()));
-        (self.answer)(host, module, &args).unwrap_or_else(|| Ok(well(host, module, &args)))
+        (self.stub)(host, module, &args).unwrap_or_else(|| Ok(success(host, module, &args)))
     }
 
-    /// One step on one host.
+    /// Runs one step on one host.
     fn on(&mut self, host: &str, step: &str, more: Value) -> Value {
         let results: Value = self.results.iter().map(|(host, result)| (host, result.to_string())).collect();
         let is_once = ["plan", "judge", "return", "admit", "close", "summarise"].contains(&step);
@@ -204,14 +206,14 @@ impl Run {
         call.check_mode = self.is_check;
         let fake = Fake::standalone(host, "10.88.0.1");
         self.files.iter().filter(|[on, ..]| *on == host).for_each(|[_, path, text]| fake.write(path, text));
-        screen::answer_logins(&fake, self.api_status);
-        fields(run(&fake.node(), &call, &mut On(self, host))).into()
+        screen::stub_logins(&fake, self.api_status);
+        fields(run(&fake.node(), &call, &mut HostCaller(self, host))).into()
     }
 
-    /// A task on all hosts that answer, which register its result.
+    /// Runs a task on all reachable hosts and registers its result for each.
     fn task(&mut self, mut on: impl FnMut(&mut Self, &str) -> Value) -> Value {
-        let answering = self.hosts.iter().filter(|(_, (facts, _))| !facts.is_null());
-        let hosts: Vec<String> = answering.map(|(host, _)| host.clone()).collect();
+        let reachable = self.hosts.iter().filter(|(_, (facts, _))| !facts.is_null());
+        let hosts: Vec<String> = reachable.map(|(host, _)| host.clone()).collect();
         self.results = hosts.into_iter().map(|host| (host.clone(), on(self, &host))).collect();
         self.results.clone().into()
     }
@@ -220,8 +222,8 @@ impl Run {
         self.task(|run, host| run.on(host, step, more.clone()))
     }
 
-    /// A task of a public module, on the hosts for which there are arguments.
-    fn public(&mut self, module: &'static str, args: &Value) -> Value {
+    /// Runs a public module on the hosts that have an entry in `args`.
+    fn run_module(&mut self, module: &'static str, args: &Value) -> Value {
         self.task(|run, host| match args.get(host) {
             Some(args) => fields(run.call(host, module, args.clone())).into(),
             None => json!({ "skipped": true }),
@@ -229,14 +231,14 @@ impl Run {
     }
 
     fn check(&mut self) {
-        self.public("preflight", &self.plan["checks"].clone());
+        self.run_module("preflight", &self.plan["checks"].clone());
     }
 
     fn validate(&mut self) {
-        self.public("cluster_validate", &self.plan["patience"].clone());
+        self.run_module("cluster_validate", &self.plan["patience"].clone());
     }
 
-    /// A step on the first host that returns the plan.
+    /// Runs a step on the first host, and keeps the plan if the step returns one.
     fn once(&mut self, step: &str, more: Value) -> Value {
         let result = self.on("pve1", step, more);
         if result["document"].is_string() {
@@ -245,37 +247,37 @@ impl Run {
         result
     }
 
-    fn plan_after(&mut self, look: &str) -> Value {
-        self.everywhere(look, json!({}));
+    fn plan_after(&mut self, inspect_step: &str) -> Value {
+        self.everywhere(inspect_step, json!({}));
         let info = |host: &String| self.results.get(host).map(|result| &result["info"]);
         let host = |host: &String| json!({ "host": host, "reached_at": address(host), "info": info(host) });
         let hosts: Vec<Value> = self.hosts.keys().map(host).collect();
         self.once("plan", json!({ "hosts": hosts }))
     }
 
-    fn judged(&mut self) -> Value {
+    fn run_to_evaluation(&mut self) -> Value {
         self.plan_after("look");
         self.check();
         self.once("judge", json!({}))
     }
 
-    /// All steps up to the plan under the claim.
-    fn confirmed(&mut self) -> Value {
-        self.judged();
+    /// Runs all steps up to and including the plan that is made under the lock.
+    fn run_to_locked_plan(&mut self) -> Value {
+        self.run_to_evaluation();
         self.everywhere("claim", json!({}));
         self.everywhere("measure", json!({}));
         self.plan_after("recheck")
     }
 
-    /// The arguments of the calls of a module in this state, each with its host.
-    fn called(&self, module: &str, state: Option<&str>) -> Vec<(&str, &Value)> {
+    /// Returns the host and arguments of each call to a module with the given state.
+    fn calls_to(&self, module: &str, state: Option<&str>) -> Vec<(&str, &Value)> {
         let calls =
             self.calls.iter().filter(|(_, name, args)| *name == module && args["state"].as_str() == state);
         calls.map(|(host, _, args)| (host.as_str(), args)).collect()
     }
 }
 
-/// A preflight in which this check fails.
+/// Returns a preflight result in which the given check fails.
 fn failing(id: &str) -> Option<Result<Outcome, Failure>> {
     let check = Finding { hint: "correct it".to_owned(), ..Finding::error(id, "it is wrong") };
     Some(Ok(Outcome::unchanged("not ready").with("checks", [check])))

@@ -1,5 +1,5 @@
-//! The look at the result, around the role's `pve_cluster_validate`: keys and certificates of a member, and whether all members see
-//! the same.
+//! The steps around the role's `pve_cluster_validate` task. They repair a member's keys and certificates, and check
+//! that all members have the same view of the cluster.
 
 use ansible_module::Failure;
 use health::modules::pve_cluster_validate;
@@ -8,26 +8,26 @@ use membership::modules::pve_cluster_trust;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::fields::{Fields, fields, sharing};
+use super::fields::{Fields, fields, share};
 use super::prepare;
 use super::step::Step;
 
-/// Every member has just made these checks, and the views of others say nothing of them.
+/// Checks that the comparison skips. Every member has just run them, and the views of other members do not affect them.
 const NOT_COMPARED: [&str; 3] = ["certificates", "time-synchronised", "clocks-agree"];
 
-/// How far a member has proven that the cluster is healthy.
+/// How far a member got in verifying that the cluster is healthy.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Proof {
+pub(crate) enum Verification {
     Failed,
-    /// Its own checks have passed, and some member has shared no view.
+    /// The member's own checks passed, but some member did not share its view.
     Validated,
-    /// It has found that all members see the same.
+    /// The member verified that all members have the same view.
     Compared,
 }
 
-impl Proof {
-    /// Nothing of a host whose last task was another one.
+impl Verification {
+    /// Returns a host's verification result, or `None` if its last task was not a validation.
     pub fn of(step: &Step<'_>, host: &str) -> Result<Option<Self>, Failure> {
         let registered = step.registered(host)?.unwrap_or_default();
         if registered.failed && registered.looks.is_some() {
@@ -37,31 +37,31 @@ impl Proof {
     }
 }
 
-/// All that a healthy member needs in one step: it is prepared, and shares its view if there was nothing to supply, to repair or to
-/// wait for. Otherwise the role goes the long way, which changes and reports.
+/// The fast path for a healthy member, in a single step. Prepares the node, and shares its view if there was nothing to
+/// change, repair or wait for. Otherwise the role takes the slow path, which makes the changes and reports them.
 pub(crate) fn keep(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let mut result = prepare::prepare(step)?;
     if step.outcome.changed || step.args.connection > 0 {
         return Ok(result);
     }
     let is_trusted =
-        repairs(step)?.is_none_or(|args| step.preview(args).is_ok_and(|outcome| !outcome.changed));
+        trust_args(step)?.is_none_or(|args| step.preview(args).is_ok_and(|outcome| !outcome.changed));
     if is_trusted
-        && let Ok(seen) = step.apply(pve_cluster_validate::spec::Args { timeout: 1, ..validation(step)? })
+        && let Ok(validated) = step.apply(pve_cluster_validate::spec::Args { timeout: 1, ..validate_args(step)? })
     {
-        result.extend(seen.into_iter().filter(|(field, _)| field == "view"));
+        result.extend(validated.into_iter().filter(|(field, _)| field == "view"));
     }
     Ok(result)
 }
 
-/// Repairs host keys, root's keys and the certificate of this member.
+/// Repairs this member's host keys, root keys and certificate.
 pub(crate) fn trust(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    repairs(step)?.map_or(Ok(Fields::new()), |args| step.apply(args))
+    trust_args(step)?.map_or(Ok(Fields::new()), |args| step.apply(args))
 }
 
-/// On every member, since each must read what the others wrote.
+/// Compares the views of all members. Runs on every member, because each must be able to read what the others wrote.
 pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
-    let (plan, part) = (step.plan()?, step.part()?);
+    let (plan, part) = (step.plan()?, step.host_plan()?);
     let (mut views, mut has_view) = (Vec::new(), false);
     for host in &plan.hosts {
         let view = step.view_of(host)?;
@@ -69,28 +69,28 @@ pub(crate) fn compare(step: &mut Step<'_>) -> Result<Fields, Failure> {
         views.extend(view.map(Some));
     }
     let views_shared = views.len();
-    let result = |proof: Option<Proof>| {
+    let result = |verification: Option<Verification>| {
         let mut result = fields(json!({ "is_proven": views_shared == plan.validated }));
-        result.extend(sharing(proof));
+        result.extend(share(verification));
         result
     };
-    // With --limit there are views of some members only, and each of those was validated.
+    // With --limit, only some members have shared a view, and each of those has been validated.
     if views.len() < plan.expected.iter().filter(|name| !plan.absent.contains(name)).count() {
-        step.say("not compared: some members have shared no view");
-        return Ok(result(has_view.then_some(Proof::Validated)));
+        step.add_message("comparison skipped: some members did not share their view");
+        return Ok(result(has_view.then_some(Verification::Validated)));
     }
     let mut args = pve_cluster_validate::spec::Args {
         views: Some(views),
         timeout: part.variables()?.pve_validate_timeout,
-        ..validation(step)?
+        ..validate_args(step)?
     };
     args.skip.extend(NOT_COMPARED.map(str::to_owned));
     step.apply(args)?;
-    Ok(result(Some(Proof::Compared)))
+    Ok(result(Some(Verification::Compared)))
 }
 
-fn repairs(step: &Step<'_>) -> Result<Option<pve_cluster_trust::spec::Args>, Failure> {
-    let (plan, variables) = (step.plan()?, step.part()?.variables()?);
+fn trust_args(step: &Step<'_>) -> Result<Option<pve_cluster_trust::spec::Args>, Failure> {
+    let (plan, variables) = (step.plan()?, step.host_plan()?.variables()?);
     let args = pve_cluster_trust::spec::Args {
         cluster_name: plan.cluster_name.clone(),
         nodes: step.nodes()?,
@@ -101,7 +101,7 @@ fn repairs(step: &Step<'_>) -> Result<Option<pve_cluster_trust::spec::Args>, Fai
     Ok(variables.pve_trust.then_some(args))
 }
 
-fn validation(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Failure> {
+fn validate_args(step: &Step<'_>) -> Result<pve_cluster_validate::spec::Args, Failure> {
     let plan = step.plan()?;
     Ok(pve_cluster_validate::spec::Args {
         cluster_name: Some(plan.cluster_name.clone()),

@@ -1,4 +1,4 @@
-//! The Ansible modules of this area, one folder each.
+//! The Ansible modules of this area, one per directory.
 
 use ansible_module::{Kind, Module, Opt};
 
@@ -7,19 +7,20 @@ pub mod pve_backup_info;
 pub mod pve_reinstate;
 pub mod pve_restore;
 
-/// Those of the program for nodes.
+/// The modules that the `pve` binary provides on nodes.
 pub static ON_NODES: &[&Module] =
     &[&pve_backup::MODULE, &pve_backup_info::MODULE, &pve_restore::MODULE, &pve_reinstate::MODULE];
 
 const CONTENT: Opt = Opt::new(
     "content",
     Kind::Str,
-    &["The archive's file in base64, as M(ansible.builtin.slurp) returns it. The file has at most 20 MiB."],
+    &["The archive file in base64, as returned by M(ansible.builtin.slurp). The maximum file size is 20 MiB."],
 )
 .required();
 const FORKS: Opt = Opt::new(
     "forks",
     Kind::Int,
-    &["How many hosts the controller speaks with at once. Nodes that bring quorum must join together."],
+    &["The number of hosts that the controller works on in parallel. The nodes that are needed for quorum must \
+         join at the same time."],
 )
 .default_text("5");

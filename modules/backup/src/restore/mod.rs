@@ -1,7 +1,8 @@
-//! Gives a freshly installed node the files of an archive, and makes it the first member of that cluster.
+//! Writes the files of an archive to a freshly installed node, and makes it the first member of the restored cluster.
 //!
-//! The files are written while the node is alone, and corosync.conf last: a node that has it has everything. Nothing is undone, since the
-//! node had nothing to lose; one that was cut off is begun again, and its hold says from which archive.
+//! The files are written while the node is still standalone. corosync.conf is written last, so a node that has it has
+//! all files. There is no rollback, because the node had nothing to lose. An interrupted restore starts again, and the
+//! node's hold records which archive was being restored.
 
 pub mod plan;
 
@@ -25,53 +26,54 @@ use crate::archive::{self, Archive};
 use crate::capture::cluster_files;
 use crate::locks;
 
-const SERVICE_TIME: Duration = Duration::from_secs(120);
-/// Of the former installation of a node. Without its certificate the cluster takes it for one that has yet to join.
-const OF_A_NODE: [&str; 3] = ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"];
-/// Of work that was under way in the former cluster.
-const UNDER_WAY: [&str; 3] = [HA_DISARMED, OUTAGE, QDEVICE_PAUSED];
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Files from a node's previous installation, which are not restored. Without its certificate, the cluster treats a
+/// node as not yet joined.
+const NODE_IDENTITY_FILES: [&str; 3] = ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"];
+/// Markers of work that was in progress in the archived cluster, which are not restored.
+const IN_PROGRESS_MARKERS: [&str; 3] = [HA_DISARMED, OUTAGE, QDEVICE_PAUSED];
 
-/// What the first node gets.
+/// The restore operation, with everything that is written to the first node.
 #[derive(Deserialize, Serialize)]
 pub struct Request {
     cluster_name: String,
     own: String,
-    /// SHA-256 of the archive's file.
+    /// The SHA-256 digest of the archive file.
     archive: String,
-    /// Base64 by absolute path; `None` for a directory.
+    /// File contents in base64, by absolute path. A directory is `None`.
     files: BTreeMap<String, Option<String>>,
     authkey: String,
     conf: String,
 }
 
-/// What a restore is about.
+/// Returns the description of a restore operation's target.
 pub fn target(cluster_name: &str) -> String {
     format!("cluster {cluster_name:?}")
 }
 
-/// Whether this node has begun to restore this archive, and no guest has been started since.
+/// Whether this node has started to restore this archive, and no guest has been started since.
 pub fn has_begun(node: &Node, digest: &str) -> anyhow::Result<bool> {
     Ok(Hold::active(node)?.archive.as_deref() == Some(digest))
 }
 
-/// Whether corosync runs, and pmxcfs as a member.
+/// Whether corosync is running and pmxcfs is in cluster mode.
 pub fn is_member(node: &Node) -> anyhow::Result<bool> {
     let members = tools::pmxcfs::members_if_mounted(node)?;
-    let corosync = services::query(node, &["corosync"], SERVICE_TIME)?;
+    let corosync = services::query(node, &["corosync"], SERVICE_TIMEOUT)?;
     Ok(members.is_some_and(|members| members.cluster.is_some())
         && corosync.values().any(|unit| unit.is_active()))
 }
 
-/// Files and directories (`None`) by absolute path.
+/// File contents by absolute path. A directory is `None`.
 pub type Files = BTreeMap<String, Option<Vec<u8>>>;
 
-/// What /etc/pve gets of an archive, apart from corosync.conf, and what the user should know of it.
+/// Returns the files to write to /etc/pve, except corosync.conf, and warnings for the user.
 pub fn files(archive: &Archive, gone: &[&String]) -> (Files, Vec<String>) {
     let (mut files, mut notes) = (Files::new(), Vec::new());
     for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
-        let is_of_node = matches!(Vec::from_iter(path.split('/'))[..], [_, _, "nodes", _, name] if OF_A_NODE.contains(&name));
+        let is_identity_file = matches!(Vec::from_iter(path.split('/'))[..], [_, _, "nodes", _, name] if NODE_IDENTITY_FILES.contains(&name));
         let path = format!("/{path}");
-        if !is_of_node && path != SHARED_CONF && !UNDER_WAY.contains(&path.as_str()) {
+        if !is_identity_file && path != SHARED_CONF && !IN_PROGRESS_MARKERS.contains(&path.as_str()) {
             files.insert(path, content.clone());
         }
     }
@@ -81,14 +83,14 @@ pub fn files(archive: &Archive, gone: &[&String]) -> (Files, Vec<String>) {
         notes.extend(locks::warning(vmid, guest.directory, guest.config));
     }
     notes.extend(restored::hold_back(&mut files));
-    let homeless =
+    let orphaned =
         archive.guests().into_iter().filter(|(_, guest)| gone.iter().any(|name| *name == guest.node));
-    notes.extend(restored::ignore_resources(&mut files, &Vec::from_iter(homeless.map(|(vmid, _)| vmid))));
+    notes.extend(restored::ignore_resources(&mut files, &Vec::from_iter(orphaned.map(|(vmid, _)| vmid))));
     (files, notes)
 }
 
 impl Request {
-    /// For the [`files`] of this archive, and this corosync.conf.
+    /// Creates the request from the [`files`] of an archive and the new corosync.conf.
     pub fn new(archive: &Archive, files: Files, digest: String, own: String, conf: String) -> Self {
         let files =
             files.into_iter().map(|(path, content)| (path, content.as_deref().map(base64::encode))).collect();
@@ -107,7 +109,7 @@ impl Request {
                 continue;
             };
             node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;
-            // pmxcfs gives it its mode.
+            // pmxcfs determines the actual file mode.
             node.write(path, &decoded(content)?, FileMode::Private)?;
         }
         Ok(())
@@ -115,7 +117,7 @@ impl Request {
 }
 
 fn decoded(text: &str) -> anyhow::Result<Vec<u8>> {
-    base64::decode(text).context("the request has a file that is not base64")
+    base64::decode(text).context("the request contains a file that is not valid base64")
 }
 
 operation::register!(Request);
@@ -134,8 +136,8 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let node = run.node;
         let done = |()| ((), String::new());
-        // Cut off in its last step, the node has all files, and perhaps no pmxcfs.
-        services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIME)?;
+        // If an earlier restore was interrupted in its last step, the node has all files but pmxcfs may not be running.
+        services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIMEOUT)?;
         if !node.exists(SHARED_CONF) {
             if !has_begun(node, &self.archive)? {
                 run.step("keep root's keys and this node's database", |_| {
@@ -152,13 +154,13 @@ impl Operation for Request {
                 let has_certificate = node.exists(&pmxcfs::certificate_path(&self.own));
                 ensure!(
                     has_certificate,
-                    "this node got no certificate: {}",
+                    "no certificate was generated for this node: {}",
                     output.tail().replace('\n', " | ")
                 );
                 Ok(done(()))
             })?;
             run.step("load the SDN configuration", |run| {
-                // The start of the guests tries again.
+                // A failure is only a warning, because this is retried when the guests are started.
                 sdn::load(node).err().into_iter().for_each(|error| run.warn(format!("{error:#}")));
                 Ok(done(()))
             })?;
@@ -170,20 +172,20 @@ impl Operation for Request {
             })?;
         }
         run.step("start corosync and pve-cluster", |run| {
-            services::systemctl(node, &["start", "corosync"], SERVICE_TIME)?;
-            services::systemctl(node, &["restart", "pve-cluster"], SERVICE_TIME)?;
-            run.deadline.wait(node, "pmxcfs to show the cluster", Duration::from_millis(100), || {
+            services::systemctl(node, &["start", "corosync"], SERVICE_TIMEOUT)?;
+            services::systemctl(node, &["restart", "pve-cluster"], SERVICE_TIMEOUT)?;
+            run.deadline.wait(node, "pmxcfs to report the cluster", Duration::from_millis(100), || {
                 Ok(if is_member(node)? {
                     Progress::Done(())
                 } else {
-                    Progress::Pending("it shows none".to_owned())
+                    Progress::Pending("it does not report a cluster yet".to_owned())
                 })
             })?;
-            // Validation sees which certificate it serves in the end.
+            // There is no need to wait: the final validation checks which certificate the node serves.
             services::systemctl(
                 node,
                 &["reload-or-restart", "--no-block", "pvedaemon", "pveproxy"],
-                SERVICE_TIME,
+                SERVICE_TIMEOUT,
             )
             .map(done)
         })?;

@@ -1,4 +1,4 @@
-//! Whether these nodes can become the cluster of an archive, and its corosync.conf then. Pure.
+//! Checks whether the given nodes can form the archived cluster, and computes its new corosync.conf. Pure.
 
 use std::collections::BTreeSet;
 
@@ -13,110 +13,114 @@ use tools::packages;
 use crate::archive::Archive;
 use crate::reinstate;
 
-/// What is asked for.
+/// The input for planning a full restore.
 pub struct Request<'a> {
-    /// The node that gets the archive.
+    /// The node on which the archive is restored.
     pub own: &'a str,
-    /// It has got some of it already.
+    /// Whether an earlier run has already restored part of the archive on that node.
     pub has_begun: bool,
-    /// All nodes of the inventory.
+    /// All nodes in the inventory.
     pub nodes: &'a [DesiredNode],
-    /// Members that do not come back.
+    /// The members that are permanently lost.
     pub gone: &'a [String],
-    /// How many hosts the controller speaks with at once.
+    /// The number of hosts that the controller works on in parallel.
     pub forks: usize,
 }
 
-/// The cluster that comes back.
+/// The cluster as it will be restored.
 #[derive(Debug)]
 pub struct Plan {
-    /// Its configuration.
+    /// The new corosync.conf.
     pub conf: CorosyncConf,
-    /// Addresses of former members that no new node has, by name: nothing may answer there.
-    pub vacant: Vec<(String, String)>,
-    /// What differs from the archive.
+    /// The names and addresses of former members whose addresses no new node uses. No host may respond at these
+    /// addresses.
+    pub unused_addresses: Vec<(String, String)>,
+    /// Warnings about differences from the archived cluster.
     pub notes: Vec<String>,
 }
 
-/// Decides; the error is every reason against it.
+/// Plans the restore, or returns all the problems that prevent it.
 pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String>> {
     let former = archive.conf().map_err(|error| vec![format!("{error:#}")])?;
-    let (mut conf, mut faults, mut notes) = (former.clone(), Vec::new(), Vec::new());
+    let (mut conf, mut problems, mut notes) = (former.clone(), Vec::new(), Vec::new());
     lost_members::remove_members(&mut conf, request.gone);
     let known = || request.nodes.iter().filter_map(DesiredNode::facts);
     for facts in known() {
         if let Some(cluster) = &facts.cluster {
-            faults.push(format!(
-                "{} is a member of {:?}. While a member lives, sddc.pve.reinstate brings the others back with all that has changed since",
+            problems.push(format!(
+                "{} is still a member of {:?}. As long as one member survives, use sddc.pve.reinstate: it restores \
+                 the other members and keeps all changes made since the archive was created",
                 facts.node, cluster.name
             ));
         } else if request.gone.contains(&facts.node) {
-            faults.push(format!(
-                "{} is named as gone, and answers: take it out of pve_gone, or of the inventory",
+            problems.push(format!(
+                "{} is listed as gone, but it responds: remove it from pve_gone or from the inventory",
                 facts.node
             ));
         }
     }
     if former.node(request.own).is_none() {
-        faults.push(format!("the archive has no member {}: give the nodes their former names", request.own));
+        problems.push(format!("{} is not a member of the archived cluster: give the nodes their previous names", request.own));
     }
     let major = packages::major(&archive.manifest.pve_manager);
     for listed in conf.nodes() {
         let found = request.nodes.iter().find(|node| node.name == listed.name);
         let Some((node, facts)) = found.and_then(|node| Some((node, node.facts()?))) else {
-            faults.push(format!("{0} does not answer, or is not in the inventory: install it, or go on without it: pve_gone={0}", listed.name));
+            problems.push(format!("{0} does not respond or is not in the inventory: install it, or continue without it by setting \
+                 pve_gone={0}", listed.name));
             continue;
         };
-        let placed = placed(&listed, node, facts);
+        let updated = with_new_addresses(&listed, node, facts);
         for (number, address) in
-            placed.links.iter().filter(|(number, address)| listed.links[*number] != **address)
+            updated.links.iter().filter(|(number, address)| listed.links[*number] != **address)
         {
             notes.push(format!(
-                "link {number} of {} is on {address}, not on {}",
+                "link {number} of {} uses {address} instead of {}",
                 listed.name, listed.links[number]
             ));
         }
         if facts.cluster.is_none() && !(request.has_begun && listed.name == request.own) {
-            faults.extend(reinstate::unfit(facts, &reinstate::links(&placed), major));
-            notes.extend(reinstate::outdated(facts, &archive.manifest.pve_manager));
+            problems.extend(reinstate::join_problems(facts, &reinstate::links(&updated), major));
+            notes.extend(reinstate::outdated_warning(facts, &archive.manifest.pve_manager));
         }
-        conf.put_node(&placed);
+        conf.put_node(&updated);
     }
-    if faults.is_empty() {
-        faults.extend(conf.problems());
+    if problems.is_empty() {
+        problems.extend(conf.problems());
         let first = MembershipState { online: [request.own.to_owned()].into(), ..MembershipState::from_conf(&conf) };
         let others =
             Vec::from_iter(conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own));
-        faults.extend(reinstate::no_quorum(
+        problems.extend(reinstate::quorum_problem(
             &MembershipState { is_quorate: first.can_establish_quorum(), ..first },
             &others,
             request.forks,
         ));
     }
-    if !faults.is_empty() {
-        return Err(faults);
+    if !problems.is_empty() {
+        return Err(problems);
     }
-    notes.extend(left_out(archive, &former, request.gone));
+    notes.extend(not_restored_warnings(archive, &former, request.gone));
     let taken =
         BTreeSet::from_iter(known().flat_map(|facts| &facts.addresses).map(|own| own.address.as_str()));
     let vacant =
         former.addresses().into_iter().filter(|(address, _)| !taken.iter().any(|own| addresses_equal(own, address)));
-    Ok(Plan { conf, vacant: vacant.map(|(address, (name, _))| (name, address)).collect(), notes })
+    Ok(Plan { conf, unused_addresses: vacant.map(|(address, (name, _))| (name, address)).collect(), notes })
 }
 
-/// A link keeps its address where the new node has it, and else takes the inventory's.
-fn placed(listed: &ConfNode, node: &DesiredNode, facts: &NodeFacts) -> ConfNode {
-    let (mut placed, wanted) = (listed.clone(), node.addresses());
-    for (number, address) in &mut placed.links {
+/// Returns the node's entry for the new corosync.conf. A link keeps its archived address if the new node has that
+/// address, and otherwise gets the address from the inventory.
+fn with_new_addresses(listed: &ConfNode, node: &DesiredNode, facts: &NodeFacts) -> ConfNode {
+    let (mut updated, wanted) = (listed.clone(), node.addresses());
+    for (number, address) in &mut updated.links {
         let is_own = facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
         if let Some(other) = wanted.get(number).filter(|_| !is_own) {
             other.clone_into(address);
         }
     }
-    placed
+    updated
 }
 
-fn left_out(archive: &Archive, former: &CorosyncConf, gone: &[String]) -> Vec<String> {
+fn not_restored_warnings(archive: &Archive, former: &CorosyncConf, gone: &[String]) -> Vec<String> {
     let mut notes = Vec::new();
     for name in gone.iter().filter(|name| archive.guests().values().any(|guest| guest.node == *name)) {
         notes.push(format!(
@@ -124,10 +128,11 @@ fn left_out(archive: &Archive, former: &CorosyncConf, gone: &[String]) -> Vec<St
         ));
     }
     if former.has_qdevice() {
-        notes.push("the cluster had a quorum device: sddc.pve.qdevice sets it up again".to_owned());
+        notes.push("the cluster had a quorum device: run sddc.pve.qdevice to set it up again".to_owned());
     }
     if archive.text("etc/pve/ceph.conf").contains("[mon.") {
-        notes.push("ceph.conf and Ceph's keys come back, but no monitor and no OSD: Ceph's own data is not in the archive".to_owned());
+        notes.push("ceph.conf and the Ceph keys are restored, but monitors and OSDs are not: the archive does not contain \
+             Ceph's own data".to_owned());
     }
     notes
 }

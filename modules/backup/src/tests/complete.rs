@@ -1,4 +1,5 @@
-//! Every file of /etc/pve survives a backup and a restore, and a restored cluster acts on none of them by itself.
+//! Tests that every file in /etc/pve survives a backup and restore, and that a restored cluster does not act on any of
+//! them automatically.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -9,8 +10,8 @@ use proptest::prelude::*;
 use super::restoring::{inventory, restore};
 use super::*;
 
-/// The list of docs/stored-formats.md, as far as generated paths can meet it.
-fn is_documented_as_left_out(path: &str) -> bool {
+/// The exclusion list from docs/stored-formats.md, limited to the entries that generated paths can match.
+fn is_documented_as_excluded(path: &str) -> bool {
     let is_status = ["ha/manager_status", "ha/crm_commands"].contains(&path)
         || path.starts_with("nodes/") && path.ends_with("/lrm_status") && path.matches('/').count() == 2;
     is_status || ["sdn/.lock", ".version"].contains(&path) || path.starts_with("priv/lock/")
@@ -38,16 +39,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn every_file_comes_back_unless_it_is_documented_as_left_out(tree in trees()) {
-        let (former, fake) = (member(), new(1));
+    fn every_file_is_restored_unless_it_is_documented_as_excluded(tree in trees()) {
+        let (former, fake) = (member(), fresh_node(1));
         for (path, content) in &tree {
             former.write(&format!("/etc/pve/{path}"), content);
         }
-        let text = sealed(&former);
+        let text = archive_text(&former);
         let archive = Archive::open(text.as_bytes(), &password()).unwrap();
-        assert_says(&restore(&fake, &text, &inventory(&fake)), "pve1 has cluster");
+        assert_msg_contains(&restore(&fake, &text, &inventory(&fake)), "pve1 has restored cluster");
         for (path, content) in &tree {
-            let expected = Some(&content[..]).filter(|_| !is_documented_as_left_out(path));
+            let expected = Some(&content[..]).filter(|_| !is_documented_as_excluded(path));
             prop_assert_eq!(archive.file(&format!("etc/pve/{path}")), expected, "{}", path);
             let restored = std::fs::read(fake.path(&format!("/etc/pve/{path}"))).ok();
             prop_assert!(expected.is_none() || restored.as_deref() == expected, "{}", path);
@@ -56,28 +57,28 @@ proptest! {
 }
 
 #[test]
-fn a_file_whose_name_cannot_be_archived_fails_the_backup() {
+fn backup_fails_when_a_file_name_is_not_valid_utf8() {
     let fake = member();
     std::fs::write(fake.path("/etc/pve").join(OsStr::from_bytes(b"n\xe4me")), "x").unwrap();
-    assert_says(&back_up(&fake, PASSWORD), "its name is not valid UTF-8");
+    assert_msg_contains(&back_up(&fake, PASSWORD), "its name is not valid UTF-8");
 }
 
 #[test]
-fn an_archive_of_1_1_0_restores_and_says_what_it_lacks() {
-    let fake = new(1);
+fn archive_from_1_1_0_is_restored_with_a_warning_about_missing_files() {
+    let fake = fresh_node(1);
     let result = restore(&fake, include_str!("version-1.tar.gz.age"), &inventory(&fake));
-    assert_says(&result, "pve1 has cluster");
+    assert_msg_contains(&result, "pve1 has restored cluster");
     assert!(
-        result["warnings"].to_string().contains("lacks all files whose names begin with a dot"),
+        result["warnings"].to_string().contains("does not contain files whose names begin with a dot"),
         "{result:?}"
     );
-    let fake = new(1);
-    assert!(!restore(&fake, &sealed(&member()), &inventory(&fake)).contains_key("warnings"));
+    let fake = fresh_node(1);
+    assert!(!restore(&fake, &archive_text(&member()), &inventory(&fake)).contains_key("warnings"));
 }
 
 #[test]
-fn no_job_runs_and_no_backup_lock_remains_in_a_restored_cluster() {
-    let (former, fake) = (member(), new(1));
+fn restored_cluster_runs_no_jobs_and_has_no_backup_locks() {
+    let (former, fake) = (member(), fresh_node(1));
     for (path, text) in [
         ("jobs.cfg", "vzdump: nightly\n\tprune-backups keep-last=1\n"),
         ("vzdump.cron", "0 2 * * * root vzdump --all\n"),
@@ -90,7 +91,7 @@ fn no_job_runs_and_no_backup_lock_remains_in_a_restored_cluster() {
     ] {
         former.write(&format!("/etc/pve/{path}"), text);
     }
-    let warnings = restore(&fake, &sealed(&former), &inventory(&fake))["warnings"].to_string();
+    let warnings = restore(&fake, &archive_text(&former), &inventory(&fake))["warnings"].to_string();
     let read = |path: &str| fake.machine().read(&format!("/etc/pve/{path}"));
     assert!(read("jobs.cfg").is_empty() && !read("vzdump.cron").contains("--all"));
     assert_eq!(read("priv/sddc-pve/held-jobs/jobs.cfg"), "vzdump: nightly\n\tprune-backups keep-last=1\n");
@@ -100,13 +101,13 @@ fn no_job_runs_and_no_backup_lock_remains_in_a_restored_cluster() {
     );
     assert_eq!(fake.node().list("/etc/pve/priv/sddc-pve/held-replication").unwrap(), ["100-0", "100-1"]);
     assert_eq!(read("nodes/pve1/qemu-server/100.conf"), "name: web\n\n[old]\nlock: backup\n");
-    for words in ["jobs 100-0, 100-1 come back disabled", "pvesr delete 101-0", "101 was locked (rollback)"] {
-        assert!(warnings.contains(words), "{words}: {warnings}");
+    for expected in ["jobs 100-0, 100-1 are restored as disabled", "pvesr delete 101-0", "101 was locked (rollback)"] {
+        assert!(warnings.contains(expected), "{expected}: {warnings}");
     }
 }
 
 #[test]
-fn a_backup_refuses_a_password_that_nobody_would_type() {
+fn backup_rejects_a_password_that_cannot_be_typed_as_it_appears() {
     let fake = member();
     for (given, reason) in [
         ("correct horse battery\n", "begins or ends with white space"),
@@ -115,15 +116,15 @@ fn a_backup_refuses_a_password_that_nobody_would_type() {
         ("correct\u{a0}horse battery", "a special space"),
         ("corre\u{301}ct horse battery", "Unicode NFD"),
     ] {
-        assert_says(&back_up(&fake, given), reason);
+        assert_msg_contains(&back_up(&fake, given), reason);
     }
-    assert_says(&back_up(&fake, "corr\u{e9}ct horse battery"), "2 guests");
+    assert_msg_contains(&back_up(&fake, "corr\u{e9}ct horse battery"), "2 guests");
 }
 
 #[test]
-fn a_restore_finds_the_password_that_1_1_0_really_used() {
+fn restore_finds_the_password_variant_that_1_1_0_used() {
     let fake = member();
-    let archive = Archive::open(sealed(&fake).as_bytes(), &password()).unwrap();
+    let archive = Archive::open(archive_text(&fake).as_bytes(), &password()).unwrap();
     for (used, written_down) in [
         ("correct horse battery\n", PASSWORD),
         (" correct horse battery ", PASSWORD),
@@ -133,10 +134,10 @@ fn a_restore_finds_the_password_that_1_1_0_really_used() {
     ] {
         let result = restore(
             &fake,
-            &archive.seal(&used.into()).unwrap(),
+            &archive.to_encrypted(&used.into()).unwrap(),
             &json!({"only": ["100"], "password": written_down}),
         );
-        assert_says(&result, "already");
+        assert_msg_contains(&result, "already");
         assert!(
             result["warnings"].to_string().contains("was encrypted with the given password"),
             "{result:?}"

@@ -1,4 +1,4 @@
-//! What goes into the file, and which files are opened.
+//! Tests what an archive contains, and which files are accepted as archives.
 
 use std::io::Write;
 
@@ -15,20 +15,20 @@ fn encrypted(tar: &[u8]) -> Vec<u8> {
     encrypt(&packer.finish().unwrap(), &password()).unwrap().into_bytes()
 }
 
-fn refusal(file: &[u8]) -> String {
-    format!("{:#}", Archive::open(file, &password()).err().expect("it is refused"))
+fn open_error(file: &[u8]) -> String {
+    format!("{:#}", Archive::open(file, &password()).err().expect("the file should be rejected"))
 }
 
 #[test]
-fn an_archive_has_all_that_lasts_and_the_node_stays_as_it_is() {
+fn backup_archives_all_persistent_files_and_leaves_the_node_unchanged() {
     let fake = member();
     let before = state(&fake);
     let result = back_up(&fake, PASSWORD);
     assert_unchanged(&fake, &before);
-    assert_says(&result, "with pve1, pve2, pve3 and the configuration of 2 guests");
+    assert_msg_contains(&result, "with pve1, pve2, pve3 and the configuration of 2 guests");
     assert_eq!(
         result["warnings"],
-        json!(["the archive lacks the network and package settings of pve3: No route"])
+        json!(["the archive does not contain the network and package settings of pve3: No route"])
     );
     assert!(records(&fake).contains("backup") && !records(&fake).contains(PASSWORD));
 
@@ -36,23 +36,23 @@ fn an_archive_has_all_that_lasts_and_the_node_stays_as_it_is() {
     assert_eq!(archive.text("etc/pve/priv/token.cfg"), "root@pam!ci 0123\n");
     assert_eq!(archive.text("nodes/pve2/etc/hostname"), "pve\n");
     assert_eq!(archive.file("etc/corosync/authkey"), Some(&[7; 256][..]));
-    let fleeting = ["/.", "_status", "tmp", "lock"];
+    let transient = ["/.", "_status", "tmp", "lock"];
     let found =
-        Vec::from_iter(archive.entries.keys().filter(|path| fleeting.iter().any(|word| path.contains(word))));
+        Vec::from_iter(archive.entries.keys().filter(|path| transient.iter().any(|word| path.contains(word))));
     assert!(found.is_empty(), "{found:?}");
 }
 
 #[test]
-fn no_archive_is_taken_without_quorum_or_with_a_short_password() {
+fn backup_is_refused_without_quorum_or_with_a_short_password() {
     let fake = member();
-    assert_says(&back_up(&fake, "short"), "at least 12 characters");
+    assert_msg_contains(&back_up(&fake, "short"), "at least 12 characters");
     fake.machine().online = Some(["pve1".to_owned()].into());
     fake.machine().start("pve-cluster.service");
-    assert_says(&back_up(&fake, PASSWORD), "no quorum");
+    assert_msg_contains(&back_up(&fake, PASSWORD), "no quorum");
 }
 
 #[test]
-fn an_archive_of_version_1_opens_whole_however_it_was_copied() {
+fn version_1_archive_opens_despite_changed_line_endings() {
     let stored = include_str!("version-1.tar.gz.age");
     let archive = Archive::open(stored.as_bytes(), &password()).unwrap();
     assert_eq!(
@@ -67,39 +67,39 @@ fn an_archive_of_version_1_opens_whole_however_it_was_copied() {
 }
 
 #[test]
-fn a_file_that_is_no_whole_archive_is_refused_for_its_reason() {
-    let (text, archive) = (sealed(&member()), archive());
+fn invalid_archive_is_rejected_with_the_specific_reason() {
+    let (text, archive) = (archive_text(&member()), archive());
     let without = |path: &str| {
         let mut archive = archive.clone();
         archive.entries.remove(path);
-        archive.seal(&password()).unwrap().into_bytes()
+        archive.to_encrypted(&password()).unwrap().into_bytes()
     };
     let newer = br#"{"format": "sddc.pve archive", "version": 2}"#;
     for (file, reason) in [
-        (Vec::new(), "it is not encrypted by age"),
-        (tar(&[("a", b"b")]), "it is not encrypted by age"),
-        (text.as_bytes()[..text.len() / 2].to_vec(), "damaged or cut short"),
-        (archive.seal(&"another password".into()).unwrap().into_bytes(), "the password does not open"),
-        (encrypt(b"a letter", &password()).unwrap().into_bytes(), "not an archive of sddc.pve.backup"),
-        (encrypted(&tar(&[("a", b"b")])), "not an archive of sddc.pve.backup"),
-        (encrypted(&tar(&[("etc/pve/../shadow", b"b")])), "it has the path"),
-        (encrypted(&tar(&[("/etc/shadow", b"b")])), "it has the path"),
+        (Vec::new(), "it is not encrypted with age"),
+        (tar(&[("a", b"b")]), "it is not encrypted with age"),
+        (text.as_bytes()[..text.len() / 2].to_vec(), "damaged or truncated"),
+        (archive.to_encrypted(&"another password".into()).unwrap().into_bytes(), "the password is wrong"),
+        (encrypt(b"a letter", &password()).unwrap().into_bytes(), "not an archive created by sddc.pve.backup"),
+        (encrypted(&tar(&[("a", b"b")])), "not an archive created by sddc.pve.backup"),
+        (encrypted(&tar(&[("etc/pve/../shadow", b"b")])), "it contains the unsafe path"),
+        (encrypted(&tar(&[("/etc/shadow", b"b")])), "it contains the unsafe path"),
         (encrypted(&tar(&[("manifest.json", newer)])), "format version 2: open it with a newer"),
         (encrypted(&vec![0; 2 << 20]), "unpacks to more than"),
-        (vec![b'a'; (20 << 20) + 1], "larger than 20 MiB"),
-        (without("etc/corosync/authkey"), "lacks /etc/corosync/authkey"),
-        (without("etc/pve/priv/pve-root-ca.key"), "lacks /etc/pve/priv/pve-root-ca.key"),
+        (vec![b'a'; (20 << 20) + 1], "larger than the limit of 20 MiB"),
+        (without("etc/corosync/authkey"), "does not contain /etc/corosync/authkey"),
+        (without("etc/pve/priv/pve-root-ca.key"), "does not contain /etc/pve/priv/pve-root-ca.key"),
     ] {
-        assert!(refusal(&file).contains(reason), "{reason}: {}", refusal(&file));
+        assert!(open_error(&file).contains(reason), "{reason}: {}", open_error(&file));
     }
 }
 
 #[test]
-fn no_changed_character_gives_another_archive() {
+fn archive_with_one_changed_character_is_rejected() {
     let stored = include_str!("version-1.tar.gz.age").trim().as_bytes();
-    for place in (0..stored.len()).step_by(7) {
+    for offset in (0..stored.len()).step_by(7) {
         let mut file = stored.to_vec();
-        file[place] = if file[place] == b'A' { b'B' } else { b'A' };
-        assert!(Archive::open(&file, &password()).is_err(), "at {place}");
+        file[offset] = if file[offset] == b'A' { b'B' } else { b'A' };
+        assert!(Archive::open(&file, &password()).is_err(), "at offset {offset}");
     }
 }

@@ -1,4 +1,4 @@
-//! Members that were installed again.
+//! Tests for reinstating reinstalled members.
 
 use std::collections::BTreeSet;
 
@@ -8,32 +8,32 @@ use super::*;
 use crate::modules::pve_reinstate::{MODULE, run};
 use crate::reinstate::{Request, plan};
 
-/// Who joins, as pve1 sees it while these are online.
+/// Returns the nodes that join, as planned on pve1 while the nodes in `online` are online.
 fn joins(online: &[&str], nodes: &[&Fake], names: &[&str], forks: usize) -> Result<Vec<String>, String> {
     let fake = member();
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
     fake.machine().start("pve-cluster.service");
-    let (own, names) = (wanted(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
-    let request = Request { nodes: &wanted(nodes), names: &names, forks };
+    let (own, names) = (desired_nodes(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
+    let request = Request { nodes: &desired_nodes(nodes), names: &names, forks };
     let planned = plan(own[0].facts().unwrap(), &BTreeSet::from(["pve5".to_owned()]), &request);
-    planned.map(|joins| joins.into_iter().map(|join| join.name).collect()).map_err(|faults| faults.join("\n"))
+    planned.map(|joins| joins.into_iter().map(|join| join.name).collect()).map_err(|problems| problems.join("\n"))
 }
 
 #[test]
-fn a_listed_member_joins_again_also_where_that_brings_quorum_back() {
-    assert_eq!(joins(&["pve1", "pve3"], &[&new(2)], &["pve2"], 5).unwrap(), ["pve2"]);
-    assert_eq!(joins(&["pve1"], &[&new(2), &new(3)], &["pve2", "pve3"], 1).unwrap(), ["pve2", "pve3"]);
-    assert!(joins(&["pve1", "pve3"], &[&new(5)], &["pve5"], 5).unwrap().is_empty());
+fn configured_member_rejoins_even_when_it_is_needed_for_quorum() {
+    assert_eq!(joins(&["pve1", "pve3"], &[&fresh_node(2)], &["pve2"], 5).unwrap(), ["pve2"]);
+    assert_eq!(joins(&["pve1"], &[&fresh_node(2), &fresh_node(3)], &["pve2", "pve3"], 1).unwrap(), ["pve2", "pve3"]);
+    assert!(joins(&["pve1", "pve3"], &[&fresh_node(5)], &["pve5"], 5).unwrap().is_empty());
 }
 
 #[test]
-fn a_node_is_refused_for_its_reason() {
-    let (used, foreign) = (new(2), Fake::member("pve2", "10.88.0.12", &three()));
+fn unsuitable_node_is_refused_with_the_specific_reason() {
+    let (used, foreign) = (fresh_node(2), Fake::member("pve2", "10.88.0.12", &three_node_conf()));
     used.machine().put_guest(900, "qemu", "pve2", "");
     for (online, node, name, reason) in [
-        ("pve2", &new(2), "pve2", "the former installation of pve2 is still online"),
-        ("pve3", &new(3), "pve2", "pve2 does not answer"),
-        ("pve3", &new(4), "pve4", "pve4 was never a member"),
+        ("pve2", &fresh_node(2), "pve2", "the previous installation of pve2 is still online"),
+        ("pve3", &fresh_node(3), "pve2", "pve2 does not respond"),
+        ("pve3", &fresh_node(4), "pve4", "pve4 was never a member"),
         ("pve3", &used, "pve2", "900"),
         ("pve3", &foreign, "pve2", "pve2 is in another cluster"),
         ("pve3", &fake::fixtures::fresh_node("pve2", "10.88.0.22"), "pve2", "10.88.0.12"),
@@ -44,7 +44,7 @@ fn a_node_is_refused_for_its_reason() {
 }
 
 #[test]
-fn only_the_former_keys_of_the_named_members_are_revoked() {
+fn only_the_old_keys_of_the_specified_members_are_revoked() {
     let fake = member();
     let kept = "ssh-rsa AAAAnew root@pve2\nssh-rsa AAAAother root@pve22\nssh-ed25519 AAAAadmin admin@pve2\n";
     let files = ["/etc/pve/priv/authorized_keys", OWN_KEYS];
@@ -55,7 +55,7 @@ fn only_the_former_keys_of_the_named_members_are_revoked() {
         let args = json!({"cluster_name": "oracle", "step": "revoke", "names": ["pve2"], "root_keys": keys});
         fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     };
-    assert_says(&revoke(json!([])), "the present keys would be revoked too");
+    assert_msg_contains(&revoke(json!([])), "the current keys would be revoked too");
     assert_eq!(revoke(json!(["AAAAnew"]))["changed"], true);
     assert_eq!(files.map(|path| fake.machine().read(path)), [kept; 2]);
     assert_eq!(revoke(json!(["AAAAnew"]))["changed"], false);
@@ -67,11 +67,11 @@ fn step(fake: &Fake, mut args: Value) -> Map<String, Value> {
 }
 
 #[test]
-fn the_key_of_a_member_that_is_gone_is_revoked_under_any_comment_and_in_every_file() {
+fn key_of_a_lost_member_is_revoked_in_every_file_whatever_its_comment() {
     let fake = member();
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAgone root@pve3\n");
     let known = step(&fake, json!({"step": "plan", "gone": ["pve3"]}))["known_keys"].clone();
-    // Another member has cleaned the shared file meanwhile.
+    // Another member has cleaned up the shared file in the meantime.
     fake.write("/etc/pve/priv/authorized_keys", "");
     fake.write("/root/.ssh/authorized_keys", "no-pty ssh-rsa AAAAgone backup\nssh-rsa AAAAadmin admin\n");
     step(&fake, json!({"step": "revoke", "gone": ["pve3"], "known_keys": known, "root_keys": ["AAAAnew"]}));
@@ -79,19 +79,19 @@ fn the_key_of_a_member_that_is_gone_is_revoked_under_any_comment_and_in_every_fi
 }
 
 #[test]
-fn the_plan_says_that_a_member_is_back_already_and_that_a_cluster_is_restored() {
+fn plan_reports_an_existing_member_and_a_restored_cluster() {
     let fake = member();
-    let plan = || step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [described(&fake)]}));
-    assert_says(&plan(), "pve1 is a member already");
-    assert!(plan()["warnings"].to_string().contains("pve3 is not part of this run, so its own key files"));
+    let plan = || step(&fake, json!({"step": "plan", "names": ["pve1"], "nodes": [inventory_entry(&fake)]}));
+    assert_msg_contains(&plan(), "pve1 is already a member");
+    assert!(plan()["warnings"].to_string().contains("pve3 is not part of this run, so its local key files"));
     assert_eq!(plan()["is_restored"], false);
     fake.write("/etc/pve/priv/sddc-pve/held-jobs/jobs.cfg", "");
     assert_eq!(plan()["is_restored"], true);
 }
 
 #[test]
-fn a_node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
-    let fake = new(2);
+fn node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
+    let fake = fresh_node(2);
     step(&fake, json!({"step": "hold"}));
     for unit in ["pve-ha-lrm.service", "pvescheduler.service"] {
         assert!(!fake.machine().is_active(unit), "{unit}");
@@ -100,7 +100,7 @@ fn a_node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
 }
 
 #[test]
-fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
+fn failback_is_disabled_until_the_preferred_node_is_started() {
     let fake = member();
     fake.machine().put_guest(102, "qemu", "pve2", "scsi0: tank:vm-102-disk-0\n");
     fake.machine().put_guest(104, "qemu", "pve2", "");
@@ -117,9 +117,9 @@ fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
     fake.on(|_, cmd| {
         (cmd.program == "ha-manager").then(|| Ok(Output { code: Some(0), ..Output::default() }))
     });
-    assert_says(
+    assert_msg_contains(
         &step(&fake, json!({"step": "failback", "names": ["pve1"]})),
-        "failback is off for vm:102 until pve1",
+        "failback is disabled for vm:102 until pve1",
     );
     servicing::outage::Hold::default().place(&fake.node()).unwrap();
     let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
@@ -127,7 +127,7 @@ fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
         fake.answer("pvesm status", 0, status);
         let outcome = run_module(servicing::modules::pve_start::run, &fake.node(), &start).unwrap();
         assert_eq!(
-            outcome.warnings.concat().contains("stays off, because storage tank is not active"),
+            outcome.warnings.concat().contains("stays disabled because storage tank is not active"),
             is_postponed
         );
     }
@@ -136,7 +136,7 @@ fn failback_is_off_for_the_resources_that_prefer_a_node_until_it_is_started() {
 }
 
 #[test]
-fn a_former_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
+fn old_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
     let (fake, line) = (member(), "ssh-rsa AAAAB3Nz root@pve2\n");
     fake.write("/etc/pve/priv/authorized_keys", line);
     let fingerprint = tools::ssh_keys::fingerprint_of("AAAAB3Nz").unwrap();
@@ -150,7 +150,7 @@ fn a_former_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
             Ok(Output { code: Some(0), stdout: log.take().unwrap_or_default(), ..Output::default() })
         })
     });
-    assert_says(&revoke(), "log in with another key");
+    assert_msg_contains(&revoke(), "log in with a different key");
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), line);
     revoke();
     assert_eq!(fake.machine().read(membership::revoked_keys::RECORD), format!("{fingerprint} pve2\n"));

@@ -1,10 +1,10 @@
-//! A cluster of three, its archive, and what comes back from it.
+//! Shared fixtures for the backup and restore tests: a three-node cluster and its archive.
 
 mod complete;
 mod files;
 mod members;
 mod restoring;
-mod single;
+mod selective;
 
 use fake::harness::{run_module, fields, invocation};
 use fake::{Fake, golden};
@@ -24,7 +24,7 @@ fn password() -> SecretString {
     PASSWORD.into()
 }
 
-fn three() -> String {
+fn three_node_conf() -> String {
     golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
 }
 
@@ -40,9 +40,9 @@ fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
     builder.into_inner().unwrap()
 }
 
-/// pve1 of three. pve3 does not answer over ssh.
+/// Returns pve1 as a member of a three-node cluster in which pve3 is unreachable over SSH.
 fn member() -> Fake {
-    let fake = Fake::member("pve1", "10.88.0.11", &three());
+    let fake = Fake::member("pve1", "10.88.0.11", &three_node_conf());
     fake.machine().put_guest(100, "qemu", "pve1", GUEST);
     fake.machine().put_guest(101, "lxc", "pve3", "hostname: db\n");
     for (path, text) in [
@@ -72,31 +72,31 @@ fn back_up(fake: &Fake, password: &str) -> Map<String, Value> {
     fields(run_module(pve_backup::run, &fake.node(), &invocation(&pve_backup::MODULE, args)))
 }
 
-/// The text of the file.
-fn sealed(fake: &Fake) -> String {
+/// Backs up the cluster and returns the text of the archive file.
+fn archive_text(fake: &Fake) -> String {
     let result = back_up(fake, PASSWORD);
     result.get("content").and_then(Value::as_str).unwrap_or_else(|| panic!("{result:?}")).to_owned()
 }
 
 fn archive() -> Archive {
-    Archive::open(sealed(&member()).as_bytes(), &password()).unwrap()
+    Archive::open(archive_text(&member()).as_bytes(), &password()).unwrap()
 }
 
-/// A node of the inventory as a module gets it.
-fn described(fake: &Fake) -> Value {
+/// Returns a node's inventory entry, as it is passed to a module.
+fn inventory_entry(fake: &Fake) -> Value {
     let facts = observe::gather::gather(&fake.node(), std::time::Duration::from_secs(5));
     json!({"name": facts.node, "address": facts.addresses[0].address, "info": facts})
 }
 
-fn new(number: u8) -> Fake {
+fn fresh_node(number: u8) -> Fake {
     fake::fixtures::fresh_node(&format!("pve{number}"), &format!("10.88.0.1{number}"))
 }
 
-fn wanted(fakes: &[&Fake]) -> Vec<DesiredNode> {
-    fakes.iter().map(|fake| serde_json::from_value(described(fake)).unwrap()).collect()
+fn desired_nodes(fakes: &[&Fake]) -> Vec<DesiredNode> {
+    fakes.iter().map(|fake| serde_json::from_value(inventory_entry(fake)).unwrap()).collect()
 }
 
 #[track_caller]
-fn assert_says(result: &Map<String, Value>, words: &str) {
-    assert!(result["msg"].as_str().unwrap().contains(words), "{words}: {result:?}");
+fn assert_msg_contains(result: &Map<String, Value>, expected: &str) {
+    assert!(result["msg"].as_str().unwrap().contains(expected), "{expected}: {result:?}");
 }

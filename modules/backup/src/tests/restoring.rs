@@ -1,4 +1,4 @@
-//! The first node of a restored cluster, and single things in one that lives.
+//! Tests for restoring the first node of a cluster, and for restoring individual items into a running cluster.
 
 use fake::harness::read_tree;
 use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, records, state};
@@ -20,7 +20,7 @@ pub(super) fn restore(fake: &Fake, text: &str, more: &Value) -> Map<String, Valu
 }
 
 pub(super) fn inventory(first: &Fake) -> Value {
-    json!({"nodes": [described(first), described(&new(2)), described(&new(3))]})
+    json!({"nodes": [inventory_entry(first), inventory_entry(&fresh_node(2)), inventory_entry(&fresh_node(3))]})
 }
 
 fn assert_restored(fake: &Fake, former: &Fake) {
@@ -47,12 +47,12 @@ fn assert_restored(fake: &Fake, former: &Fake) {
 }
 
 #[test]
-fn a_new_node_becomes_the_cluster_once_and_holds_its_guests() {
-    let (former, fake) = (member(), new(1));
-    let (text, nodes, before) = (sealed(&former), inventory(&fake), state(&fake));
+fn restore_on_a_fresh_node_is_idempotent_and_holds_the_guests() {
+    let (former, fake) = (member(), fresh_node(1));
+    let (text, nodes, before) = (archive_text(&former), inventory(&fake), state(&fake));
     let preview =
         fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &nodes)), true)));
-    assert_says(&preview, "pve1 would get cluster \"oracle\"");
+    assert_msg_contains(&preview, "pve1 would restore cluster \"oracle\"");
     assert_unchanged(&fake, &before);
 
     let result = restore(&fake, &text, &nodes);
@@ -67,62 +67,62 @@ fn a_new_node_becomes_the_cluster_once_and_holds_its_guests() {
 }
 
 #[test]
-fn a_restore_that_was_killed_anywhere_is_finished_by_the_next() {
+fn restore_killed_at_any_point_is_finished_by_the_next_run() {
     let former = member();
-    let text = sealed(&former);
+    let text = archive_text(&former);
     for number in 1.. {
-        let fake = new(1);
+        let fake = fresh_node(1);
         let call = invocation(&MODULE, arguments(&text, &inventory(&fake)));
         if killed_at(&fake, number, |node| run_module(run, node, &call)).is_some() {
             assert!(number > 5, "{number}");
             break;
         }
         let result = restore(&fake, &text, &inventory(&fake));
-        assert!(!result.contains_key("failed"), "at {number}: {result:?}");
+        assert!(!result.contains_key("failed"), "killed at point {number}: {result:?}");
         assert_restored(&fake, &former);
     }
 }
 
 #[test]
-fn a_restore_is_refused_for_its_reason_and_changes_nothing() {
-    let (text, fake) = (sealed(&member()), new(1));
-    let beside = |third: Value| json!({"nodes": [described(&fake), described(&new(2)), third]});
+fn refused_restore_reports_the_reason_and_changes_nothing() {
+    let (text, fake) = (archive_text(&member()), fresh_node(1));
+    let with_third_node = |third: Value| json!({"nodes": [inventory_entry(&fake), inventory_entry(&fresh_node(2)), third]});
     let with = |mut args: Value, key: &str, value: Value| {
         args[key] = value;
         args
     };
-    let (used, living) = (new(3), Fake::member("pve3", "10.88.0.13", &three()));
+    let (used, survivor) = (fresh_node(3), Fake::member("pve3", "10.88.0.13", &three_node_conf()));
     used.machine().put_guest(900, "qemu", "pve3", "");
-    let (silent, before) = (beside(json!({"name": "pve3", "address": "10.88.0.13"})), state(&fake));
+    let (unreachable, before) = (with_third_node(json!({"name": "pve3", "address": "10.88.0.13"})), state(&fake));
     for (more, reason) in [
-        (beside(described(&living)), "pve3 is a member of \"oracle\""),
-        (beside(described(&used)), "900"),
-        (silent.clone(), "pve3 does not answer"),
-        (with(silent, "gone", json!(["pve3"])), "switch the former member off"),
-        (with(inventory(&fake), "gone", json!(["pve3"])), "pve3 is named as gone, and answers"),
+        (with_third_node(inventory_entry(&survivor)), "pve3 is still a member of \"oracle\""),
+        (with_third_node(inventory_entry(&used)), "900"),
+        (unreachable.clone(), "pve3 does not respond"),
+        (with(unreachable, "gone", json!(["pve3"])), "power off the former member"),
+        (with(inventory(&fake), "gone", json!(["pve3"])), "pve3 is listed as gone, but it responds"),
         (
             with(inventory(&fake), "cluster_name", json!("other")),
-            "is of cluster \"oracle\", not of \"other\"",
+            "belongs to cluster \"oracle\", not \"other\"",
         ),
-        (with(inventory(&fake), "password", json!("something else")), "the password does not open"),
+        (with(inventory(&fake), "password", json!("something else")), "the password is wrong"),
     ] {
-        assert_says(&restore(&fake, &text, &more), reason);
+        assert_msg_contains(&restore(&fake, &text, &more), reason);
         assert_unchanged(&fake, &before);
     }
 }
 
 #[test]
-fn a_cluster_comes_back_without_a_member_and_at_other_addresses() {
+fn cluster_is_restored_without_a_lost_member_and_with_new_addresses() {
     let former = member();
     former.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nct: 101\n");
-    let (text, fake) = (sealed(&former), new(1));
+    let (text, fake) = (archive_text(&former), fresh_node(1));
     let moved = fake::fixtures::fresh_node("pve2", "10.88.0.22");
-    for place in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
-        fake.machine().ports.insert(place.parse().unwrap(), fake::Port::Silent);
+    for endpoint in ["10.88.0.12:22", "10.88.0.12:8006", "10.88.0.13:22", "10.88.0.13:8006"] {
+        fake.machine().ports.insert(endpoint.parse().unwrap(), fake::Port::Silent);
     }
     let result =
-        restore(&fake, &text, &json!({"nodes": [described(&fake), described(&moved)], "gone": ["pve3"]}));
-    assert_says(&result, "pve1 has cluster");
+        restore(&fake, &text, &json!({"nodes": [inventory_entry(&fake), inventory_entry(&moved)], "gone": ["pve3"]}));
+    assert_msg_contains(&result, "pve1 has restored cluster");
     assert_eq!((&result["members"], &result["gone"]), (&json!(["pve1", "pve2"]), &json!(["pve3"])));
     assert!(fake.machine().read("/etc/pve/corosync.conf").contains("ring0_addr: 10.88.0.22"));
     assert!(result["warnings"].to_string().contains("the guests of pve3 are in /etc/pve/nodes/pve3"));
@@ -133,59 +133,59 @@ fn a_cluster_comes_back_without_a_member_and_at_other_addresses() {
 }
 
 #[test]
-fn single_things_come_back_and_nothing_else() {
+fn selective_restore_writes_only_the_requested_items() {
     let fake = member();
-    let (text, named) = (sealed(&fake), json!({"only": ["100,storage:far"]}));
+    let (text, items) = (archive_text(&fake), json!({"only": ["100,storage:far"]}));
     let guest = "/etc/pve/nodes/pve1/qemu-server/100.conf";
     fake.write(guest, "name: web\n");
     fake.write("/etc/pve/storage.cfg", "nfs: later\n\tserver 10.0.0.8\n");
     for path in ["firewall/100.fw", "priv/storage/far.pw", "priv/storage/far.away.pw"] {
         std::fs::remove_file(fake.path(&format!("/etc/pve/{path}"))).unwrap();
     }
-    assert_says(&restore(&fake, &text, &named), "100 runs on pve1 with another configuration");
+    assert_msg_contains(&restore(&fake, &text, &items), "100 is running on pve1 with a different configuration");
     fake.machine().guests.running.clear();
-    let preview = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &named)), true));
+    let preview = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, arguments(&text, &items)), true));
     let shown = format!("{:?}", preview.unwrap());
     assert!(shown.contains("memory: 512") && !shown.contains("$5$") && !shown.contains("of far"), "{shown}");
 
     let files = ["firewall/100.fw", "nodes/pve1/qemu-server/100.conf", "priv/storage/far.pw", "storage.cfg"];
-    assert_eq!(restore(&fake, &text, &named)["files"], json!(files));
+    assert_eq!(restore(&fake, &text, &items)["files"], json!(files));
     assert_eq!(fake.machine().read(guest), GUEST);
     assert_eq!(
         fake.machine().read("/etc/pve/storage.cfg").trim(),
         "nfs: later\n\tserver 10.0.0.8\n\npbs: far\n\tserver 10.0.0.9"
     );
     assert!(read_tree(&fake.path("/var/lib/sddc-pve/replaced")).values().any(|kept| kept == b"name: web\n"));
-    assert_eq!(restore(&fake, &text, &named)["changed"], false);
+    assert_eq!(restore(&fake, &text, &items)["changed"], false);
 }
 
 #[test]
-fn what_holds_a_living_cluster_together_is_not_put_back() {
+fn selective_restore_refuses_cluster_identity_files_and_unknown_items() {
     let fake = member();
-    let (text, before) = (sealed(&fake), state(&fake));
+    let (text, before) = (archive_text(&fake), state(&fake));
     for (name, reason) in [
-        ("corosync.conf", "holds the cluster together"),
-        ("/etc/pve/nodes/pve2/pve-ssl.pem", "holds the cluster together"),
-        ("priv/authorized_keys", "would let former keys in"),
-        ("nodes/pve3/lxc/101.conf", "name a guest by its id"),
-        ("../shadow", "the archive has no file"),
-        ("777", "the archive has no guest 777"),
-        ("storage:none", "the archive has no storage"),
+        ("corosync.conf", "is essential to cluster membership"),
+        ("/etc/pve/nodes/pve2/pve-ssl.pem", "is essential to cluster membership"),
+        ("priv/authorized_keys", "would authorise old keys"),
+        ("nodes/pve3/lxc/101.conf", "specify the guest by its ID"),
+        ("../shadow", "the archive does not contain the file"),
+        ("777", "the archive does not contain guest 777"),
+        ("storage:none", "the archive does not contain storage"),
     ] {
-        assert_says(&restore(&fake, &text, &json!({"only": [name]})), reason);
+        assert_msg_contains(&restore(&fake, &text, &json!({"only": [name]})), reason);
         assert_unchanged(&fake, &before);
     }
-    let namesake = Fake::member("pve2", "10.88.0.12", &three());
-    assert_says(&restore(&namesake, &text, &json!({"only": ["100"]})), "another certificate authority");
+    let other_cluster = Fake::member("pve2", "10.88.0.12", &three_node_conf());
+    assert_msg_contains(&restore(&other_cluster, &text, &json!({"only": ["100"]})), "a different certificate authority");
 }
 
 #[test]
-fn a_node_that_is_older_than_the_archive_gets_a_warning() {
-    let (mut archive, fake) = (archive(), new(1));
+fn restore_warns_about_a_node_with_an_older_version_than_the_archive() {
+    let (mut archive, fake) = (archive(), fresh_node(1));
     archive.manifest.pve_manager = "9.10.0".to_owned();
-    let result = restore(&fake, &archive.seal(&password()).unwrap(), &inventory(&fake));
+    let result = restore(&fake, &archive.to_encrypted(&password()).unwrap(), &inventory(&fake));
     assert!(
-        result["warnings"].to_string().contains("pve2 has Proxmox VE 9.1.10, and the cluster had 9.10.0"),
+        result["warnings"].to_string().contains("pve2 runs Proxmox VE 9.1.10, but the cluster ran 9.10.0"),
         "{result:?}"
     );
 }

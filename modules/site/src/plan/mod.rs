@@ -1,4 +1,5 @@
-//! The plan as it travels from step to step: who acts, and in which order. Lasts for one run, and is stored nowhere.
+//! The plan that is passed from step to step: which nodes act, and in which order. It exists for one run and is never
+//! stored.
 
 mod tasks;
 mod variables;
@@ -16,147 +17,148 @@ use membership::preflight::Purpose;
 use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
 
-use crate::look::Look;
+use crate::inspect::Inspection;
 pub(crate) use variables::{Cluster, Method, Prepare, Variables};
 
-/// The public half of the key that a node has made for its join, or why it has none.
+/// The public key that a node generated for its join, or the reason why that failed.
 pub(crate) type Key = Result<String, String>;
 
-/// The plan.
+/// The plan for the next phase of a run.
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Plan {
     pub cluster_name: String,
     pub phase: Phase,
-    /// The phases of this run before it.
+    /// The phases that this run has already completed.
     pub passed: Vec<Phase>,
-    /// A member was brought back in this run.
+    /// Whether this run has updated a member whose corosync.conf was outdated.
     pub has_returned: bool,
-    /// The hosts that have answered, in the inventory's order.
+    /// The hosts that responded, in inventory order.
     pub hosts: Vec<String>,
-    /// What each of them does.
-    pub parts: Vec<Part>,
-    /// How many of them are validated.
+    /// The plan for each of these hosts.
+    pub parts: Vec<HostPlan>,
+    /// The number of hosts that are validated.
     pub validated: usize,
-    /// The node that creates the cluster, or admits the others.
+    /// The node that creates the cluster or admits the other nodes.
     pub primary: Option<String>,
     pub is_creating: bool,
-    /// The links are measured: all nodes answer each other for that.
+    /// Whether the links are measured. This requires a responder on every node.
     pub is_probed: bool,
-    /// corosync.conf has quorum options that go before nodes join.
+    /// Whether corosync.conf has quorum options that must be removed before nodes join.
     pub is_outgrown: bool,
-    /// The quorum device is taken out before the first wave.
+    /// Set if the quorum device is removed before the first batch.
     pub device: Option<Device>,
-    /// Who joins, in this order; the nodes of one wave together.
+    /// The batches of joining nodes, in order. The nodes of one batch join together.
     pub waves: Vec<Vec<String>>,
-    /// All nodes of the inventory.
+    /// All nodes in the inventory.
     pub nodes: Vec<NodeWithFacts<PublicFacts>>,
-    /// Those that are up, with their links, where nodes are checked.
+    /// The nodes that are online, with their links. Empty unless preflight checks run.
     pub peers: Vec<NodeWithFacts<ComparedFacts>>,
-    /// All nodes, where a member is brought back.
+    /// The full facts of all nodes. Empty unless an outdated member is updated.
     pub facts: Vec<NodeWithFacts<NodeFacts>>,
-    /// The members in the end.
+    /// The members that the cluster is expected to have at the end of the run.
     pub expected: Vec<String>,
-    /// Members that were off before this run, and that it did not reach.
+    /// The members that were offline before this run and that it did not reach.
     pub absent: Vec<String>,
-    /// How many nodes may fail once all have joined.
+    /// The number of node failures that the cluster tolerates once all nodes have joined.
     pub tolerated_failures: Option<usize>,
 }
 
-/// What is to be done next. The role has a task file of each name.
+/// What the run does next. The role has a task file named after each phase.
 #[derive(Clone, Copy, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Phase {
-    /// Finish or undo what an earlier run began, then plan again.
+    /// Resume or roll back an operation that an earlier run started, then plan again.
     Resume,
-    /// Run the user's script or bring members back, then plan again.
+    /// Run the user's script or update outdated members, then plan again.
     Ready,
-    /// Settle the quorum device that an earlier run has taken out, then plan again.
+    /// Recover the quorum device that an earlier run removed, then plan again.
     Device,
     /// Create the cluster, or join nodes.
     Form,
-    /// Check that all nodes can have the package sources, then keep.
+    /// Check that all nodes can use the requested package sources, then continue with `Keep`.
     Sources,
-    /// The members stay as they are.
+    /// The membership does not change.
     Keep,
 }
 
-/// What one host does.
+/// The plan for one host.
 #[derive(Clone, Deserialize, Serialize)]
-pub(crate) struct Part {
+pub(crate) struct HostPlan {
     pub host: String,
-    /// With the links that were chosen for it.
+    /// The node, with the links that were chosen for it.
     pub node: DesiredNode,
-    /// None where only the role `node_prepare` is at work.
+    /// The variables of the `cluster` role, or `None` if only the `node_prepare` role is running.
     pub variables: Option<Cluster>,
-    pub standing: Standing,
-    pub unsettled: Option<Unsettled>,
-    /// It was off while corosync.conf changed, and gets the cluster's.
+    pub standing: ObservedState,
+    pub unsettled: Option<UnfinishedOperation>,
+    /// Whether the node was offline while corosync.conf changed, and must receive the cluster's version.
     pub is_behind: bool,
-    /// Its guests come along when it joins.
+    /// Whether the node imports its guests when it joins.
     pub with_guests: bool,
     pub preparation: Option<Preparation>,
-    /// Checks that may fail until it is prepared.
+    /// The checks that may fail until the node is prepared.
     pub postponed: Vec<String>,
     pub runs_script: bool,
     pub check: Option<Check>,
-    /// It disarms high availability before the next wave.
+    /// Whether the node disarms HA before the next batch.
     pub disarms: bool,
-    /// It arms high availability in the end, also what an earlier run has left disarmed.
+    /// Whether the node rearms HA at the end, even if it was an earlier run that left HA disarmed.
     pub arms: bool,
     pub join: Option<Join>,
-    /// None where it is not validated.
-    pub patience: Option<Patience>,
+    /// The timing of the validation, or `None` if the node is not validated.
+    pub patience: Option<ValidationTiming>,
 }
 
-/// A node's place in the cluster: it must be the same under the claim for a plan to hold.
+/// A node's cluster state, configuration version and current operation. The plan is only valid if these are unchanged
+/// once the node is locked.
 #[derive(Clone, Deserialize, Serialize, PartialEq, Eq)]
-pub(crate) struct Standing(ClusterState, Option<u64>, Option<String>);
+pub(crate) struct ObservedState(ClusterState, Option<u64>, Option<String>);
 
-/// An operation that goes on, or whose process was killed.
+/// An operation that is still running, or whose process was killed.
 #[derive(Clone, Copy, Deserialize, Serialize)]
-pub(crate) enum Unsettled {
+pub(crate) enum UnfinishedOperation {
     Creation,
     Join,
 }
 
-/// What a node is supplied with.
+/// How a node is prepared.
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Preparation {
     pub variables: Prepare,
-    /// Of corosync's links.
+    /// The networks of the corosync links.
     pub networks: Vec<String>,
     pub writes_host_keys: bool,
-    /// New firewall rules hold only once a new connection got in.
+    /// Whether new firewall rules only become permanent once a new connection has succeeded.
     pub is_on_trial: bool,
 }
 
-/// The checks of a node before the cluster changes.
+/// The preflight checks of a node.
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Check {
-    /// It is checked before it is prepared.
+    /// Whether the node is checked before it is prepared.
     pub is_due: bool,
-    /// What is skipped then.
+    /// The checks that are skipped in that first round.
     pub skip: Vec<String>,
-    /// What is checked once it is prepared; all where none.
+    /// The checks that are repeated after the node is prepared. `None` means all checks.
     pub left: Option<Vec<String>>,
 }
 
-/// The join of a node. In check mode only those parts of it are foretold that need nothing of the earlier ones.
+/// The join of a node. Check mode only predicts those parts of the join that do not depend on earlier parts.
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Join {
     pub needs_key: bool,
     pub key: Option<Key>,
-    /// Where its password is yet to be tried.
+    /// Set if the join password has yet to be tested.
     pub login: Option<Login>,
-    /// There is a member that can admit it, issue its credential, or take it off the list.
+    /// Whether there is a member that can admit the node, issue its credential, or remove it from the node list.
     pub has_member: bool,
-    /// `pve_cluster_join` runs.
+    /// Whether `pve_cluster_join` runs.
     pub is_tried: bool,
-    /// Why it did not join.
+    /// The reason why the node did not join.
     pub failure: Option<String>,
 }
 
-/// The member that is to accept the password.
+/// The member against which the join password is tested.
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Login {
     pub member: String,
@@ -164,25 +166,27 @@ pub(crate) struct Login {
     pub fingerprint: Fingerprint,
 }
 
-/// Seconds of a validation.
+/// The timing of a validation, in seconds.
 #[derive(Clone, Copy, Deserialize, Serialize)]
-pub(crate) struct Patience {
+pub(crate) struct ValidationTiming {
     pub stable_for: u64,
     pub timeout: u64,
 }
 
 impl Plan {
-    /// The first node by name: there controllers meet that form a cluster of the same nodes.
-    pub fn first(&self) -> Option<&Part> {
+    /// Returns the first node by name. Controllers that form a cluster from the same nodes all lock this node first,
+    /// and so detect each other.
+    pub fn first(&self) -> Option<&HostPlan> {
         self.parts.iter().min_by_key(|part| &part.node.name)
     }
 
-    pub fn primary(&self) -> Option<&Part> {
+    pub fn primary(&self) -> Option<&HostPlan> {
         self.parts.iter().find(|part| Some(&part.node.name) == self.primary.as_ref())
     }
 
-    /// What a step on one host gets: the parts of other hosts, and what is known of them, would grow with the cluster.
-    fn of_host(&self, own: &Part) -> Self {
+    /// Returns the reduced plan for the steps on one host. It omits the plans and facts of the other hosts, which would
+    /// grow with the size of the cluster.
+    fn for_host(&self, own: &HostPlan) -> Self {
         Self {
             cluster_name: self.cluster_name.clone(),
             passed: self.passed.clone(),
@@ -199,13 +203,13 @@ impl Plan {
         }
     }
 
-    pub fn purpose_of(&self, part: &Part) -> Purpose {
+    pub fn purpose_of(&self, part: &HostPlan) -> Purpose {
         let is_primary = Some(&part.node.name) == self.primary.as_ref();
         if self.is_creating && is_primary { Purpose::Create } else { Purpose::Join }
     }
 
-    /// Goes on without a node whose join has failed.
-    pub fn give_up(&mut self, name: &str, failure: String) {
+    /// Records that a node's join failed, and continues without that node.
+    pub fn record_failed_join(&mut self, name: &str, failure: String) {
         self.expected.retain(|expected| expected != name);
         if let Some(part) = self.parts.iter_mut().find(|part| part.node.name == name) {
             self.validated -= usize::from(part.patience.take().is_some());
@@ -214,10 +218,10 @@ impl Plan {
     }
 }
 
-impl Part {
-    /// Those of the role `cluster`.
+impl HostPlan {
+    /// Returns the variables of the `cluster` role, or fails if the plan was made without that role.
     pub fn variables(&self) -> Result<&Cluster, Failure> {
-        self.variables.as_ref().ok_or_else(|| Failure::new("this step needs a plan of the role cluster"))
+        self.variables.as_ref().ok_or_else(|| Failure::new("this step requires a plan that was made for the cluster role"))
     }
 
     pub fn links(&self) -> Vec<LinkAddress> {
@@ -225,30 +229,30 @@ impl Part {
     }
 
     pub fn needs_password(&self) -> bool {
-        self.join.is_some() && self.variables.as_ref().is_some_and(|of| of.pve_join_method.needs_password())
+        self.join.is_some() && self.variables.as_ref().is_some_and(|variables| variables.pve_join_method.needs_password())
     }
 
     pub fn login(&self) -> Option<&Login> {
         self.join.as_ref()?.login.as_ref()
     }
 
-    /// Why it did not join.
+    /// Returns the reason why the node did not join, if its join failed.
     pub fn failure(&self) -> Option<&str> {
         self.join.as_ref()?.failure.as_deref()
     }
 }
 
-impl Standing {
+impl ObservedState {
     pub fn of(facts: &NodeFacts) -> Self {
         let version = facts.cluster.as_ref().map(|cluster| cluster.config_version);
         Self(facts.state, version, facts.operation.as_ref().map(|operation| operation.kind.clone()))
     }
 }
 
-impl Unsettled {
-    pub fn of(look: &Look) -> Option<Self> {
-        let facts = &look.facts;
-        if look.has_guests_to_bring {
+impl UnfinishedOperation {
+    pub fn of(inspection: &Inspection) -> Option<Self> {
+        let facts = &inspection.facts;
+        if inspection.has_guests_to_bring {
             return Some(Self::Join);
         }
         match facts.operation.as_ref()?.kind.as_str() {

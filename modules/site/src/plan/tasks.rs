@@ -1,4 +1,5 @@
-//! What the roles read of a plan: who runs which task, and the arguments of the public modules that no variable has.
+//! The plan as the roles read it: which hosts run which task, and the arguments for the public modules that do not come
+//! from a role variable.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use membership::preflight::Purpose;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Part, Phase, Plan, Preparation};
+use super::{HostPlan, Phase, Plan, Preparation};
 use crate::fields::{Fields, fields};
 
 #[derive(Serialize)]
@@ -24,33 +25,36 @@ struct Tasks<'a> {
     needs_password: Vec<&'a str>,
     tries_password: Vec<&'a str>,
     acts: BTreeMap<&'static str, Vec<&'a str>>,
-    /// For `pve_preflight`: by host, and `nodes`. A mapping may be its JSON, which Ansible does not look into.
+    /// The arguments for `pve_preflight`: by host here, and its `nodes` in the next field. A mapping may be passed as a
+    /// JSON string, which Ansible does not traverse.
     checks: BTreeMap<&'a str, Value>,
     peers: Vec<String>,
-    /// For `pve_cluster_create`.
+    /// The arguments for `pve_cluster_create`.
     creation: Option<Fields>,
-    /// For `pve_cluster_validate`: what is the same for all, and by host.
+    /// The arguments for `pve_cluster_validate`: first those that all hosts share, then the timing by host.
     members: &'a [String],
     absent: &'a [String],
     not_validated: Vec<&'static str>,
-    patience: BTreeMap<&'a str, super::Patience>,
-    /// For the steps that each host does: its own plan, and all nodes where it needs them. As texts for the same reason.
+    patience: BTreeMap<&'a str, super::ValidationTiming>,
+    /// For the steps that run on every host: each host's reduced plan, followed by all nodes for the steps that need
+    /// them. These are JSON strings too, so that Ansible does not traverse them.
     own: BTreeMap<&'a str, String>,
     nodes: Vec<String>,
-    /// The whole plan, for the steps that run once.
+    /// The complete plan, for the steps that run once.
     document: String,
 }
 
 impl Plan {
-    /// The result of a step that makes or changes the plan, in the run that has this claim.
+    /// Builds the result of a step that creates or changes the plan. `claim` is the name under which this run locks
+    /// nodes.
     pub fn into_fields(self, claim: Option<&str>) -> Result<Fields, Failure> {
-        let hosts = |acts: &dyn Fn(&Part) -> bool| -> Vec<&str> {
+        let hosts = |acts: &dyn Fn(&HostPlan) -> bool| -> Vec<&str> {
             self.parts.iter().filter(|part| acts(part)).map(|part| part.host.as_str()).collect()
         };
         let is_checked =
-            |part: &Part| part.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none());
+            |part: &HostPlan| part.check.as_ref().is_some_and(|check| check.is_due && check.left.is_none());
         let changes_sources =
-            |part: &Part| part.preparation.as_ref().is_some_and(Preparation::changes_sources);
+            |part: &HostPlan| part.preparation.as_ref().is_some_and(Preparation::changes_sources);
         let mut checks = BTreeMap::new();
         for part in self.parts.iter().filter(|part| is_checked(part)) {
             let (variables, skip) = (part.variables()?, part.check.as_ref().map(|check| &check.skip));
@@ -59,7 +63,7 @@ impl Plan {
             let args = json!({ "node": part.node.name, "purpose": purpose, "method": method, "ignore": ignore, "skip": skip });
             checks.insert(part.host.as_str(), args);
         }
-        let creation = |part: &Part| {
+        let creation = |part: &HostPlan| {
             fields(
                 json!({ "links": part.node.links(), "nodeid": part.node.nodeid, "votes": part.node.votes, "claim": claim }),
             )
@@ -72,7 +76,7 @@ impl Plan {
             device: self.device,
             with_guests: hosts(&|part| part.with_guests),
             has_failed_join: self.parts.iter().any(|part| part.failure().is_some()),
-            needs_password: hosts(&Part::needs_password),
+            needs_password: hosts(&HostPlan::needs_password),
             tries_password: hosts(&|part| part.login().is_some()),
             acts: BTreeMap::from([
                 ("disarm", hosts(&|part| part.disarms)),
@@ -88,7 +92,8 @@ impl Plan {
             creation: self.primary().filter(|_| self.is_creating).map(creation),
             members: &self.expected,
             absent: &self.absent,
-            // Ceph or high availability that recovers, as after a boot, says nothing against the cluster: `check` reports them.
+            // Ceph or HA may still be recovering, for example after a boot, without anything being wrong with the
+            // cluster. The `check` playbook reports on them.
             not_validated: workload_checks().collect(),
             patience: self
                 .parts
@@ -98,7 +103,7 @@ impl Plan {
             own: self
                 .parts
                 .iter()
-                .map(|part| (part.host.as_str(), json!(self.of_host(part)).to_string()))
+                .map(|part| (part.host.as_str(), json!(self.for_host(part)).to_string()))
                 .collect(),
             nodes: self.nodes.iter().map(|node| json!(node).to_string()).collect(),
             document: json!(self).to_string(),

@@ -1,5 +1,5 @@
-//! The variables of a host, by role. Their defaults and meanings are in each role's `meta/argument_specs.yml`, by which the controller
-//! has checked and converted them.
+//! The variables of a host, by role. Their defaults and meanings are defined in each role's `meta/argument_specs.yml`,
+//! which the controller has already used to validate and convert them.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,20 @@ use serde_json::{Value, json};
 
 use crate::fields::Fields;
 
-/// Of the roles that are at work.
+/// The variables of the roles that are running.
 #[derive(Deserialize)]
 pub(crate) struct Variables {
     pub inventory: Inventory,
     pub cluster: Option<Cluster>,
     pub node_prepare: Option<Prepare>,
-    /// Names that are nearly those of variables that the host lacks, each with that variable.
+    /// Probable misspellings: each maps a name that the host defines to a similarly named variable that it does not
+    /// define.
     #[serde(default)]
     pub misspelt: BTreeMap<String, String>,
 }
 
 impl Variables {
-    /// Or all mistakes in them.
+    /// Parses the variables that the controller sent, or returns all errors in them.
     pub fn read(sent: &Fields) -> Result<Self, Vec<String>> {
         if let Some(invalid) = sent.get("invalid").and_then(Value::as_array) {
             let explained = |text: &str| match inventory::inline_comment_hint(text) {
@@ -35,7 +36,7 @@ impl Variables {
             };
             return Err(invalid.iter().filter_map(Value::as_str).map(explained).collect());
         }
-        // The controller knows no ranges.
+        // The controller does not check numeric ranges, so parsing can still fail.
         serde_path_to_error::deserialize(sent).map_err(|error| {
             let path = error.path().to_string();
             vec![format!("{}: {}", path.split_once('.').map_or(&*path, |(_, name)| name), error.inner())]
@@ -63,7 +64,7 @@ pub(crate) enum Method {
 }
 
 impl Method {
-    pub fn is_over_api(self) -> bool {
+    pub fn uses_api(self) -> bool {
         matches!(self, Self::Api | Self::Expect | Self::Ticket | Self::Auto)
     }
 
@@ -71,7 +72,7 @@ impl Method {
         matches!(self, Self::Api | Self::Expect)
     }
 
-    pub fn word(self) -> String {
+    pub fn name(self) -> String {
         json!(self).as_str().unwrap_or_default().to_owned()
     }
 }
@@ -80,7 +81,7 @@ impl Method {
 pub(crate) struct Cluster {
     pub pve_primary: Option<String>,
     pub pve_join_method: Method,
-    /// Whether it is given: a secret is not part of the plan.
+    /// Whether the password is set. The secret itself is never part of the plan.
     pub pve_join_password: bool,
     pub pve_join_fingerprint: Option<String>,
     pub pve_join_ssh_user: String,
@@ -125,24 +126,25 @@ impl Cluster {
         comma_list::split(&self.pve_preflight_skip)
     }
 
-    /// The method whose needs `pve_preflight` checks: the dedicated user needs no login of root.
+    /// Returns the method whose requirements `pve_preflight` checks. A join through the dedicated SSH user does not
+    /// require root login.
     pub fn checked_method(&self) -> Method {
-        if self.is_by_own_user() { Method::Brokered } else { self.pve_join_method }
+        if self.uses_dedicated_user() { Method::Brokered } else { self.pve_join_method }
     }
 
-    /// What the member issues for a join.
+    /// Returns the kind of credential that the member issues for a join, if any.
     pub fn credential(&self) -> Option<Kind> {
         match self.pve_join_method {
             Method::Ticket => Some(Kind::Ticket),
             Method::Token => Some(Kind::Token),
             Method::Auto => Some(Kind::TemporaryPassword),
-            Method::Ssh if !self.is_by_own_user() => Some(Kind::SshKey),
+            Method::Ssh if !self.uses_dedicated_user() => Some(Kind::SshKey),
             Method::Ssh | Method::Brokered | Method::Api | Method::Expect => None,
         }
     }
 
-    /// The dedicated user has its own key.
-    fn is_by_own_user(&self) -> bool {
+    /// Whether the join uses SSH with the dedicated user, which has its own key.
+    fn uses_dedicated_user(&self) -> bool {
         self.pve_join_method == Method::Ssh && self.pve_join_ssh_user != "root"
     }
 }

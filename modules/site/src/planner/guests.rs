@@ -1,4 +1,4 @@
-//! Whether the guests of the nodes that join fit into the cluster, and beside each other. Pure.
+//! Checks whether the guests of the joining nodes conflict with the cluster or with each other. Pure.
 
 use ansible_module::{Diff, Failure};
 use membership::plan::Plan as Decided;
@@ -7,7 +7,7 @@ use super::hosts::Host;
 use crate::check;
 use crate::plan::Method;
 
-/// The changes to the cluster's files and the warnings for the preview. The error lists every conflict.
+/// Returns the changes to the cluster's files and the warnings for the preview. The error lists every conflict.
 pub(super) fn assess(
     cluster_name: &str,
     hosts: &[Host],
@@ -15,24 +15,24 @@ pub(super) fn assess(
 ) -> Result<(Vec<Diff>, Vec<String>), Failure> {
     let host = |name: &String| hosts.iter().find(|host| host.name == *name);
     let joiners = Vec::from_iter(decided.with_guests.iter().filter_map(host));
-    let before = decided.primary.as_ref().and_then(host).and_then(|primary| primary.look.resources.as_ref());
-    // A node reports them only where it has the variable.
-    let is_unasked = |host: &&Host| host.look.facts.pmxcfs.mounted && host.look.resources.is_none();
-    if joiners.iter().any(|host| before.is_none() || is_unasked(host)) {
-        let reason = "only some nodes have pve_join_with_guests: set it for the whole group, or with -e";
+    let before = decided.primary.as_ref().and_then(host).and_then(|primary| primary.inspection.resources.as_ref());
+    // A node only reports its resources if it has the pve_join_with_guests variable.
+    let lacks_resources = |host: &&Host| host.inspection.facts.pmxcfs.mounted && host.inspection.resources.is_none();
+    if joiners.iter().any(|host| before.is_none() || lacks_resources(host)) {
+        let reason = "pve_join_with_guests is only set for some nodes: set it for the whole group, or with -e";
         return Err(check::refusal(cluster_name, &[reason.to_owned()]));
     }
     let Some(before) = before else { return Ok((Vec::new(), Vec::new())) };
     let (mut after, mut reasons, mut warnings) = (before.clone(), Vec::new(), Vec::new());
     for host in joiners {
-        let Some(import) = &host.look.import else { continue };
+        let Some(import) = &host.inspection.import else { continue };
         let assessment = after.add(import);
         warnings.extend(assessment.warnings.iter().map(|warning| format!("{}: {warning}.", host.name)));
-        let mut faults = assessment.conflicts;
-        if host.variables.cluster.as_ref().is_some_and(|of| of.pve_join_method != Method::Brokered) {
-            faults.push("guests come along by the default method only: leave pve_join_method out".to_owned());
+        let mut problems = assessment.conflicts;
+        if host.variables.cluster.as_ref().is_some_and(|cluster| cluster.pve_join_method != Method::Brokered) {
+            problems.push("only the default join method can import guests: unset pve_join_method".to_owned());
         }
-        reasons.extend(faults.into_iter().map(|fault| format!("{}: {fault}", host.name)));
+        reasons.extend(problems.into_iter().map(|problem| format!("{}: {problem}", host.name)));
     }
     if !reasons.is_empty() {
         return Err(check::refusal(cluster_name, &reasons));

@@ -1,60 +1,60 @@
-//! The hosts of the inventory, with what each has shared of its facts and variables. Pure.
+//! Combines the inventory hosts with the facts and variables that each has shared. Pure.
 
 use ansible_module::Failure;
 use formats::inventory::{DesiredNode, hosts};
 use membership::modules::pve_inventory_info;
 
-use crate::look::Look;
+use crate::inspect::Inspection;
 use crate::plan::Variables;
 use crate::step::Step;
 
-/// A host that has answered.
+/// A host that has responded.
 pub(super) struct Host {
     pub host: String,
-    /// Its node name.
+    /// The host's node name.
     pub name: String,
-    pub look: Look,
+    pub inspection: Inspection,
     pub variables: Variables,
 }
 
-/// The hosts that have answered, and all nodes of the inventory with what was found on them.
+/// Returns the hosts that responded, and all nodes in the inventory with the facts gathered from them.
 pub(super) fn read(step: &Step<'_>) -> Result<(Vec<Host>, Vec<DesiredNode>), Failure> {
     let mut written = pve_inventory_info::hosts(step.args.hosts.clone().unwrap_or_default())?;
-    let (mut answers, mut mistakes) = (Vec::new(), Vec::new());
+    let (mut responses, mut errors) = (Vec::new(), Vec::new());
     for host in &mut written {
-        let look: Option<Look> = step.shared(&host.host)?;
-        answers.push(look.and_then(|look| {
-            host.info = Some(Box::new(look.facts.clone()));
-            let noted =
-                |texts: Vec<String>| mistakes.extend(texts.into_iter().map(|text| (host.host.clone(), text)));
-            Some((Variables::read(&look.variables).map_err(noted).ok()?, look))
+        let inspection: Option<Inspection> = step.shared(&host.host)?;
+        responses.push(inspection.and_then(|inspection| {
+            host.info = Some(Box::new(inspection.facts.clone()));
+            let record_errors =
+                |texts: Vec<String>| errors.extend(texts.into_iter().map(|text| (host.host.clone(), text)));
+            Some((Variables::read(&inspection.variables).map_err(record_errors).ok()?, inspection))
         }));
     }
-    if !mistakes.is_empty() {
+    if !errors.is_empty() {
         return Err(Failure::new(format!(
-            "nothing was changed: correct these variables\n{}",
-            by_reason(mistakes).join("\n")
+            "nothing was changed: correct the following variables\n{}",
+            group_by_reason(errors).join("\n")
         )));
     }
-    let Some((first, _)) = answers.iter().flatten().next() else { return Ok((Vec::new(), Vec::new())) };
+    let Some((first, _)) = responses.iter().flatten().next() else { return Ok((Vec::new(), Vec::new())) };
     let mut nodes = hosts::nodes(&written, &first.inventory.cluster_name);
     let mut found = Vec::new();
-    for ((node, written), answer) in nodes.iter_mut().zip(written).zip(answers) {
+    for ((node, written), response) in nodes.iter_mut().zip(written).zip(responses) {
         node.host = Some(written.host.clone());
-        // Facts of a host that is not in this run are those of an earlier play.
-        node.info = written.info.filter(|_| answer.is_some());
-        found.extend(answer.map(|(variables, look)| Host {
+        // Any facts of a host that is not part of this run come from an earlier play, so they are discarded.
+        node.info = written.info.filter(|_| response.is_some());
+        found.extend(response.map(|(variables, inspection)| Host {
             host: written.host,
             name: node.name.clone(),
-            look,
+            inspection,
             variables,
         }));
     }
     Ok((found, nodes))
 }
 
-/// A line for each reason, with the names of all that have it.
-pub(super) fn by_reason<T: AsRef<str> + PartialEq>(all: Vec<(T, T)>) -> Vec<String> {
+/// Returns one line for each distinct reason, prefixed with all the names to which it applies.
+pub(super) fn group_by_reason<T: AsRef<str> + PartialEq>(all: Vec<(T, T)>) -> Vec<String> {
     let mut lines: Vec<(Vec<&str>, &T)> = Vec::new();
     for (name, reason) in &all {
         match lines.iter_mut().find(|(_, other)| *other == reason) {

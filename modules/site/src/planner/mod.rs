@@ -1,9 +1,9 @@
-//! From the looks at all nodes to the plan, or to the reasons against it. Touches no node. Who creates the cluster and who joins it is
-//! decided in `membership::plan`.
+//! Turns the inspection results of all nodes into a plan, or into the reasons for refusing the run. Does not access any
+//! node. `membership::plan` decides which node creates the cluster and which nodes join it.
 
 mod guests;
 mod hosts;
-mod parts;
+mod host_plan;
 mod preview;
 mod spelling;
 
@@ -14,22 +14,23 @@ use membership::modules::pve_cluster_plan_info;
 use membership::plan::{Plan as Decided, Request};
 
 use super::fields::Fields;
-use super::plan::{Cluster, Method, Part, Phase, Plan, Preparation, Unsettled};
+use super::plan::{Cluster, Method, HostPlan, Phase, Plan, Preparation, UnfinishedOperation};
 use super::step::Step;
 use super::{check, probe};
 use hosts::Host;
-use parts::Situation;
+use host_plan::Context;
 
-/// Makes the plan. After another one of this run it goes on from there; under the claim it judges what the nodes found there.
+/// Creates the plan, continuing from this run's previous plan if there is one. If the nodes are locked, also evaluates
+/// the checks and measurements made under the lock.
 pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     let earlier = step.args.plan.as_ref();
     let (hosts, nodes) = hosts::read(step)?;
     let first =
-        hosts.first().ok_or_else(|| Failure::new("no host has answered: run the step \"look\" first"))?;
+        hosts.first().ok_or_else(|| Failure::new("no host has responded: run the step \"look\" first"))?;
     let cluster_name = &first.variables.inventory.cluster_name;
     let (request, decided) = decide(step, &hosts, &nodes)?;
-    spelling::refuse_lasting(&hosts, &decided)?;
-    // The files that guests change are shown once.
+    spelling::refuse_permanent_mistakes(&hosts, &decided)?;
+    // The diffs for importing guests are shown with the first plan only.
     let (diffs, warnings) = guests::assess(cluster_name, &hosts, &decided)?;
     step.outcome.diff.extend(diffs.into_iter().filter(|_| earlier.is_none()));
     let mut shown = Vec::new();
@@ -37,7 +38,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         shown = [preview::lines(cluster_name, &hosts, &decided), warnings].concat();
     }
     match earlier.filter(|earlier| earlier.phase == Phase::Form && decided.has_joins()) {
-        Some(claimed) => shown = [membership::plan::lines(&decided), judge(step, claimed, &hosts)?].concat(),
+        Some(locked_plan) => shown = [membership::plan::lines(&decided), evaluate(step, locked_plan, &hosts)?].concat(),
         None if !decided.has_joins() && earlier.is_none() => shown.extend_from_slice(&decided.notes),
         None => {}
     }
@@ -46,25 +47,25 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         earlier.iter().flat_map(|earlier| earlier.passed.iter().copied().chain([earlier.phase])).collect();
     let was_behind =
         |earlier: &Plan| earlier.has_returned || earlier.phase == Phase::Ready && !earlier.facts.is_empty();
-    let situation = Situation {
+    let context = Context {
         hosts: &hosts,
         decided: &decided,
         passed: &passed,
         is_check: step.is_check,
         has_returned: earlier.is_some_and(was_behind),
-        is_whole: hosts.len() == nodes.len(),
-        is_unsettled: first.variables.cluster.is_some()
-            && hosts.iter().any(|host| Unsettled::of(&host.look).is_some()),
+        all_hosts_responded: hosts.len() == nodes.len(),
+        has_unfinished_operation: first.variables.cluster.is_some()
+            && hosts.iter().any(|host| UnfinishedOperation::of(&host.inspection).is_some()),
     };
-    let mut parts: Vec<Part> = hosts.iter().map(|host| situation.part(host)).collect();
-    refuse_without_password(&parts)?;
+    let mut parts: Vec<HostPlan> = hosts.iter().map(|host| context.host_plan(host)).collect();
+    ensure_password_is_set(&parts)?;
     if earlier.is_some_and(|earlier| earlier.phase == Phase::Form) {
         parts.iter_mut().for_each(|part| part.check = None);
     }
-    // Without a member that they could ask, these joins say nothing themselves.
+    // These joins have no member to contact and do not run, so their effects are reported here.
     if earlier.is_none() && parts.iter().filter_map(|part| part.join.as_ref()).any(|join| !join.is_tried) {
         step.outcome.diff.push(Diff::text(
-            "what changes on each node that joins",
+            "changes on each joining node",
             "",
             side_effects::ON_JOIN.concat(),
         ));
@@ -75,11 +76,11 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     {
         expected.extend((!expected.contains(name)).then(|| name.clone()));
     }
-    let is_probed = |part: &Part| part.variables.as_ref().is_some_and(|variables| variables.pve_probe);
+    let is_probed = |part: &HostPlan| part.variables.as_ref().is_some_and(|variables| variables.pve_probe);
     let plan = Plan {
         cluster_name: cluster_name.clone(),
-        phase: phase(&situation, &parts),
-        has_returned: situation.has_returned,
+        phase: phase(&context, &parts),
+        has_returned: context.has_returned,
         is_creating: decided.is_creating(),
         is_probed: decided.has_joins() && !step.is_check && parts.len() > 1 && parts.iter().all(is_probed),
         device: decided.device,
@@ -111,10 +112,10 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     Ok(result)
 }
 
-/// What becomes of the cluster; nothing where only `node_prepare` is at work.
+/// Decides how the cluster changes. The result is empty if only the `node_prepare` role is running.
 fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<(Request, Decided), Failure> {
     let first = hosts.first().map(|host| &host.variables);
-    let Some((inventory, cluster)) = first.and_then(|of| Some((&of.inventory, of.cluster.as_ref()?))) else {
+    let Some((inventory, cluster)) = first.and_then(|variables| Some((&variables.inventory, variables.cluster.as_ref()?))) else {
         return Ok(Default::default());
     };
     let mut all = hosts.iter().filter_map(|host| host.variables.cluster.as_ref());
@@ -139,37 +140,38 @@ fn decide(step: &mut Step<'_>, hosts: &[Host], nodes: &[DesiredNode]) -> Result<
     let request = Request::try_from(args)?;
     let decided = membership::plan::plan(&request);
     let outcome = pve_cluster_plan_info::outcome(&request, &decided, step.is_check);
-    // Check mode shows what would change once.
-    step.adopt(if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
-    match hosts::by_reason(decided.refusals()).as_slice() {
+    // Check mode reports the predicted changes with the first plan only.
+    step.merge(if step.args.plan.is_none() { outcome } else { Outcome::unchanged(outcome.msg) });
+    match hosts::group_by_reason(decided.refusals()).as_slice() {
         [] => Ok((request, decided)),
         reasons => Err(check::refusal(&inventory.cluster_name, reasons)),
     }
 }
 
-/// Refuses what the nodes found under the claim; else returns the table of their links.
-fn judge(step: &mut Step<'_>, claimed: &Plan, hosts: &[Host]) -> Result<Vec<String>, Failure> {
+/// Fails if the checks or measurements made under the lock found a problem. Otherwise returns the table of link
+/// measurements.
+fn evaluate(step: &mut Step<'_>, locked_plan: &Plan, hosts: &[Host]) -> Result<Vec<String>, Failure> {
     let checked = |host: &Host| {
-        Some((claimed.parts.iter().find(|part| part.host == host.host)?, host.look.unmet.clone()))
+        Some((locked_plan.parts.iter().find(|part| part.host == host.host)?, host.inspection.unmet.clone()))
     };
-    check::verdict(claimed, &hosts.iter().filter_map(checked).collect::<Vec<_>>(), false)?;
-    probe::verdict(
+    check::ensure_passed(locked_plan, &hosts.iter().filter_map(checked).collect::<Vec<_>>(), false)?;
+    probe::evaluate(
         step,
-        claimed,
-        &hosts.iter().filter_map(|host| host.look.measured.as_ref()).collect::<Vec<_>>(),
+        locked_plan,
+        &hosts.iter().filter_map(|host| host.inspection.measured.as_ref()).collect::<Vec<_>>(),
     )
 }
 
-/// No phase that ends in another plan comes twice.
-fn phase(situation: &Situation<'_>, parts: &[Part]) -> Phase {
-    let is_new = |phase| !situation.passed.contains(&phase);
-    if situation.is_unsettled && !situation.is_check && is_new(Phase::Resume) {
+/// Selects the next phase. A phase that ends with a new plan never runs twice.
+fn phase(context: &Context<'_>, parts: &[HostPlan]) -> Phase {
+    let is_new = |phase| !context.passed.contains(&phase);
+    if context.has_unfinished_operation && !context.is_check && is_new(Phase::Resume) {
         Phase::Resume
     } else if parts.iter().any(|part| part.runs_script || part.is_behind) && is_new(Phase::Ready) {
         Phase::Ready
-    } else if situation.decided.has_joins() {
+    } else if context.decided.has_joins() {
         Phase::Form
-    } else if situation.is_device_paused() && !situation.is_check && is_new(Phase::Device) {
+    } else if context.is_device_paused() && !context.is_check && is_new(Phase::Device) {
         Phase::Device
     } else if parts.iter().filter_map(|part| part.preparation.as_ref()).any(Preparation::changes_sources) {
         Phase::Sources
@@ -178,13 +180,13 @@ fn phase(situation: &Situation<'_>, parts: &[Part]) -> Phase {
     }
 }
 
-fn refuse_without_password(parts: &[Part]) -> Result<(), Failure> {
-    let is_given = |part: &Part| part.variables.as_ref().is_some_and(|variables| variables.pve_join_password);
+fn ensure_password_is_set(parts: &[HostPlan]) -> Result<(), Failure> {
+    let is_given = |part: &HostPlan| part.variables.as_ref().is_some_and(|variables| variables.pve_join_password);
     match parts.iter().find(|part| part.needs_password() && !is_given(part)) {
         None => Ok(()),
-        Some(Part { host, .. }) => Err(Failure::new(format!(
-            "the join method of {host} needs pve_join_password, root's password on the members: keep it in a vault, or use \
-             pve_join_method=brokered, which needs none"
+        Some(HostPlan { host, .. }) => Err(Failure::new(format!(
+            "the join method of {host} requires pve_join_password, the root password on the members: store it in a \
+             vault, or use pve_join_method=brokered, which requires no password"
         ))),
     }
 }

@@ -1,17 +1,17 @@
-//! Waves of joins, by each method, and what becomes of those that fail.
+//! Tests for batches of joins with each method, and for the handling of failed joins.
 
 use super::*;
 
-/// The tasks of a wave; returns the result of the last.
-fn wave(run: &mut Run, names: &[&str]) -> Value {
-    // No step comes before the first wave.
+/// Runs the tasks of one batch and returns the result of the last task.
+fn run_batch(run: &mut Run, names: &[&str]) -> Value {
+    // No step runs before the first batch, so there are no registered results.
     if run.admitted.is_null() {
         run.results.clear();
     }
     run.admitted = run.on("pve1", "admit", json!({ "wave": names }));
     let (admitted, more) =
         (run.admitted.clone(), json!({ "wave": names, "admissions": run.admitted["share"] }));
-    let joined = run.public("cluster_join", &admitted["joins"]);
+    let joined = run.run_module("cluster_join", &admitted["joins"]);
     run.task(|run, host| {
         match joined[host]["failed"] == true
             || admitted["unadmitted"].as_array().unwrap().contains(&json!(host))
@@ -28,23 +28,23 @@ fn is_join(module: &str, args: &Value) -> bool {
 }
 
 #[test]
-fn a_wave_is_admitted_at_once_and_each_node_gets_its_own_material() {
+fn batch_is_admitted_in_one_call_and_each_node_gets_its_own_join_data() {
     let mut run = Run::fresh(3);
-    run.confirmed();
-    assert_eq!(wave(&mut run, &["pve2", "pve3"])["has_failed_join"], false);
-    let [("pve1", admitted)] = run.called("cluster_member", Some("present"))[..] else {
+    run.run_to_locked_plan();
+    assert_eq!(run_batch(&mut run, &["pve2", "pve3"])["has_failed_join"], false);
+    let [("pve1", admitted)] = run.calls_to("cluster_member", Some("present"))[..] else {
         panic!("{:?}", run.calls)
     };
     assert_eq!(admitted["nodes"][1]["public_key"], "key of pve3");
-    let joins = run.called("cluster_join", None);
+    let joins = run.calls_to("cluster_join", None);
     let joins: Vec<_> =
         joins.iter().map(|(host, args)| (*host, args["material"].as_str().unwrap())).collect();
     assert_eq!(joins, [("pve2", "for pve2"), ("pve3", "for pve3")]);
-    assert_eq!(run.called("cluster_member", Some("absent")), []);
+    assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
 }
 
 #[test]
-fn each_method_gets_its_credential_which_is_revoked_if_it_can_be() {
+fn each_method_gets_its_credential_which_is_revoked_if_possible() {
     let cases = [
         ("ticket", "ticket", Some("ticket"), 0),
         ("token", "token", Some("token"), 1),
@@ -53,153 +53,153 @@ fn each_method_gets_its_credential_which_is_revoked_if_it_can_be() {
         ("api", "api", None, 0),
         ("expect", "expect", None, 0),
     ];
-    for (method, by, issued, revoked) in cases {
+    for (method, join_method, issued, revoked) in cases {
         let mut run =
             Run::fresh(3).with("pve_join_method", json!(method)).with("pve_join_password", json!(true));
         run.host("pve1").0["fingerprint"] = json!("AA:BB");
-        assert_eq!(run.confirmed()["waves"], json!([["pve2"], ["pve3"]]), "{method}");
+        assert_eq!(run.run_to_locked_plan()["waves"], json!([["pve2"], ["pve3"]]), "{method}");
         assert_eq!(run.plan["needs_password"].as_array().unwrap().is_empty(), issued.is_some(), "{method}");
-        wave(&mut run, &["pve2"]);
-        let [("pve2", join)] = run.called("cluster_join", None)[..] else {
+        run_batch(&mut run, &["pve2"]);
+        let [("pve2", join)] = run.calls_to("cluster_join", None)[..] else {
             panic!("{method}: {:?}", run.calls)
         };
-        assert_eq!((join["method"].as_str(), join["credential"].is_string()), (Some(by), issued.is_some()));
+        assert_eq!((join["method"].as_str(), join["credential"].is_string()), (Some(join_method), issued.is_some()));
         assert_eq!(join["fingerprint"] == "AA:BB", !["token", "ssh"].contains(&method), "{method}");
         assert_eq!(
-            run.called("join_credential", None).first().and_then(|(_, args)| args["type"].as_str()),
+            run.calls_to("join_credential", None).first().and_then(|(_, args)| args["type"].as_str()),
             issued
         );
-        assert_eq!(run.called("join_credential", Some("absent")).len(), revoked, "{method}");
+        assert_eq!(run.calls_to("join_credential", Some("absent")).len(), revoked, "{method}");
     }
 }
 
 #[test]
-fn the_users_fingerprint_goes_before_the_members_own_word() {
+fn user_supplied_fingerprint_takes_precedence_over_the_reported_one() {
     let mut run =
         Run::fresh(2).with("pve_join_method", json!("ticket")).with("pve_join_fingerprint", json!("CC:DD"));
     run.host("pve1").0["fingerprint"] = json!("AA:BB");
-    run.confirmed();
-    wave(&mut run, &["pve2"]);
-    assert_eq!(run.called("cluster_join", None)[0].1["fingerprint"], "CC:DD");
+    run.run_to_locked_plan();
+    run_batch(&mut run, &["pve2"]);
+    assert_eq!(run.calls_to("cluster_join", None)[0].1["fingerprint"], "CC:DD");
 }
 
 #[test]
-fn a_failed_join_is_undone_and_the_others_are_validated_without_its_node() {
+fn failed_join_is_rolled_back_and_the_other_nodes_are_validated() {
     let mut run = Run::fresh(3);
-    run.confirmed();
-    run.answer = Box::new(|host, module, args| {
+    run.run_to_locked_plan();
+    run.stub = Box::new(|host, module, args| {
         (host == "pve3" && is_join(module, args)).then(|| Err(Failure::new("no corosync")))
     });
-    let plan = wave(&mut run, &["pve2", "pve3"]);
+    let plan = run_batch(&mut run, &["pve2", "pve3"]);
     assert_eq!(
         (&plan["has_failed_join"], hosts_of(&plan["patience"]), &plan["members"]),
         (&json!(true), vec!["pve1", "pve2"], &json!(["pve1", "pve2"]))
     );
     assert_eq!(
-        run.called("cluster_member", Some("absent"))[0].1["nodes"],
+        run.calls_to("cluster_member", Some("absent"))[0].1["nodes"],
         json!([{ "name": "pve3", "public_key": null, "proven_stopped": true }])
     );
     let released = run.everywhere("release", json!({}));
     assert_eq!(
         released["pve3"]["msg"],
-        "pve3 did not join oracle: no corosync (undoing the join: cluster_member is done)"
+        "pve3 did not join oracle: no corosync (rollback: cluster_member is done)"
     );
     assert_eq!(
-        (&released["pve2"]["failed"], run.called("cluster_create", Some("unlocked")).len()),
+        (&released["pve2"]["failed"], run.calls_to("cluster_create", Some("unlocked")).len()),
         (&Value::Null, 3)
     );
 }
 
 #[test]
-fn the_reason_of_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
+fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
     for is_revoked in [true, false] {
         let mut run = Run::fresh(2).with("pve_join_method", json!("auto"));
-        run.confirmed();
-        run.answer = Box::new(move |_, module, args| match is_join(module, args) {
+        run.run_to_locked_plan();
+        run.stub = Box::new(move |_, module, args| match is_join(module, args) {
             true => Some(Err(Failure::new("no corosync"))),
             false => (args["id"] == "id1" && !is_revoked).then(|| Err(Failure::new("not revoked"))),
         });
-        let results = [wave(&mut run, &["pve2"]), run.on("pve2", "release", json!({}))];
+        let results = [run_batch(&mut run, &["pve2"]), run.on("pve2", "release", json!({}))];
         let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));
         assert_eq!(has_reason, [!is_revoked, is_revoked]);
     }
 }
 
 #[test]
-fn a_join_that_settling_finishes_has_not_failed() {
+fn join_that_recovery_completes_does_not_count_as_failed() {
     let mut run = Run::fresh(2);
-    run.confirmed();
-    run.answer = Box::new(|_, module, args| match args["state"].as_str() {
+    run.run_to_locked_plan();
+    run.stub = Box::new(|_, module, args| match args["state"].as_str() {
         Some("recovered") => Some(Ok(Outcome::changed("finished").with("operation", "1"))),
         _ => is_join(module, args).then(|| Err(Failure::new("its process was killed"))),
     });
-    assert_eq!(wave(&mut run, &["pve2"])["has_failed_join"], false);
+    assert_eq!(run_batch(&mut run, &["pve2"])["has_failed_join"], false);
 }
 
 #[test]
-fn a_node_that_the_member_refused_is_not_taken_off_its_list() {
+fn node_that_the_member_refused_is_not_removed_from_the_node_list() {
     let mut run = Run::fresh(2);
-    run.confirmed();
-    run.answer = Box::new(|_, module, args| {
+    run.run_to_locked_plan();
+    run.stub = Box::new(|_, module, args| {
         (module == "cluster_member" || is_join(module, args)).then(|| Err(Failure::new(module)))
     });
-    wave(&mut run, &["pve2"]);
-    assert_eq!(run.called("cluster_member", Some("absent")), []);
+    run_batch(&mut run, &["pve2"]);
+    assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
     assert_eq!(
         run.on("pve2", "release", json!({}))["msg"],
-        "pve2 did not join oracle: cluster_member (undoing the join: not tried)"
+        "pve2 did not join oracle: cluster_member (rollback: not attempted)"
     );
 }
 
 #[test]
-fn a_node_that_was_not_admitted_does_not_join_and_shows_that_it_is_stopped() {
+fn node_that_was_not_admitted_does_not_join_and_is_verified_as_stopped() {
     let mut run = Run::fresh(2);
-    run.confirmed();
+    run.run_to_locked_plan();
     let failure = || Err(Failure::new("no lock").with("operation", "1"));
-    run.answer = Box::new(move |_, _, args| (args["state"] == "present").then(failure));
-    wave(&mut run, &["pve2"]);
-    assert_eq!((run.called("cluster_join", None), &run.admitted["unadmitted"]), (vec![], &json!(["pve2"])));
-    assert_eq!(run.called("cluster_member", Some("absent"))[0].1["nodes"][0]["proven_stopped"], true);
+    run.stub = Box::new(move |_, _, args| (args["state"] == "present").then(failure));
+    run_batch(&mut run, &["pve2"]);
+    assert_eq!((run.calls_to("cluster_join", None), &run.admitted["unadmitted"]), (vec![], &json!(["pve2"])));
+    assert_eq!(run.calls_to("cluster_member", Some("absent"))[0].1["nodes"][0]["proven_stopped"], true);
     assert!(run.on("pve2", "release", json!({}))["msg"].to_string().contains("did not join oracle: no lock"));
 }
 
 #[test]
-fn a_node_that_is_lost_ends_the_run_stays_listed_and_loses_its_credential() {
+fn unreachable_node_fails_the_run_stays_configured_and_loses_its_credential() {
     let mut run = Run::fresh(2).with("pve_join_method", json!("token"));
-    run.confirmed();
+    run.run_to_locked_plan();
     run.host("pve2").0 = Value::Null;
-    let result = wave(&mut run, &["pve2"]);
+    let result = run_batch(&mut run, &["pve2"]);
     assert!(
         result["msg"]
             .as_str()
             .unwrap()
-            .starts_with("pve2 could not be reached any more while joining oracle"),
+            .starts_with("pve2 became unreachable while joining oracle"),
         "{result}"
     );
-    assert_eq!(run.called("cluster_member", Some("absent")), []);
-    assert_eq!(run.called("join_credential", Some("absent"))[0].1["id"], "id1");
+    assert_eq!(run.calls_to("cluster_member", Some("absent")), []);
+    assert_eq!(run.calls_to("join_credential", Some("absent"))[0].1["id"], "id1");
 }
 
 #[test]
-fn only_a_password_that_is_not_put_back_fails_the_run() {
+fn failed_revocation_fails_the_run_only_for_a_temporary_password() {
     for (method, is_failure) in [("auto", true), ("token", false)] {
         let mut run = Run::fresh(2).with("pve_join_method", json!(method));
-        run.confirmed();
-        run.answer = Box::new(|_, _, args| (args["id"] == "id1").then(|| Err(Failure::new("not revoked"))));
-        assert_eq!(wave(&mut run, &["pve2"])["failed"] == true, is_failure, "{method}");
+        run.run_to_locked_plan();
+        run.stub = Box::new(|_, _, args| (args["id"] == "id1").then(|| Err(Failure::new("not revoked"))));
+        assert_eq!(run_batch(&mut run, &["pve2"])["failed"] == true, is_failure, "{method}");
     }
 }
 
 #[test]
-fn nodes_of_later_waves_stay_claimed_and_are_admitted_by_their_latest_key() {
+fn nodes_in_later_batches_stay_locked_and_are_admitted_with_their_latest_key() {
     let mut run = Run::fresh(5);
-    run.confirmed();
+    run.run_to_locked_plan();
     run.calls.clear();
     let renewed = || Ok(Outcome::unchanged("").with("join_request", json!({ "public_key": "a newer key" })));
-    run.answer = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
-    wave(&mut run, &["pve2", "pve3"]);
+    run.stub = Box::new(move |_, _, args| (args["state"] == "requested").then(renewed));
+    run_batch(&mut run, &["pve2", "pve3"]);
     run.everywhere("renew", json!({}));
-    assert_eq!(run.called("cluster_create", Some("locked")).len(), 5);
-    wave(&mut run, &["pve4", "pve5"]);
-    assert_eq!(run.called("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");
+    assert_eq!(run.calls_to("cluster_create", Some("locked")).len(), 5);
+    run_batch(&mut run, &["pve4", "pve5"]);
+    assert_eq!(run.calls_to("cluster_member", Some("present"))[1].1["nodes"][0]["public_key"], "a newer key");
 }

@@ -1,4 +1,4 @@
-//! What is planned, and what stops a run before the cluster changes.
+//! Tests for planning, and for the problems that stop a run before the cluster changes.
 
 use super::*;
 
@@ -24,12 +24,12 @@ fn fresh_nodes_are_checked_and_prepared_and_the_first_creates_the_cluster() {
 }
 
 #[test]
-fn a_formed_cluster_is_validated_soon_and_claimed_by_nobody() {
-    let mut run = Run::grown(1);
+fn complete_cluster_is_validated_with_a_short_timeout_and_not_locked() {
+    let mut run = Run::with_existing_cluster(1);
     assert_eq!(run.plan_after("look")["phase"], "keep");
     run.validate();
     run.everywhere("compare", json!({}));
-    let [(_, validated), (_, compared)] = run.called("cluster_validate", None)[..] else {
+    let [(_, validated), (_, compared)] = run.calls_to("cluster_validate", None)[..] else {
         panic!("{:?}", run.calls)
     };
     assert_eq!((&validated["timeout"], &validated["stable_for"]), (&json!(20), &json!(0)));
@@ -38,11 +38,11 @@ fn a_formed_cluster_is_validated_soon_and_claimed_by_nobody() {
 }
 
 #[test]
-fn a_member_that_lacks_nothing_is_proven_at_once_and_any_other_by_the_long_way() {
-    let kept = |troubled: &'static str, answer: fn() -> Result<Outcome, Failure>| {
-        let mut run = Run::grown(1);
+fn healthy_member_takes_the_fast_path_and_any_other_the_slow_path() {
+    let kept = |stubbed_module: &'static str, answer: fn() -> Result<Outcome, Failure>| {
+        let mut run = Run::with_existing_cluster(1);
         run.plan_after("look");
-        run.answer = Box::new(move |_, module, _| (module == troubled).then(answer));
+        run.stub = Box::new(move |_, module, _| (module == stubbed_module).then(answer));
         let kept = run.everywhere("keep", json!({}))["pve1"].take();
         let is_proven = run.everywhere("compare", json!({}))["pve1"]["is_proven"].take();
         let modules: Vec<&str> = run.calls.iter().map(|(_, module, _)| *module).collect();
@@ -63,25 +63,25 @@ fn a_member_that_lacks_nothing_is_proven_at_once_and_any_other_by_the_long_way()
 }
 
 #[test]
-fn other_package_sources_are_checked_before_any_member_gets_them() {
-    let mut run = Run::grown(1);
+fn new_package_sources_are_tested_before_any_member_gets_them() {
+    let mut run = Run::with_existing_cluster(1);
     run.host("pve1").1["node_prepare"]["pve_repository"] = json!("enterprise");
     let plan = run.plan_after("look");
     assert_eq!((&plan["phase"], &plan["acts"]["try"]), (&json!("sources"), &json!(["pve1"])));
 }
 
 #[test]
-fn each_host_is_checked_by_its_own_variables() {
+fn each_host_is_checked_with_its_own_variables() {
     let mut run = Run::fresh(2);
     run.host("pve2").1["cluster"]["pve_preflight_ignore"] = json!(["bridge-up, disk-space"]);
-    run.judged();
+    run.run_to_evaluation();
     let ignored: Vec<&Value> =
-        run.called("preflight", None).iter().map(|(_, args)| &args["ignore"]).collect();
+        run.calls_to("preflight", None).iter().map(|(_, args)| &args["ignore"]).collect();
     assert_eq!(ignored, [&json!([]), &json!(["bridge-up", "disk-space"])]);
 }
 
 #[test]
-fn a_wrong_variable_of_any_host_stops_all() {
+fn invalid_variable_on_any_host_stops_the_whole_run() {
     let mut run = Run::fresh(3);
     for host in ["pve2", "pve3"] {
         run.host(host).1 = json!({ "invalid": ["pve_probe is not a boolean"] });
@@ -89,19 +89,19 @@ fn a_wrong_variable_of_any_host_stops_all() {
     let result = run.plan_after("look");
     assert_eq!(
         result["msg"],
-        "nothing was changed: correct these variables\npve2, pve3: pve_probe is not a boolean"
+        "nothing was changed: correct the following variables\npve2, pve3: pve_probe is not a boolean"
     );
 }
 
 #[test]
-fn a_number_that_no_module_would_take_is_named_by_its_variable() {
+fn out_of_range_number_is_reported_with_its_variable_or_option() {
     let result = Run::fresh(1).with("pve_ports", json!([22, 70000])).plan_after("look");
     assert!(
         result["msg"].as_str().unwrap().contains("\npve1: pve_ports[1]: invalid value: integer `70000`"),
         "{result}"
     );
     let mut run = Run::fresh(2).with("pve_probe_lifetime", json!(5));
-    run.judged();
+    run.run_to_evaluation();
     assert_eq!(
         run.on("pve1", "claim", json!({}))["msg"],
         "pve_link_probe: option \"lifetime\" is 5: it must be from 10 to 3600"
@@ -109,7 +109,7 @@ fn a_number_that_no_module_would_take_is_named_by_its_variable() {
 }
 
 #[test]
-fn nodes_that_are_refused_for_one_reason_share_a_line() {
+fn nodes_refused_for_the_same_reason_share_a_line() {
     let mut run = Run::fresh(3);
     run.host("pve3").0 = Value::Null;
     let result = run.plan_after("look");
@@ -122,38 +122,37 @@ fn nodes_that_are_refused_for_one_reason_share_a_line() {
 }
 
 #[test]
-fn a_password_is_asked_for_only_where_a_node_joins_by_it() {
+fn password_is_required_only_when_a_node_joins_with_it() {
     let result = Run::fresh(2).with("pve_join_method", json!("api")).plan_after("look");
     assert!(
-        result["msg"].as_str().unwrap().starts_with("the join method of pve2 needs pve_join_password"),
+        result["msg"].as_str().unwrap().starts_with("the join method of pve2 requires pve_join_password"),
         "{result}"
     );
-    assert_eq!(Run::grown(1).with("pve_join_method", json!("api")).plan_after("look")["phase"], "keep");
+    assert_eq!(Run::with_existing_cluster(1).with("pve_join_method", json!("api")).plan_after("look")["phase"], "keep");
 }
 
 #[test]
-fn a_failed_check_stops_the_run_before_anything_is_claimed() {
+fn failed_check_stops_the_run_before_any_node_is_locked() {
     let mut run = Run::fresh(3);
-    run.answer =
+    run.stub =
         Box::new(|host, module, _| failing("bridge-up").filter(|_| module == "preflight" && host != "pve1"));
-    let table = "NODE             CHECK                  FINDING\n\
-                 pve2, pve3       bridge-up              it is wrong\n\
-                 \x20                                       to do: correct it";
-    assert_eq!(run.judged()["shown"], table);
-    assert_eq!(run.called("cluster_create", Some("locked")), []);
+    let table = "NODE             CHECK                  FINDING\npve2, pve3       bridge-up              it is \
+         wrong\n\x20                                       remedy: correct it";
+    assert_eq!(run.run_to_evaluation()["shown"], table);
+    assert_eq!(run.calls_to("cluster_create", Some("locked")), []);
 }
 
 #[test]
-fn what_preparing_supplies_may_fail_before_it_and_not_after() {
+fn check_that_preparation_can_fix_may_fail_before_it_but_not_after() {
     let mut run = Run::fresh(2);
-    run.answer = Box::new(|host, module, _| match (host, module) {
+    run.stub = Box::new(|host, module, _| match (host, module) {
         ("pve1", "preflight") => failing("packet-filter-open"),
         ("pve2", "preflight") => failing("peer-ports-reachable"),
         _ => None,
     });
-    let result = run.confirmed();
+    let result = run.run_to_locked_plan();
     let again: Vec<&Value> =
-        run.called("preflight", None).iter().skip(2).map(|(_, args)| &args["only"]).collect();
+        run.calls_to("preflight", None).iter().skip(2).map(|(_, args)| &args["only"]).collect();
     assert_eq!(
         again,
         [&json!(["packet-filter-open", "names-resolve"]), &json!(["peer-ports-reachable", "names-resolve"])]
@@ -163,27 +162,27 @@ fn what_preparing_supplies_may_fail_before_it_and_not_after() {
 }
 
 #[test]
-fn nothing_is_postponed_where_nothing_supplies_it() {
+fn check_is_not_postponed_when_preparation_will_not_fix_it() {
     let mut run = Run::fresh(1);
     run.host("pve1").1["node_prepare"]["pve_firewall_manage"] = json!(false);
-    run.answer = Box::new(|_, module, _| failing("packet-filter-open").filter(|_| module == "preflight"));
-    assert_eq!(run.judged()["failed"], true);
+    run.stub = Box::new(|_, module, _| failing("packet-filter-open").filter(|_| module == "preflight"));
+    assert_eq!(run.run_to_evaluation()["failed"], true);
 }
 
 #[test]
-fn a_script_runs_first_and_all_is_checked_after_it() {
+fn user_script_runs_first_and_all_checks_are_repeated_after_it() {
     let mut run = Run::fresh(2);
     run.script_mark = Some("/var/lib/sddc-pve/post-install/0123");
-    run.answer = Box::new(|_, module, _| failing("bridge-up").filter(|_| module == "preflight"));
-    let plan = run.judged();
+    run.stub = Box::new(|_, module, _| failing("bridge-up").filter(|_| module == "preflight"));
+    let plan = run.run_to_evaluation();
     assert_eq!((&plan["phase"], &plan["acts"]["script"]), (&json!("ready"), &json!(["pve1", "pve2"])));
-    assert_eq!(run.judged()["failed"], true);
+    assert_eq!(run.run_to_evaluation()["failed"], true);
     assert_eq!((&run.plan["phase"], &run.plan["acts"]["prepare"]), (&json!("form"), &json!([])));
 }
 
 #[test]
-fn an_interrupted_join_is_settled_once_and_before_any_check() {
-    let mut run = Run::grown(2);
+fn interrupted_join_is_recovered_once_and_before_any_check() {
+    let mut run = Run::with_existing_cluster(2);
     run.host("pve2").0["operation"] = json!({ "id": "1", "kind": "join", "target": "pve2" });
     let plan = run.plan_after("look");
     assert_eq!(
@@ -194,39 +193,39 @@ fn an_interrupted_join_is_settled_once_and_before_any_check() {
 }
 
 #[test]
-fn the_links_are_measured_under_the_claim_and_shown_with_the_plan() {
+fn links_are_measured_under_the_lock_and_shown_with_the_plan() {
     let mut run = Run::fresh(2);
-    let plan = run.confirmed();
-    let claimed: Vec<&str> =
-        run.called("cluster_create", Some("locked")).iter().map(|(host, _)| *host).collect();
-    assert_eq!(claimed, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
+    let plan = run.run_to_locked_plan();
+    let locked: Vec<&str> =
+        run.calls_to("cluster_create", Some("locked")).iter().map(|(host, _)| *host).collect();
+    assert_eq!(locked, ["pve1", "pve1", "pve2", "pve1", "pve2"]);
     let both = json!([{ "node": "pve1" }, { "node": "pve2" }]);
-    assert_eq!(run.called("link_probe", Some("probed"))[1].1["listeners"], both);
-    assert_eq!(run.called("link_probe", Some("compared"))[0].1["rows"], both);
+    assert_eq!(run.calls_to("link_probe", Some("probed"))[1].1["listeners"], both);
+    assert_eq!(run.calls_to("link_probe", Some("compared"))[0].1["rows"], both);
     let shown = plan["shown"].as_str().unwrap();
     assert!(shown.starts_with("pve1  create") && shown.ends_with("the table of links"), "{shown}");
 }
 
 #[test]
-fn after_another_controller_all_is_checked_again_and_no_second_cluster_is_made() {
+fn change_by_another_controller_repeats_all_checks_and_creates_no_second_cluster() {
     let mut run = Run::fresh(2);
-    run.judged();
-    run.host("pve1").0 = Run::grown(1).host("pve1").0.take();
+    run.run_to_evaluation();
+    run.host("pve1").0 = Run::with_existing_cluster(1).host("pve1").0.take();
     run.everywhere("claim", json!({}));
     run.everywhere("measure", json!({}));
     let plan = run.plan_after("recheck");
     assert_eq!((&plan["acts"]["create"], &plan["waves"]), (&json!([]), &json!([["pve2"]])));
-    assert_eq!(run.called("link_probe", Some("probed")), []);
-    assert_eq!(run.called("preflight", None)[3].1["only"], Value::Null);
+    assert_eq!(run.calls_to("link_probe", Some("probed")), []);
+    assert_eq!(run.calls_to("preflight", None)[3].1["only"], Value::Null);
 }
 
 #[test]
-fn check_mode_foretells_once_and_neither_claims_nor_measures() {
+fn check_mode_reports_changes_once_and_neither_locks_nor_measures() {
     let mut run = Run::fresh(3);
     run.is_check = true;
     assert_eq!(run.plan_after("look")["changed"], true);
     run.plan = Value::Null;
-    let plan = run.confirmed();
+    let plan = run.run_to_locked_plan();
     assert_eq!((&plan["changed"], &plan["patience"]), (&json!(false), &json!({})));
     assert!(
         run.calls.iter().all(|(_, module, _)| ["preflight", "cluster_join"].contains(module)),
@@ -236,10 +235,10 @@ fn check_mode_foretells_once_and_neither_claims_nor_measures() {
 }
 
 #[test]
-fn new_firewall_rules_ask_for_two_new_connections_at_most() {
+fn new_firewall_rules_request_at_most_two_new_connections() {
     let mut run = Run::fresh(1);
     run.plan_after("look");
-    run.answer = Box::new(|_, _, _| {
+    run.stub = Box::new(|_, _, _| {
         Some(Ok(Outcome::changed("supplied").with("on_trial", "TCP port 22 from 10.88.0.1")))
     });
     for connection in [0, 1] {
@@ -254,31 +253,31 @@ fn new_firewall_rules_ask_for_two_new_connections_at_most() {
 }
 
 #[test]
-fn host_keys_are_written_and_views_compared_only_with_all_hosts() {
+fn host_keys_are_written_and_views_compared_only_when_all_hosts_respond() {
     let mut run = Run::fresh(2);
     run.hosts.values_mut().for_each(|(_, variables)| variables["cluster"] = Value::Null);
     run.host("pve2").0 = Value::Null;
     run.plan_after("look");
     run.everywhere("prepare", json!({}));
-    assert_eq!(run.called("node_prepare", None)[0].1["host_keys"], false);
+    assert_eq!(run.calls_to("node_prepare", None)[0].1["host_keys"], false);
 
     let mut run = Run::fresh(2);
-    run.confirmed();
+    run.run_to_locked_plan();
     run.host("pve2").0 = Value::Null;
     run.validate();
     assert_eq!(
         run.everywhere("compare", json!({}))["pve1"]["msg"],
-        "not compared: some members have shared no view"
+        "comparison skipped: some members did not share their view"
     );
 }
 
 #[test]
-fn the_plan_grows_with_the_nodes_and_its_waves_with_their_logarithm() {
+fn plan_size_grows_linearly_and_the_batch_count_logarithmically() {
     let plan = |count| Run::fresh(count).plan_after("look");
     let bytes = |plan: &Value| plan["document"].as_str().unwrap().len();
     let (few, many) = (plan(5), plan(50));
     assert!(bytes(&many) < 11 * bytes(&few), "{} and {}", bytes(&few), bytes(&many));
-    // A host is told little more than the names of the others.
+    // A host's reduced plan contains little more than the names of the other hosts.
     let own = |plan: &Value| plan["own"]["pve2"].as_str().unwrap().len();
     assert!(own(&many) - own(&few) < 45 * 20, "{} and {}", own(&few), own(&many));
     let waves: Vec<usize> =
@@ -287,7 +286,7 @@ fn the_plan_grows_with_the_nodes_and_its_waves_with_their_logarithm() {
 }
 
 #[test]
-fn guests_come_along_only_where_every_node_has_reported_what_could_collide() {
+fn joining_with_guests_requires_every_node_to_report_its_resources() {
     let mut run = Run::fresh(2);
     run.host("pve2").1["cluster"]["pve_join_with_guests"] = json!(["pve2"]);
     assert!(run.plan_after("look")["shown"].to_string().contains("set it for the whole group"));
@@ -296,7 +295,7 @@ fn guests_come_along_only_where_every_node_has_reported_what_could_collide() {
 }
 
 #[test]
-fn the_preview_of_a_join_with_guests_has_its_consequences_and_no_secret() {
+fn preview_of_a_join_with_guests_shows_its_consequences_but_no_secrets() {
     let plan = |password| {
         let mut run = Run::fresh(2).with("pve_join_with_guests", json!(["pve2"]));
         run.host("pve2").0["guests"] = json!([formats::facts::Guest { vmid: 200, kind: "qemu".to_owned() }]);
@@ -318,17 +317,18 @@ fn the_preview_of_a_join_with_guests_has_its_consequences_and_no_secret() {
     };
     let shown = plan("Hunter-2");
     let lost =
-        "loses by joining: file /etc/pve/nodes/pve2/qemu-server/200.conf.bak, /etc/pve/priv/acme/default.";
-    for words in [lost, "certificate renewal will fail", "backup job theirs will cover its guests"] {
-        assert!(shown.contains(words), "{words} in {shown}");
+        "loses the following when it joins: file /etc/pve/nodes/pve2/qemu-server/200.conf.bak, \
+         /etc/pve/priv/acme/default.";
+    for expected in [lost, "certificate renewal will fail", "backup job theirs will cover its guests"] {
+        assert!(shown.contains(expected), "{expected} in {shown}");
     }
     assert!(plan("Hunter-3").contains("nas.pw differs"));
 }
 
 #[test]
-fn a_view_has_what_all_have_in_common_unless_it_has_its_own() {
+fn view_inherits_the_common_fields_unless_it_overrides_them() {
     let mut run = Run::fresh(2);
-    run.confirmed();
+    run.run_to_locked_plan();
     run.task(|_, host| match host {
         "pve1" => json!({ "view": { "node": host } }),
         _ => json!({ "view": { "node": host, "members": [] } }),

@@ -1,4 +1,4 @@
-//! `pve_backup`: takes an archive of the cluster, and returns it encrypted.
+//! `pve_backup`: creates an archive of the cluster and returns it encrypted.
 
 pub mod spec;
 
@@ -15,15 +15,15 @@ use crate::archive::Archive;
 use crate::{capture, password};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = back_up(node, &args, is_check, &mut steps);
-    steps.finish(node, ended)
+    let result = back_up(node, &args, is_check, &mut steps);
+    steps.finish(node, result)
 }
 
 fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
@@ -32,21 +32,21 @@ fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyho
     let cluster = &args.cluster_name;
     if is_check {
         capture::ensure_quorate(node, cluster)?;
-        return Ok(Outcome::unchanged(format!("an archive of cluster {cluster:?} would be taken")));
+        return Ok(Outcome::unchanged(format!("an archive of cluster {cluster:?} would be created")));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let (archive, lacking) =
-        steps.attempt(node, "read the cluster's files", || capture::take(node, cluster, deadline))?;
-    steps.warnings.extend(lacking);
+    let (archive, missing) =
+        steps.attempt(node, "read the cluster's files", || capture::create_archive(node, cluster, deadline))?;
+    steps.warnings.extend(missing);
     let content = steps.attempt(node, "encrypt them, and open them again", || {
-        let content = archive.seal(&args.password)?;
+        let content = archive.to_encrypted(&args.password)?;
         ensure!(
             Archive::open(content.as_bytes(), &args.password)? == archive,
-            "the archive does not hold what was packed"
+            "verification of the archive failed: its decrypted content differs from what was packed"
         );
         Ok(content)
     })?;
-    // All keys of the cluster leave the node.
+    // The backup is recorded in the audit log, because all of the cluster's keys leave the node.
     let entry = Entry {
         operation: "backup".to_owned(),
         duration: steps.elapsed(node),

@@ -1,4 +1,4 @@
-//! `pve_backup_info`: opens an archive, and says what is in it.
+//! `pve_backup_info`: opens an archive and reports its contents.
 
 pub mod spec;
 
@@ -9,16 +9,16 @@ use module_support::steps::Steps;
 use crate::archive::Archive;
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| run(&Node::real(), call.args()?, call.check_mode) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let ended = steps.attempt(node, "open the archive", || {
-        let (archive, of_password) = Archive::open_encoded(&args.content, &args.password)?;
-        let warnings = of_password.into_iter().chain(archive.gaps());
+    let result = steps.attempt(node, "open the archive", || {
+        let (archive, password_warning) = Archive::open_encoded(&args.content, &args.password)?;
+        let warnings = password_warning.into_iter().chain(archive.missing_files_warning());
         Ok(warnings
             .fold(Outcome::unchanged(archive.describe()?), Outcome::warn)
             .with("cluster", &archive.manifest.cluster)
@@ -27,5 +27,5 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
             .with("members", Vec::from_iter(archive.conf()?.nodes().into_iter().map(|member| member.name)))
             .with("guests", Vec::from_iter(archive.guests().into_keys())))
     });
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }

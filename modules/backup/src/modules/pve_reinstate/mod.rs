@@ -1,4 +1,4 @@
-//! `pve_reinstate`: the steps around the join of a reinstalled member.
+//! `pve_reinstate`: the steps before and after the join of a reinstalled member.
 
 pub mod spec;
 
@@ -22,31 +22,31 @@ use crate::keys;
 use crate::reinstate::{self, Request};
 use spec::{Args, Step};
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-/// A lock whose holder was killed is anybody's after 120 s.
-const LOCK_TIME: Duration = Duration::from_secs(135);
+/// Timeout for acquiring a cluster lock. A lock whose holder was killed becomes available after 120 s.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let mut steps = Steps::start(node);
-    let ended = ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
+    let result = ensure_cluster(node, &args.cluster_name).and_then(|()| match args.step {
         Step::Plan => plan(node, &args, &mut steps),
         Step::Hold => hold(node, is_check),
         Step::Failback => hold_failback(node, &args.names, is_check, &mut steps),
         Step::Revoke => revoke(node, &args, is_check, &mut steps),
     });
-    steps.finish(node, ended)
+    steps.finish(node, result)
 }
 
 fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     let name = conf.cluster_name().unwrap_or(wanted);
-    ensure!(name == wanted, "this node is in cluster {name:?}, not in {wanted:?}: nothing has changed");
+    ensure!(name == wanted, "this node is a member of cluster {name:?}, not {wanted:?}, so nothing was changed");
     Ok(())
 }
 
@@ -54,14 +54,15 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
     let facts = gather(node, TOOL_TIMEOUT);
     let request = Request { nodes: &args.nodes, names: &args.names, forks: args.forks };
     let joins = reinstate::plan(&facts, &observe::known_node_names(node)?, &request)
-        .map_err(|faults| anyhow::anyhow!("nothing has changed:\n- {}", faults.join("\n- ")))?;
+        .map_err(|problems| anyhow::anyhow!("nothing was changed:\n- {}", problems.join("\n- ")))?;
     let (mut lines, mut releases) = (Vec::new(), BTreeMap::new());
-    let takes_part =
+    let is_in_run =
         |name: &String| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
     let listed =
         observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name);
-    steps.warnings.extend(listed.filter(|name| !takes_part(name)).map(|name| {
-        format!("{name} is not part of this run, so its own key files may keep a former key: run this again when it can take part")
+    steps.warnings.extend(listed.filter(|name| !is_in_run(name)).map(|name| {
+        format!("{name} is not part of this run, so its local key files may still contain an old key: run this again \
+             when the node can be included")
     }));
     let is_restored = restored::is_held(node)? || Hold::active(node)?.archive.is_some();
     let version = facts.version.as_ref().map(|version| version.manager.as_str()).unwrap_or_default();
@@ -69,25 +70,25 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
         let own = args.nodes.iter().find(|node| node.name == *name).and_then(DesiredNode::facts);
         let is_member = own.is_some_and(|facts| facts.cluster.is_some());
         steps.warnings.extend(
-            own.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated(facts, version)),
+            own.filter(|_| !is_member && !is_restored).and_then(|facts| reinstate::outdated_warning(facts, version)),
         );
         let guests = observe::guests(node, name)?.iter().map(u32::to_string).collect::<Vec<_>>();
-        let mut has =
-            Vec::from_iter((!guests.is_empty()).then(|| format!("the guests {}", guests.join(", "))));
-        // A restored cluster has ceph.conf, and no monitor that could be asked.
+        let mut workload =
+            Vec::from_iter((!guests.is_empty()).then(|| format!("guests {}", guests.join(", "))));
+        // A restored cluster has a ceph.conf, but no monitor to query.
         match if is_restored { Ok(None) } else { daemons(node, name) } {
             Ok(None) => {}
             Ok(Some((daemons, release))) => {
-                has.push(daemons.join(", "));
+                workload.push(daemons.join(", "));
                 releases.insert(name, release);
             }
-            Err(error) => steps.warnings.push(format!("no daemon of Ceph comes back on {name}: {error:#}")),
+            Err(error) => steps.warnings.push(format!("no Ceph daemons will be recreated on {name}: {error:#}")),
         }
-        let with = if has.is_empty() { String::new() } else { format!(" with {}", has.join(" and ")) };
+        let with = if workload.is_empty() { String::new() } else { format!(" with {}", workload.join(" and ")) };
         lines.push(if is_member {
-            format!("{name} is a member already{with}")
+            format!("{name} is already a member{with}")
         } else {
-            format!("{name} comes back{with}")
+            format!("{name} will be reinstated{with}")
         });
     }
     Ok(Outcome::unchanged(lines.join("; "))
@@ -98,38 +99,40 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> 
         .with("has_device", facts.cluster.is_some_and(|cluster| cluster.qdevice)))
 }
 
-/// What a node had of Ceph, and the release of the monitors.
+/// Returns the Ceph daemons that a node had and the Ceph release of the monitors, or `None` if the node had no daemons.
 fn daemons(node: &Node, name: &str) -> anyhow::Result<Option<(Vec<String>, &'static str)>> {
     let daemons = tools::ceph::all_daemons_on(node, name)?;
     if daemons.is_empty() {
         return Ok(None);
     }
     let release = ceph::facts::status(node)?.release.and_then(ceph::release::name);
-    Ok(Some((daemons, release.context("this collection does not know the name of Ceph's release")?)))
+    Ok(Some((daemons, release.context("this collection does not know the name of the cluster's Ceph release")?)))
 }
 
-/// A node that is back for long is not held again: its guests run, or somebody has stopped them.
+/// Prevents guests from starting on a reinstalled node. A node that was reinstated earlier is not held again: its
+/// guests are either running or were stopped deliberately.
 fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
     let (own, present) = ([names::own_name(node)?], keys::own(node)?);
-    let is_alone = observe::shared_conf(node)?.is_none();
-    let is_new = is_alone || !keys::former(node, &own, &present)?.is_empty();
+    let is_standalone = observe::shared_conf(node)?.is_none();
+    let is_new = is_standalone || !keys::former(node, &own, &present)?.is_empty();
     let hold = Hold::active(node)?;
     let is_due = is_new && !hold.awaits_user;
     if is_due && !is_check {
         Hold { awaits_user: true, ..hold }.place(node)?;
     }
-    if is_alone && !is_check {
+    if is_standalone && !is_check {
         hold_services(node)?;
     }
     let msg = if is_new {
-        "no guest starts here before its disks are checked"
+        "guests will not start on this node until their disks have been checked"
     } else {
-        "this node is back already"
+        "this node has already been reinstated"
     };
     Ok(Outcome::new(is_due, msg).with("root_keys", present))
 }
 
-/// Without quorum HA has recovered nothing that could move back.
+/// Disables failback for the HA resources that would move to these nodes. Does nothing without quorum, because HA has
+/// then not recovered any resource that could move back.
 fn hold_failback(
     node: &Node,
     names: &[String],
@@ -140,11 +143,12 @@ fn hold_failback(
     for name in names.iter().filter(|_| is_quorate) {
         let returning = failback::returning(node, name)?;
         steps.warnings.extend(returning.in_groups.iter().map(|sid| {
-            format!("HA moves {sid} to {name} as soon as that has joined, before its storage is checked: nofailback in its group prevents that")
+            format!("HA will move {sid} to {name} as soon as that node has joined, before its storage is checked: to \
+                 prevent this, set nofailback in the resource's HA group")
         }));
         if !returning.held.is_empty() {
             lines.push(format!(
-                "failback is off for {} until {name} is complete",
+                "failback is disabled for {} until {name} is fully reinstated",
                 Vec::from_iter(returning.held.clone()).join(", ")
             ));
         }
@@ -153,35 +157,36 @@ fn hold_failback(
         }
     }
     Ok(if lines.is_empty() {
-        Outcome::unchanged("no HA resource is held back")
+        Outcome::unchanged("no HA resource needs failback disabled")
     } else {
         Outcome::changed(lines.join("; "))
     })
 }
 
 fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    ensure!(!args.root_keys.is_empty(), "root_keys is empty, so the present keys would be revoked too");
+    ensure!(!args.root_keys.is_empty(), "root_keys is empty, so the current keys would be revoked too");
     let names = [&args.names[..], &args.gone].concat();
     let mut former = keys::former(node, &names, &args.root_keys)?;
     former.extend(args.known_keys.iter().filter(|key| !args.root_keys.contains(key)).cloned());
     let files = root_access::key_files(node, &[])?;
     let unverified = files.unverified.iter().filter(|_| !former.is_empty());
-    steps.warnings.extend(unverified.map(|why| format!("a former key may still be accepted here: {why}")));
+    steps.warnings.extend(unverified.map(|why| format!("an old key may still be accepted on this node: {why}")));
     let files = files.authorising(node, &former)?;
     if files.is_empty() {
-        return Ok(Outcome::unchanged("no former key lets root in here"));
+        return Ok(Outcome::unchanged("no old key grants root access to this node"));
     }
     let login = operation::audit::ssh_connection(node)
         .and_then(|connection| root_access::login_fingerprint(node, &connection));
     ensure!(
         login.is_none() || former.iter().all(|key| ssh_keys::fingerprint_of(key) != login),
-        "Ansible logs in with a key of a former installation, which is about to be revoked: log in with another key, and run this again"
+        "Ansible logs in with a key from a previous installation, which is about to be revoked: log in with a \
+         different key, then run this again"
     );
     if !is_check {
         args.audit.ensure_writable(node)?;
-        let deadline = Deadline::after(node, LOCK_TIME);
+        let deadline = Deadline::after(node, LOCK_TIMEOUT);
         let done = steps.attempt(node, "revoke the keys", || {
-            // So that `check` recognises a key that a member merges back later.
+            // The keys are recorded so that `check` recognises one if a member later merges it back.
             let lock = ClusterLock::acquire(node, "sddc-pve-revoked-keys", deadline)?;
             for name in &names {
                 revoked_keys::record(
@@ -194,7 +199,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
             let remaining = authorized_keys::revoke(node, &former, &[], deadline)?.remaining;
             ensure!(
                 remaining.is_empty(),
-                "a former key still lets root in: remove it from {}",
+                "an old key still grants root access: remove it from {}",
                 remaining.join(" and ")
             );
             Ok(())
@@ -206,5 +211,5 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
         };
         args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     }
-    Ok(Outcome::changed(format!("former keys of {} leave {}", names.join(", "), files.join(" and "))))
+    Ok(Outcome::changed(format!("the old keys of {} are removed from {}", names.join(", "), files.join(" and "))))
 }

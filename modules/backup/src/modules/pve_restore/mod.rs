@@ -1,4 +1,5 @@
-//! `pve_restore`: makes this node the first member of an archive's cluster, or brings single things of it back.
+//! `pve_restore`: makes this node the first member of an archived cluster, or restores individual items from an
+//! archive.
 
 pub mod spec;
 
@@ -18,35 +19,35 @@ use tools::names;
 
 use crate::archive::Archive;
 use crate::restore::{self, Request, plan};
-use crate::{capture, parts};
+use crate::{capture, selective};
 use spec::Args;
 
-/// The module.
+/// The module's specification and entry point.
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-/// What the module does, given arguments that are within their ranges.
+/// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let opened = Archive::open_encoded(&args.content, &args.password)
-        .and_then(|opened| opened.0.ensure_of(&args.cluster_name).map(|()| opened));
-    let (archive, of_password) = opened.map_err(|error| error.context("nothing has changed"))?;
-    let named = comma_list::split(&args.only);
-    let ended = if named.is_empty() {
-        whole(node, &args, &archive, is_check)
+        .and_then(|opened| opened.0.ensure_belongs_to(&args.cluster_name).map(|()| opened));
+    let (archive, password_warning) = opened.map_err(|error| error.context("nothing was changed"))?;
+    let items = comma_list::split(&args.only);
+    let result = if items.is_empty() {
+        restore_cluster(node, &args, &archive, is_check)
     } else {
         let mut steps = Steps::start(node);
-        let ended = single(node, &args, &archive, &named, is_check, &mut steps);
-        steps.finish(node, ended)
+        let result = restore_items(node, &args, &archive, &items, is_check, &mut steps);
+        steps.finish(node, result)
     };
-    let warnings = of_password.into_iter().chain(archive.gaps());
-    match ended {
+    let warnings = password_warning.into_iter().chain(archive.missing_files_warning());
+    match result {
         Ok(outcome) => Ok(warnings.fold(outcome, Outcome::warn)),
         Err(failure) => Err(warnings.fold(failure, Failure::warn)),
     }
 }
 
-fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<Outcome, Failure> {
+fn restore_cluster(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<Outcome, Failure> {
     let cluster = &args.cluster_name;
     let mut session =
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| restore::target(cluster))?;
@@ -57,7 +58,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
     let former = members(&archive.conf()?);
     let gone = |conf: &CorosyncConf| Vec::from_iter(former.iter().filter(|name| conf.node(name).is_none()));
     let has_begun = restore::has_begun(node, &digest)?;
-    let what = archive.describe()?;
+    let description = archive.describe()?;
     let present = session
         .facts
         .cluster
@@ -66,7 +67,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
         .map(|cluster| CorosyncConf::parse(&cluster.text));
     let conf = match present.transpose().map_err(anyhow::Error::from)? {
         Some(conf) if restore::is_member(node)? => {
-            let outcome = session.outcome(session.attached.is_some(), format!("{own} has {what}"));
+            let outcome = session.outcome(session.attached.is_some(), format!("{own} has restored {description}"));
             return Ok(outcome.with("members", members(&conf)).with("gone", gone(&conf)));
         }
         Some(conf) => conf,
@@ -74,8 +75,8 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
             let gone = comma_list::split(&args.gone);
             let request =
                 plan::Request { own: &own, has_begun, nodes: &args.nodes, gone: &gone, forks: args.forks };
-            let plan = plan::plan(archive, &request).and_then(|plan| ensure_silent(node, plan));
-            let plan = plan.map_err(|faults| session.refusal("nothing has changed", &faults))?;
+            let plan = plan::plan(archive, &request).and_then(|plan| ensure_former_members_offline(node, plan));
+            let plan = plan.map_err(|problems| session.refusal("nothing was changed", &problems))?;
             session.warnings.extend(plan.notes);
             plan.conf
         }
@@ -85,7 +86,7 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
     if !is_check {
         session.perform(Request::new(archive, files, digest, own.clone(), conf.render()))?;
     }
-    let msg = format!("{own} {} {what}", if is_check { "would get" } else { "has" });
+    let msg = format!("{own} {} {description}", if is_check { "would restore" } else { "has restored" });
     Ok(session.outcome(true, msg).with("members", members(&conf)).with("gone", gone(&conf)).diff(Diff::text(
         SHARED_CONF,
         "",
@@ -93,61 +94,63 @@ fn whole(node: &Node, args: &Args, archive: &Archive, is_check: bool) -> Result<
     )))
 }
 
-/// A former member has the same key, and its newer database would replace the restored one.
-fn ensure_silent(node: &Node, plan: plan::Plan) -> Result<plan::Plan, Vec<String>> {
-    let answer = |(name, address): &(String, String)| {
-        let place = responding_addresses(node, std::slice::from_ref(address)).pop()?;
-        Some(format!("a machine answers at {place}, which was {name}'s: switch the former member off"))
+/// Fails if a host responds at the address of a former member. That member would have the same corosync key, and its
+/// newer database would replace the restored one.
+fn ensure_former_members_offline(node: &Node, plan: plan::Plan) -> Result<plan::Plan, Vec<String>> {
+    let problem = |(name, address): &(String, String)| {
+        let endpoint = responding_addresses(node, std::slice::from_ref(address)).pop()?;
+        Some(format!("a host responds at {endpoint}, which was the address of {name}: power off the former member"))
     };
-    let faults = Vec::from_iter(plan.vacant.iter().filter_map(answer));
-    if faults.is_empty() { Ok(plan) } else { Err(faults) }
+    let problems = Vec::from_iter(plan.unused_addresses.iter().filter_map(problem));
+    if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
 
-fn single(
+fn restore_items(
     node: &Node,
     args: &Args,
     archive: &Archive,
-    named: &[String],
+    items: &[String],
     is_check: bool,
     steps: &mut Steps,
 ) -> anyhow::Result<Outcome> {
     let planned =
-        capture::ensure_quorate(node, &args.cluster_name).and_then(|_| parts::plan(node, archive, named));
-    let (writes, notes) = planned.map_err(|error| error.context("nothing has changed"))?;
+        capture::ensure_quorate(node, &args.cluster_name).and_then(|_| selective::plan(node, archive, items));
+    let (writes, notes) = planned.map_err(|error| error.context("nothing was changed"))?;
     steps.warnings.extend(notes);
     let files = Vec::from_iter(writes.iter().map(|write| write.path.as_str()));
     let created = &archive.manifest.created;
     if writes.is_empty() {
         return Ok(
-            Outcome::unchanged(format!("{}: as at {created} already", named.join(", "))).with("files", files)
+            Outcome::unchanged(format!("{}: already identical to the archive of {created}", items.join(", "))).with("files", files)
         );
     }
     let mut msg =
-        format!("{}: {} as at {created}", files.join(", "), if is_check { "would be" } else { "now" });
+        format!("{}: {} from the archive of {created}", files.join(", "), if is_check { "would be restored" } else { "restored" });
     if !is_check {
         args.audit.ensure_writable(node)?;
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-        let written = steps.attempt(node, "write the files", || parts::apply(node, archive, named, deadline));
+        let written = steps.attempt(node, "write the files", || selective::apply(node, archive, items, deadline));
         let entry = Entry {
             operation: Request::KIND.to_owned(),
             duration: steps.elapsed(node),
-            ..Entry::about(&args.cluster_name, named.to_vec())
+            ..Entry::about(&args.cluster_name, items.to_vec())
         };
         if let Some(copies) = args.audit.record_result(node, entry, written, &mut steps.warnings)? {
-            msg += &format!("; what was replaced is in {copies} on {}", names::own_name(node)?);
+            msg += &format!("; copies of the replaced files are in {copies} on {}", names::own_name(node)?);
         }
     }
     Ok(writes.iter().map(diff).fold(Outcome::changed(msg).with("files", &files), Outcome::diff))
 }
 
-/// Shows the lines of guests, storages and firewalls only: other files may have secrets anywhere.
-fn diff(write: &parts::Write) -> Diff {
+/// Builds the diff for one file. Content is only shown for guest, storage and firewall configurations, because other
+/// files may contain secrets anywhere.
+fn diff(write: &selective::Write) -> Diff {
     let path = format!("/etc/pve/{}", write.path);
-    let is_open = write.path == "storage.cfg"
+    let may_show = write.path == "storage.cfg"
         || path.ends_with(".fw")
         || write.path.starts_with("nodes/") && path.ends_with(".conf");
-    if !is_open {
-        return Diff::prepared(format!("{path}: the content is not shown\n"));
+    if !may_show {
+        return Diff::prepared(format!("{path}: content not shown\n"));
     }
     let shown = |bytes: &[u8]| {
         let text = String::from_utf8_lossy(bytes);

@@ -1,6 +1,6 @@
-//! The table of `pve_restore`.
+//! The options, return values and documentation of `pve_restore`.
 
-#![allow(missing_docs, reason = "shared options and choices are described by the options' texts")]
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Options, Ret, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -14,36 +14,37 @@ use serde::Deserialize;
 
 use crate::modules::{CONTENT, FORKS};
 
-/// Checked arguments.
+/// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
     #[option(like = CONTENT)]
     pub content: String,
-    /// The archive's password.
+    /// The password for the archive.
     #[option(kind = Str, no_log)]
     pub password: SecretString,
-    /// Single things to bring back into a cluster that runs: the id of a guest, C(storage:NAME), or a file of C(/etc/pve), as in
-    /// V(firewall/cluster.fw). Without it, this node becomes the first member of the archive's cluster.
+    /// Individual items to restore into a running cluster. Each is a guest ID, C(storage:NAME), or a file in
+    /// C(/etc/pve) such as V(firewall/cluster.fw). If this option is omitted, this node becomes the first member of the
+    /// archived cluster.
     #[option(default = [])]
     pub only: Vec<String>,
-    /// All freshly installed nodes with their facts, for a whole cluster.
+    /// All freshly installed nodes with their facts, for restoring a whole cluster.
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
-    /// Names of the archive's members that do not come back.
+    /// The names of archived members that are permanently lost.
     #[option(default = [])]
     pub gone: Vec<String>,
     #[option(like = FORKS)]
     pub forks: usize,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Seconds for the whole operation.
+    /// The timeout for the whole operation, in seconds.
     #[option(default = 900, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
 
-/// The table.
+/// The module's options and documentation.
 pub static SPEC: Spec = TABLE.strip_docs();
 
 const TABLE: Spec = Spec {
@@ -51,21 +52,21 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     examples: EXAMPLES,
-    check_mode_details: &["Opens the archive, refuses as a real run does, and says what would be written."],
+    check_mode_details: &["Opens the archive, makes the same checks as a real run, and reports what would be written."],
     supports_diff: true,
     returns: &[
         MSG,
-        Ret::new("members", Kind::List, &["Names of the nodes that the restored cluster lists."])
+        Ret::new("members", Kind::List, &["The names of the nodes in the restored cluster's node list."])
             .elements(Kind::Str)
             .returned("without O(only)"),
         Ret::new(
             "gone",
             Kind::List,
-            &["Names of the archive's members that the restored cluster does not list."],
+            &["The names of the archived members that are not part of the restored cluster."],
         )
         .elements(Kind::Str)
         .returned("without O(only)"),
-        Ret::new("files", Kind::List, &["The files of C(/etc/pve) that differed from the archive."])
+        Ret::new("files", Kind::List, &["The files in C(/etc/pve) that differed from the archive."])
             .elements(Kind::Str)
             .returned("with O(only)"),
         ATTACHED,
@@ -74,24 +75,26 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "The role P(sddc.pve.restore#role) also joins the other nodes. No guest, scheduled job or replication runs before M(sddc.pve.pve_start).",
-        "With O(only), a file that is replaced is kept in C(/var/lib/sddc-pve/replaced) on this node. A guest that runs or is locked is refused, and so is another guest with the same id.",
+        "The P(sddc.pve.restore#role) role also joins the other nodes. Guests, scheduled jobs and replication do not \
+         run until you use M(sddc.pve.pve_start).",
+        "With O(only), a copy of each replaced file is kept in C(/var/lib/sddc-pve/replaced) on this node. The \
+         module refuses to overwrite a guest that is running or locked, or a different guest with the same ID.",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_backup", "Takes an archive.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_backup", "Creates an archive.")],
     requirements: &[REQUIRES_ROOT],
     author: AUTHOR,
     version_added: "1.1.0",
     ..Spec::new(
         "pve_restore",
-        "Restore a Proxmox VE cluster, or single things of it, from an archive",
+        "Restore a Proxmox VE cluster, or individual items, from an archive",
         &[
-            "Gives a freshly installed node the name, certificate authority, users, tokens, storages, guests and jobs of the archive's cluster. \
- It refuses while a former member answers.",
+            "Restores the name, certificate authority, users, tokens, storages, guests and jobs of the archived \
+             cluster on a freshly installed node. The module refuses to do so while a former member is reachable.",
         ],
     )
 };
 
-const EXAMPLES: &str = r#"- name: Bring the configuration of a guest back, from an archive that was read with slurp
+const EXAMPLES: &str = r#"- name: Restore the configuration of a guest from an archive that was read with slurp
   sddc.pve.pve_restore:
     cluster_name: sddc-cluster
     content: "{{ file.content | default('') }}"

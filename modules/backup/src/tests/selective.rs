@@ -1,4 +1,4 @@
-//! A single guest or storage comes back only where it belongs.
+//! Tests that a single guest or storage is only restored where it belongs.
 
 use fake::fixtures::{assert_unchanged, state};
 
@@ -8,11 +8,11 @@ use super::*;
 const VM: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 const CT: &str = "/etc/pve/nodes/pve3/lxc/101.conf";
 
-/// Restores `only` from an archive in which the file had the first text, while it has the second.
+/// Restores `only` while the file at `path` contains `present`, from an archive in which it contained `archived`.
 fn restored_over(only: &str, path: &str, archived: &str, present: &str) -> (Fake, Map<String, Value>) {
     let fake = member();
     fake.write(path, archived);
-    let text = sealed(&fake);
+    let text = archive_text(&fake);
     fake.write(path, present);
     fake.machine().guests.running.clear();
     fake.on(|_, cmd| {
@@ -31,7 +31,7 @@ fn restored_over(only: &str, path: &str, archived: &str, present: &str) -> (Fake
 }
 
 #[test]
-fn another_guest_with_the_same_id_is_not_overwritten() {
+fn different_guest_with_the_same_id_is_not_overwritten() {
     let nic = |last: u8| format!("hostname: db\nnet0: name=eth0,hwaddr=BC:24:11:00:00:0{last}\n");
     for (only, path, archived, present, reason) in [
         ("100", VM, "name: web\nsmbios1: uuid=1\n", "name: web\nsmbios1: uuid=2\n", "its UUID differs"),
@@ -39,14 +39,14 @@ fn another_guest_with_the_same_id_is_not_overwritten() {
         ("101", CT, &nic(1), &nic(2), "its MAC addresses differ"),
         ("101", CT, &nic(1), "hostname: other\n", "its name differs"),
         ("100", VM, "name: web\n", "name: web\nlock: migrate\n", "VM 100 is locked (migrate)"),
-        ("storage:far", "/etc/pve/priv/storage/far.enc", "old key", "new key", "is another encryption key"),
+        ("storage:far", "/etc/pve/priv/storage/far.enc", "old key", "new key", "differs from the archived one"),
     ] {
-        assert_says(&restored_over(only, path, archived, present).1, reason);
+        assert_msg_contains(&restored_over(only, path, archived, present).1, reason);
     }
 }
 
 #[test]
-fn the_same_guest_comes_back_whatever_else_has_changed_and_without_its_backup_lock() {
+fn same_guest_is_restored_despite_other_changes_and_without_its_backup_lock() {
     let nic = "net0: name=eth0,hwaddr=BC:24:11:00:00:01\n";
     for (only, path, archived, present) in [
         ("vm:100", VM, "name: web\nsmbios1: base64=1,uuid=A\n", "name: renamed\nsmbios1: uuid=a\n"),
@@ -59,7 +59,7 @@ fn the_same_guest_comes_back_whatever_else_has_changed_and_without_its_backup_lo
 }
 
 #[test]
-fn a_cluster_is_recognised_by_the_key_of_its_ca() {
+fn cluster_is_identified_by_its_ca_key() {
     let certificate = |key: &rcgen::KeyPair, name: &str| {
         let der = rcgen::CertificateParams::new([name.to_owned()])
             .unwrap()
@@ -71,18 +71,18 @@ fn a_cluster_is_recognised_by_the_key_of_its_ca() {
     };
     let (key, other) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
     let first = certificate(&key, "first");
-    for (present, words) in [
+    for (present, expected) in [
         (certificate(&key, "renewed"), "already"),
-        (certificate(&other, "first"), "another certificate authority"),
+        (certificate(&other, "first"), "a different certificate authority"),
     ] {
-        assert_says(&restored_over("100", "/etc/pve/pve-root-ca.pem", &first, &present).1, words);
+        assert_msg_contains(&restored_over("100", "/etc/pve/pve-root-ca.pem", &first, &present).1, expected);
     }
 }
 
 #[test]
-fn a_replicated_guest_comes_back_on_the_node_that_had_it_last() {
+fn replicated_guest_is_restored_on_the_node_that_last_had_it() {
     let fake = member();
-    let text = sealed(&fake);
+    let text = archive_text(&fake);
     fake.write("/etc/pve/.vmlist", r#"{"ids": {}}"#);
     fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve1\n\tsource pve2\n");
     assert_eq!(

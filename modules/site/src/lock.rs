@@ -1,0 +1,70 @@
+//! Locks the nodes for one run. A second controller that forms the same cluster at the same time would also find no
+//! cluster, and would create its own. Only the controller that has locked all nodes continues.
+
+use ansible_module::Failure;
+use host::Node;
+use membership::modules::pve_cluster_create::spec::{Args, State};
+
+use super::fields::Fields;
+use super::password::{self, PasswordTest};
+use super::plan::{HostPlan, ObservedState};
+use super::step::Step;
+use super::{probe, resume};
+
+/// Locks this node and starts the link probe's responder, unless another controller has changed the node in the
+/// meantime.
+pub(crate) fn lock_node(node: &Node, step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let part = step.host_plan()?;
+    // The password is only tested here if the member's API was unreachable before the nodes were prepared.
+    if let PasswordTest::Refused(reason) = password::test_login(node, step)? {
+        return Err(Failure::new(reason));
+    }
+    acquire(step, part)?;
+    step.add_message("locked for this run");
+    let is_outdated = ObservedState::of(&step.facts()) != part.standing;
+    let measured = probe::listen(step, is_outdated)?;
+    Ok(step.share(measured))
+}
+
+pub(crate) fn acquire(step: &mut Step<'_>, part: &HostPlan) -> Result<(), Failure> {
+    set_state(step, part, State::Locked)
+}
+
+/// Renews the lock. It has a short lifetime, so that the next run does not have to wait long for a controller that has
+/// died. If the renewal comes too late, another controller may hold the lock. This controller then cannot create a
+/// cluster, and the joins of both controllers run concurrently.
+pub(crate) fn renew(step: &mut Step<'_>, part: &HostPlan) {
+    if let Err(failure) = acquire(step, part) {
+        step.add_message(&failure.msg);
+    }
+}
+
+/// Cleans up and unlocks this node, whatever the outcome of the run. Fails if the node did not join.
+pub(crate) fn release(step: &mut Step<'_>) -> Result<Fields, Failure> {
+    let part = step.host_plan()?;
+    // Each clean-up action is attempted even if another one fails.
+    let stopped = probe::stop_listening(step);
+    let armed = resume::arm(step);
+    let released = set_state(step, part, State::Unlocked);
+    if let Some(failure) = part.failure() {
+        return Err(Failure::new(failure));
+    }
+    armed.and(stopped).and(released).map(|()| Fields::new())
+}
+
+fn set_state(step: &mut Step<'_>, part: &HostPlan, state: State) -> Result<(), Failure> {
+    if step.is_check {
+        return Ok(());
+    }
+    let plan = step.plan()?;
+    let args = Args {
+        cluster_name: plan.cluster_name.clone(),
+        state,
+        claim: step.args.run_id.clone(),
+        // The lock is renewed before every batch.
+        lifetime: 60 + 2 * plan.hosts.len() as u64,
+        audit: part.variables()?.pve_audit,
+        ..step.defaults()?
+    };
+    step.query(args).map(drop)
+}
