@@ -10,7 +10,7 @@ use fake::{Fake, Port};
 use operation::{Journal, PreviousOperation, State};
 use serde_json::{Value, json};
 
-use super::fixture::Fixture;
+use super::scene::Fixture;
 
 const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 

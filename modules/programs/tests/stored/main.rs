@@ -9,4 +9,4 @@ mod interrupted;
 #[cfg(test)]
 mod records;
 #[cfg(test)]
-mod fixture;
+mod scene;
