@@ -8,7 +8,7 @@ use formats::guest_config::GuestConfig;
 use formats::capacity::NodeCapacity;
 
 /// Amount of data to copy, in MiB, by storage ID.
-pub(super) type Copies<'a> = BTreeMap<&'a str, u64>;
+pub(super) type CopySizes<'a> = BTreeMap<&'a str, u64>;
 
 /// Remaining capacity of each node that has reported its facts.
 pub(super) struct Budget(pub(super) BTreeMap<String, NodeCapacity>);
@@ -17,8 +17,8 @@ impl Budget {
     /// Returns the memory available to a guest on a node. A VM with huge pages uses the free huge pages first
     /// (PVE/QemuServer/Memory.pm, `hugepages_allocate`).
     fn memory(&self, node: &str, guest: &GuestConfig) -> Option<u64> {
-        let room = self.0.get(node)?;
-        Some(room.memory? + if guest.has_huge_pages { room.huge_pages } else { 0 })
+        let capacity = self.0.get(node)?;
+        Some(capacity.memory? + if guest.has_huge_pages { capacity.huge_pages } else { 0 })
     }
 
     /// Sorts nodes by available memory, largest first. Nodes that did not report their memory come last.
@@ -27,22 +27,22 @@ impl Budget {
     }
 
     pub(super) fn has_memory(&self, node: &str, guest: &GuestConfig) -> bool {
-        let is_known = self.0.values().any(|room| room.memory.is_some());
-        self.memory(node, guest).map_or(!is_known, |left| left >= guest.memory)
+        let is_memory_known = self.0.values().any(|capacity| capacity.memory.is_some());
+        self.memory(node, guest).map_or(!is_memory_known, |available| available >= guest.memory)
     }
 
     /// Describes the shortfall if even the best node has too little memory for the guest.
-    pub(super) fn memory_shortfall(&self, best: &str, guest: &GuestConfig) -> Option<String> {
-        let (left, needed) = (self.memory(best, guest)?, guest.memory);
-        (left < needed)
-            .then(|| format!("needs {needed} MiB of memory, but no other node has more than {left} MiB available"))
+    pub(super) fn memory_shortfall(&self, best_node: &str, guest: &GuestConfig) -> Option<String> {
+        let (available, needed) = (self.memory(best_node, guest)?, guest.memory);
+        (available < needed)
+            .then(|| format!("needs {needed} MiB of memory, but no other node has more than {available} MiB available"))
     }
 
     /// Describes the shortfall if the copied disks do not fit on the node. Proxmox VE copies into a thin pool without
     /// checking its free space, and a full pool causes write errors in all of its guests.
-    pub(super) fn space_shortfall(&self, node: &str, copies: &Copies<'_>) -> Option<String> {
+    pub(super) fn space_shortfall(&self, node: &str, copy_sizes: &CopySizes<'_>) -> Option<String> {
         let storages = self.0.get(node)?.storages.as_ref()?;
-        copies.iter().find_map(|(id, needed)| {
+        copy_sizes.iter().find_map(|(id, needed)| {
             let spare = storages.get(*id)?.usable();
             (spare < *needed).then(|| {
                 format!("its disks on {id} need {needed} MiB, but {node} can spare only {spare} MiB on that storage")
@@ -51,16 +51,16 @@ impl Budget {
     }
 
     pub(super) fn reserve_memory(&mut self, node: &str, guest: &GuestConfig) {
-        let Some(room) = self.0.get_mut(node) else { return };
-        let huge = if guest.has_huge_pages { room.huge_pages.min(guest.memory) } else { 0 };
-        room.huge_pages -= huge;
-        room.memory = room.memory.map(|left| left.saturating_sub(guest.memory - huge));
+        let Some(capacity) = self.0.get_mut(node) else { return };
+        let huge_pages = if guest.has_huge_pages { capacity.huge_pages.min(guest.memory) } else { 0 };
+        capacity.huge_pages -= huge_pages;
+        capacity.memory = capacity.memory.map(|available| available.saturating_sub(guest.memory - huge_pages));
     }
 
-    pub(super) fn reserve_space(&mut self, node: &str, copies: &Copies<'_>) {
-        for (id, space) in self.0.get_mut(node).and_then(|room| room.storages.as_mut()).into_iter().flatten()
+    pub(super) fn reserve_space(&mut self, node: &str, copy_sizes: &CopySizes<'_>) {
+        for (id, space) in self.0.get_mut(node).and_then(|capacity| capacity.storages.as_mut()).into_iter().flatten()
         {
-            space.free = space.free.saturating_sub(copies.get(id.as_str()).copied().unwrap_or(0));
+            space.free = space.free.saturating_sub(copy_sizes.get(id.as_str()).copied().unwrap_or(0));
         }
     }
 }

@@ -5,29 +5,29 @@ use host::Node;
 use observe::replicas;
 use tools::tasks::{self, Task};
 
-/// ID of the refusal for a node whose tasks do not finish in time.
+/// ID of the check that fails if the node's tasks do not finish in time.
 pub const TASKS_RUNNING: &str = "tasks-running";
 
 /// Describes all running tasks and replication jobs, including the progress of each task.
-pub fn activities(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
-    let task = |task: Task| match task.last_line(node) {
+pub fn activities(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
+    let describe_task = |task: Task| match task.last_line(node) {
         Some(line) => format!("{task} ({line})"),
         None => task.to_string(),
     };
-    let jobs = replicas::local(node, own)?.into_iter().filter(|replica| replica.is_running);
+    let jobs = replicas::local(node, own_name)?.into_iter().filter(|replica| replica.is_running);
     let jobs = jobs.map(|replica| format!("replication job {}", replica.job.id));
-    Ok(tasks::running(node)?.into_iter().map(task).chain(jobs).collect())
+    Ok(tasks::running(node)?.into_iter().map(describe_task).chain(jobs).collect())
 }
 
 /// Returns the last log line of each outgoing migration. These lines keep changing while the migrations make progress.
 pub(super) fn migration_progress(node: &Node) -> anyhow::Result<Vec<String>> {
-    let all = tasks::running(node)?.into_iter().filter(Task::is_migration);
-    Ok(all.filter_map(|task| task.last_line(node)).collect())
+    let migrations = tasks::running(node)?.into_iter().filter(Task::is_migration);
+    Ok(migrations.filter_map(|task| task.last_line(node)).collect())
 }
 
 /// Returns whether a task or a replication job is working on the guest, or was until a moment ago.
-pub(super) fn is_guest_busy(node: &Node, own: &str, vmid: u32) -> anyhow::Result<bool> {
-    let mut jobs = replicas::local(node, own)?.into_iter();
+pub(super) fn is_guest_busy(node: &Node, own_name: &str, vmid: u32) -> anyhow::Result<bool> {
+    let mut jobs = replicas::local(node, own_name)?.into_iter();
     Ok(jobs.any(|replica| replica.job.vmid == vmid && replica.may_have_blocked_migration(node))
         || tasks::running(node)?.iter().any(|task| !task.is_migration() && task.may_hold_lock(vmid)))
 }

@@ -18,7 +18,7 @@ pub struct Guest {
     /// The guest's configuration.
     pub config: GuestConfig,
     /// QEMU machine version of the running VM, such as `pc-i440fx-10.1+pve0`. Only queried if it affects migration.
-    pub machine: Option<String>,
+    pub machine_type: Option<String>,
     /// Whether the VM is paused.
     pub is_paused: bool,
 }
@@ -28,7 +28,7 @@ impl Guest {
         self.kind.sid(self.vmid)
     }
 
-    pub(super) fn title(&self) -> String {
+    pub(super) fn display_name(&self) -> String {
         let name = self.config.name.as_ref().map_or(String::new(), |name| format!(" ({name})"));
         format!("{} {}{name}", self.kind.label(), self.vmid)
     }
@@ -38,11 +38,11 @@ impl Guest {
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// Name of this node.
-    pub own: String,
+    pub own_name: String,
     /// Guests that are running on this node.
     pub guests: Vec<Guest>,
     /// Membership and quorum of the cluster.
-    pub standing: MembershipState,
+    pub membership: MembershipState,
     /// Nodes in maintenance, including those that are back in service but still waiting for their guests.
     pub in_maintenance: Vec<String>,
     /// Nodes that are out of service and may be powered off.
@@ -52,15 +52,15 @@ pub struct Facts {
     /// HA rules.
     pub rules: Vec<Section>,
     /// The resources that each node provides to guests.
-    pub supplies: NodeCapabilities,
+    pub capabilities: NodeCapabilities,
     /// Proxmox VE tasks that are running on this node.
     pub tasks: Vec<Task>,
     /// Reasons why Ceph cannot do without this node.
-    pub ceph: Vec<String>,
+    pub ceph_blockers: Vec<String>,
     /// Ceph daemon restarts that Proxmox VE is performing. Only gathered if this node has a Ceph daemon.
     pub ceph_restarts: Vec<String>,
     /// IP and MAC address from which Ansible connects.
-    pub controller: Vec<String>,
+    pub controller_addresses: Vec<String>,
 }
 
 impl Facts {
@@ -71,6 +71,6 @@ impl Facts {
 
     /// Returns whether Ansible runs in the guest or connects through it.
     pub(super) fn is_controller(&self, guest: &Guest) -> bool {
-        guest.config.addresses.iter().any(|address| self.controller.contains(address))
+        guest.config.addresses.iter().any(|address| self.controller_addresses.contains(address))
     }
 }

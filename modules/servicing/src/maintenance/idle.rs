@@ -13,32 +13,32 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Describes everything that keeps HA or Ceph from being idle.
 pub fn busy_reasons(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut found = Vec::new();
+    let mut reasons = Vec::new();
     if has_ha(node)? {
         let status = ha_manager::status(node, TOOL_TIMEOUT)?;
         if !status.is_quorate {
-            found.push("HA has no quorum".to_owned());
+            reasons.push("HA has no quorum".to_owned());
         }
-        let dead = status.nodes.iter().filter(|(_, state)| state.starts_with("old timestamp"));
-        found.extend(dead.map(|(name, _)| format!("HA has no current status for {name}")));
-        found.extend(
+        let stale_nodes = status.nodes.iter().filter(|(_, state)| state.starts_with("old timestamp"));
+        reasons.extend(stale_nodes.map(|(name, _)| format!("HA has no current status for {name}")));
+        reasons.extend(
             status.in_transition().into_iter().map(|service| format!("HA is still working on {service}")),
         );
-        found.extend(
+        reasons.extend(
             status.failed().into_iter().map(|service| format!("HA has given up on {service}")),
         );
     }
-    found.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
-    if found.is_empty() {
-        found = ceph::bulk_restarts(node)?;
+    reasons.extend(ceph::risks(node)?.into_iter().map(|risk| format!("Ceph: {risk}")));
+    if reasons.is_empty() {
+        reasons = ceph::bulk_restarts(node)?;
     }
-    Ok(found)
+    Ok(reasons)
 }
 
 /// Waits until HA and Ceph are idle.
 pub fn wait_until_idle(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "HA and Ceph to become idle", POLL_INTERVAL, || {
-        let found = busy_reasons(node)?;
-        Ok(if found.is_empty() { Progress::Done(()) } else { Progress::Pending(found.join("; ")) })
+        let reasons = busy_reasons(node)?;
+        Ok(if reasons.is_empty() { Progress::Done(()) } else { Progress::Pending(reasons.join("; ")) })
     })
 }

@@ -12,7 +12,7 @@ use operation::audit;
 use tools::guests::{self, Kind};
 use tools::{ceph, ha_manager, lrm, names, tasks};
 
-use super::{Action, Facts, Guest, POLL_INTERVAL, Moved, Record, Request, Stopped, TOOL_TIMEOUT, record};
+use super::{Action, Facts, Guest, POLL_INTERVAL, MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, record};
 
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 
@@ -26,78 +26,78 @@ pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
 
 /// Gathers the facts for planning on this node. `nodes` reports the resources that the other nodes provide to guests.
 pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyhow::Result<Facts> {
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let conf = observe::shared_conf(node)?
         .context("this node is not in a cluster, so there is no other node to migrate its guests to")?;
-    let (running, mut here) = (running_guests(node, &own)?, Vec::new());
+    let (running, mut local_guests) = (running_guests(node, &own_name)?, Vec::new());
     let has_vms = running.iter().any(|(_, kind)| *kind == Kind::Qemu);
     let paused = if has_vms { guests::paused(node, TOOL_TIMEOUT * 4)? } else { Vec::new() };
     for (vmid, kind) in running {
-        let config = guests::config(node, &own, kind, vmid)?;
-        let machine = if config.has_vnc_clipboard { guests::running_machine_type(node, vmid, TOOL_TIMEOUT)? } else { None };
-        here.push(Guest { vmid, kind, config, machine, is_paused: paused.contains(&vmid) });
+        let config = guests::config(node, &own_name, kind, vmid)?;
+        let machine_type = if config.has_vnc_clipboard { guests::running_machine_type(node, vmid, TOOL_TIMEOUT)? } else { None };
+        local_guests.push(Guest { vmid, kind, config, machine_type, is_paused: paused.contains(&vmid) });
     }
-    let mut rooms = eligibility::capacities(nodes);
+    let mut capacities = eligibility::capacities(nodes);
     if matches!(action, Action::Leave) {
-        let stale = replicas::stale(node, &replicas::local(node, &own)?)?;
-        rooms.entry(own.clone()).or_default().stale_replicas = stale;
+        let stale = replicas::stale(node, &replicas::local(node, &own_name)?)?;
+        capacities.entry(own_name.clone()).or_default().stale_replicas = stale;
     }
     Ok(Facts {
-        guests: here,
-        standing: MembershipState::query(node, &conf)?,
+        guests: local_guests,
+        membership: MembershipState::query(node, &conf)?,
         // This includes nodes that the administrator has put into HA maintenance mode directly.
         in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha::Config::read(node)?.placement(),
-        supplies: NodeCapabilities::read(node, rooms)?,
+        capabilities: NodeCapabilities::read(node, capacities)?,
         tasks: tasks::running(node)?,
-        controller: controller_addresses(node)?,
+        controller_addresses: controller_addresses(node)?,
         // Only needed when the node leaves. After a reboot, Ceph may have no manager for a while and cannot answer this
         // query.
-        ceph: if matches!(action, Action::Leave) { ceph::stop_blockers(node, &own)? } else { Vec::new() },
+        ceph_blockers: if matches!(action, Action::Leave) { ceph::stop_blockers(node, &own_name)? } else { Vec::new() },
         ceph_restarts: match action {
             Action::Leave if !ceph::local_daemons(node)?.is_empty() => ceph::bulk_restarts(node)?,
             _ => Vec::new(),
         },
-        own,
+        own_name,
     })
 }
 
 /// Returns whether the requested state has already been reached.
 pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<bool> {
-    let is_in_ha_maintenance = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own));
+    let is_in_ha_maintenance = facts.ha.as_ref().is_some_and(|ha| ha.is_in_maintenance(&facts.own_name));
     Ok(match &request.action {
         Action::Leave => {
-            let is_recorded = Record::load(node, &facts.own)?.is_some_and(|record| !record.is_back);
-            let is_empty = facts.guests.iter().all(|guest| request.stays.contains(&guest.vmid));
+            let is_recorded = Record::load(node, &facts.own_name)?.is_some_and(|record| !record.is_in_service);
+            let is_empty = facts.guests.iter().all(|guest| request.remaining_guests.contains(&guest.vmid));
             is_recorded && is_empty && (facts.ha.is_none() || is_in_ha_maintenance)
         }
-        Action::Return { .. } => Record::load(node, &facts.own)?.is_none() && !is_in_ha_maintenance,
-        Action::SendHome { to } => guests_of(node, to, &facts.own)?.is_empty(),
+        Action::Return { .. } => Record::load(node, &facts.own_name)?.is_none() && !is_in_ha_maintenance,
+        Action::MigrateBack { to } => guests_of(node, to, &facts.own_name)?.is_empty(),
     })
 }
 
 /// Waits until no guest is running on this node. Call this before powering the node off.
 pub fn ensure_empty(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    let own = names::own_name(node)?;
-    deadline.wait(node, &format!("all guests to leave {own}"), POLL_INTERVAL, || {
-        let left: Vec<String> = running_guests(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
-        Ok(if left.is_empty() { Progress::Done(()) } else { Progress::Pending(left.join(", ")) })
+    let own_name = names::own_name(node)?;
+    deadline.wait(node, &format!("all guests to leave {own_name}"), POLL_INTERVAL, || {
+        let remaining: Vec<String> = running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
+        Ok(if remaining.is_empty() { Progress::Done(()) } else { Progress::Pending(remaining.join(", ")) })
     })
 }
 
 /// Returns the ID and type of each guest that is running on this node.
-pub(crate) fn running_guests(node: &Node, own: &str) -> anyhow::Result<Vec<(u32, Kind)>> {
-    let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
-    let mut found = Vec::new();
+pub(crate) fn running_guests(node: &Node, own_name: &str) -> anyhow::Result<Vec<(u32, Kind)>> {
+    let local_guests = observe::all_guests(node)?.remove(own_name).unwrap_or_default();
+    let mut running = Vec::new();
     for kind in [Kind::Qemu, Kind::Lxc] {
         // Each tool takes a second to run, so it is only called if the node has guests of its type.
-        if here.iter().any(|guest| Kind::from_vmlist(&guest.kind) == kind) {
-            found.extend(guests::running(node, kind, TOOL_TIMEOUT)?.into_iter().map(|vmid| (vmid, kind)));
+        if local_guests.iter().any(|guest| Kind::from_vmlist(&guest.kind) == kind) {
+            running.extend(guests::running(node, kind, TOOL_TIMEOUT)?.into_iter().map(|vmid| (vmid, kind)));
         }
     }
-    Ok(found)
+    Ok(running)
 }
 
 pub(super) fn is_on_node(node: &Node, name: &str, vmid: u32) -> anyhow::Result<bool> {
@@ -112,7 +112,7 @@ pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
 }
 
 /// Splits guests into those that HA manages and the rest.
-pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
+pub(super) fn split_by_ha(node: &Node, guests: Vec<StoppedGuest>) -> anyhow::Result<(Vec<StoppedGuest>, Vec<StoppedGuest>)> {
     if guests.is_empty() || !has_ha(node)? {
         return Ok((Vec::new(), guests));
     }
@@ -121,10 +121,10 @@ pub(super) fn split_by_ha(node: &Node, guests: Vec<Stopped>) -> anyhow::Result<(
 }
 
 /// Returns the guests that were migrated to this node for the maintenance of node `name` and are still here.
-pub fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved>> {
-    let here = observe::guests(node, own)?;
+pub fn guests_of(node: &Node, name: &str, own_name: &str) -> anyhow::Result<Vec<MovedGuest>> {
+    let local_guests = observe::guests(node, own_name)?;
     let record = Record::load(node, name)?.unwrap_or_default();
-    Ok(record.moved.into_iter().filter(|guest| guest.to == own && here.contains(&guest.vmid)).collect())
+    Ok(record.moved.into_iter().filter(|guest| guest.to == own_name && local_guests.contains(&guest.vmid)).collect())
 }
 
 /// Returns the IP address from which Ansible connects, and the MAC address at which this node reaches it (proc(5),
@@ -132,9 +132,9 @@ pub fn guests_of(node: &Node, name: &str, own: &str) -> anyhow::Result<Vec<Moved
 fn controller_addresses(node: &Node) -> anyhow::Result<Vec<String>> {
     let Some(connection) = audit::ssh_connection(node) else { return Ok(Vec::new()) };
     let address = connection.split(' ').next().unwrap_or_default().to_lowercase();
-    let table = node.read("/proc/net/arp")?.unwrap_or_default();
-    let neighbours = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let hardware = neighbours.filter(|columns| columns.first() == Some(&address.as_str()));
-    let hardware: Vec<String> = hardware.filter_map(|columns| Some(columns.get(3)?.to_lowercase())).collect();
-    Ok([address].into_iter().chain(hardware).collect())
+    let arp_table = node.read("/proc/net/arp")?.unwrap_or_default();
+    let neighbours = arp_table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let mac_addresses = neighbours.filter(|columns| columns.first() == Some(&address.as_str()));
+    let mac_addresses: Vec<String> = mac_addresses.filter_map(|columns| Some(columns.get(3)?.to_lowercase())).collect();
+    Ok([address].into_iter().chain(mac_addresses).collect())
 }

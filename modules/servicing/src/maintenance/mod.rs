@@ -35,7 +35,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use reinstatement::stranded_message;
+pub use reinstatement::cannot_return_message;
 use reinstatement::{reinstate, return_to_service, send_back};
 use evacuation::evacuate;
 pub use destination::RELEASE_FORECAST;
@@ -45,7 +45,7 @@ pub(crate) use inspect::running_guests;
 pub use inspect::{ensure_empty, guests_of, is_done, gather_facts, out_of_service};
 pub use plan::{Plan, plan};
 pub(crate) use power::SHUTDOWN_TIMEOUT;
-pub use record::{Moved, Record, Stopped, all as in_maintenance};
+pub use record::{MovedGuest, Record, StoppedGuest, all as in_maintenance};
 pub use refusals::REFUSALS;
 
 /// Name of the journal mark that stores the request.
@@ -72,17 +72,17 @@ pub struct Request {
     /// Whether disks on local storages may be copied.
     pub local_disks: bool,
     /// Whether the guests will be migrated back afterwards.
-    pub brings_home: bool,
-    /// IDs of the refusals to ignore.
+    #[serde(rename = "brings_home")] pub migrates_back: bool,
+    /// IDs of the checks to ignore.
     pub ignore: Vec<String>,
     /// Guests to migrate, each with its planned target node.
-    pub moves: Vec<Moved>,
+    pub moves: Vec<MovedGuest>,
     /// Guests to shut down.
-    pub stops: Vec<Stopped>,
+    pub stops: Vec<StoppedGuest>,
     /// Guests that keep running on this node.
-    pub stays: Vec<u32>,
+    #[serde(rename = "stays")] pub remaining_guests: Vec<u32>,
     /// Fallback targets by guest ID, tried if the CPU of the planned target turns out to be incompatible.
-    pub alternatives: BTreeMap<u32, Vec<String>>,
+    #[serde(rename = "alternatives")] pub fallback_targets: BTreeMap<u32, Vec<String>>,
     /// Guests that are paused and must remain paused.
     pub paused: Vec<u32>,
     /// Human-readable description of the plan.
@@ -104,14 +104,14 @@ pub enum Action {
         with_guests: bool,
     },
     /// Migrates guests from this node back to their original node, which is in service again.
-    SendHome {
+    #[serde(rename = "send_home")] MigrateBack {
         /// Name of the original node.
         to: String,
     },
 }
 
 impl Request {
-    /// Returns whether the refusal with this ID is to be ignored.
+    /// Returns whether the check with this ID is to be ignored.
     pub fn is_ignored(&self, id: &str) -> bool {
         self.ignore.iter().any(|ignored| ignored == id)
     }
@@ -119,11 +119,11 @@ impl Request {
 
 /// Returns the operation's target for the journal. The same request always yields the same text, so a later run can
 /// recognise it.
-pub fn target(own: &str, action: &Action) -> String {
+pub fn target(own_name: &str, action: &Action) -> String {
     match action {
-        Action::Leave => format!("{own} out of service"),
-        Action::Return { .. } => format!("{own} back into service"),
-        Action::SendHome { to } => format!("guests of {to} back from {own}"),
+        Action::Leave => format!("{own_name} out of service"),
+        Action::Return { .. } => format!("{own_name} back into service"),
+        Action::MigrateBack { to } => format!("guests of {to} back from {own_name}"),
     }
 }
 
@@ -157,37 +157,37 @@ impl Operation for Request {
         let Some(request) = stored_request(run)?.filter(|request| request.action == Action::Leave) else {
             return Ok(false);
         };
-        let own = &request.own;
-        if Record::load(run.node, own)?.is_none_or(|record| record.is_back) {
+        let own_name = &request.own;
+        if Record::load(run.node, own_name)?.is_none_or(|record| record.is_in_service) {
             return Ok(false);
         }
         return_to_service(run, &request, true, false)?;
-        let remaining = Record::load(run.node, own)?;
-        let away = remaining.iter().flat_map(|record| &record.moved);
-        let away: Vec<String> = away.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
-        let text = match away.is_empty() {
+        let remaining = Record::load(run.node, own_name)?;
+        let migrated = remaining.iter().flat_map(|record| &record.moved);
+        let migrated: Vec<String> = migrated.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
+        let note = match migrated.is_empty() {
             true => String::new(),
             false => format!(
-                ". Guests that were already migrated keep running there ({}): to migrate them back, run \
-                 sddc.pve.maintenance -e pve_maintenance={own} -e pve_maintenance_state=absent",
-                away.join(", ")
+                ". Guests that were already migrated keep running on their new nodes ({}): to migrate them back, run \
+                 sddc.pve.maintenance -e pve_maintenance={own_name} -e pve_maintenance_state=absent",
+                migrated.join(", ")
             ),
         };
-        run.warn(format!("{own} is back in service{text}"));
+        run.warn(format!("{own_name} is back in service{note}"));
         // The rollback is incomplete if guests are still on other nodes, or if a guest may still power off.
         Ok(remaining.is_none())
     }
 }
 
 fn stored_request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
-    let read = |text| serde_json::from_str(text).context("cannot parse the journal mark \"maintenance\"");
-    run.mark_value(MARK).map(read).transpose()
+    let parse = |text| serde_json::from_str(text).context("cannot parse the journal mark \"maintenance\"");
+    run.mark_value(MARK).map(parse).transpose()
 }
 
 fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     match &request.action {
         Action::Leave => evacuate(run, request),
         Action::Return { with_guests } => reinstate(run, request, *with_guests),
-        Action::SendHome { to } => send_back(run, request, to),
+        Action::MigrateBack { to } => send_back(run, request, to),
     }
 }

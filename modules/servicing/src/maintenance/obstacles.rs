@@ -9,7 +9,7 @@ use formats::storages;
 use ha::eligibility::HostedGuest;
 use tools::guests::Kind;
 
-use super::budget::Copies;
+use super::budget::CopySizes;
 use super::facts::{Facts, Guest};
 
 /// First QEMU machine version that can migrate a VM with the VNC clipboard.
@@ -25,7 +25,7 @@ pub(super) struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     pub(super) fn new(facts: &'a Facts, guest: &'a Guest) -> Self {
-        let storages = storages::used_by(&facts.supplies.storages, &facts.own).into_iter().collect();
+        let storages = storages::used_by(&facts.capabilities.storages, &facts.own_name).into_iter().collect();
         Self { facts, guest, storages }
     }
 
@@ -33,9 +33,9 @@ impl<'a> Candidate<'a> {
         self.storages.get(storage) == Some(&false)
     }
 
-    pub(super) fn resident(&self) -> HostedGuest<'a> {
+    pub(super) fn hosted_guest(&self) -> HostedGuest<'a> {
         let guest = self.guest;
-        HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &guest.config, home: &self.facts.own }
+        HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &guest.config, home: &self.facts.own_name }
     }
 
     fn is_vm(&self) -> bool {
@@ -45,18 +45,18 @@ impl<'a> Candidate<'a> {
     /// Returns whether the guest has a replication job. Disabled jobs count too, as they do in
     /// `check_for_existing_jobs`.
     fn is_replicated(&self) -> bool {
-        self.facts.supplies.jobs.iter().any(|job| job.vmid == self.guest.vmid)
+        self.facts.capabilities.jobs.iter().any(|job| job.vmid == self.guest.vmid)
     }
 
     fn has_replica(&self, node: &str) -> bool {
-        self.facts.supplies.has_replica(self.resident(), node)
+        self.facts.capabilities.has_replica(self.hosted_guest(), node)
     }
 
     /// Returns the reasons that prevent migration regardless of the target node.
     pub(super) fn obstacles(&self) -> Vec<String> {
         let config = &self.guest.config;
-        let bound = config.devices.iter().filter(|device| self.is_node_bound(device)).chain(&config.live_migration_blockers);
-        let mut reasons: Vec<String> = bound.map(|device| format!("it uses {device} on this node")).collect();
+        let node_bound = config.devices.iter().filter(|device| self.is_node_bound(device)).chain(&config.live_migration_blockers);
+        let mut reasons: Vec<String> = node_bound.map(|device| format!("it uses {device} on this node")).collect();
         if !self.is_vm() && self.facts.is_controller(self.guest) {
             reasons.push(
                 "this playbook runs in it or reaches the nodes through it, and a container is stopped during \
@@ -67,7 +67,7 @@ impl<'a> Candidate<'a> {
         // Proxmox VE requires the storage to be enabled on the source node too (PVE/Storage.pm,
         // `storage_check_enabled`).
         let unavailable = config.used_storages().into_iter().filter(|id| !self.storages.contains_key(*id));
-        reasons.extend(unavailable.map(|id| match storages::is_defined(&self.facts.supplies.storages, id) {
+        reasons.extend(unavailable.map(|id| match storages::is_defined(&self.facts.capabilities.storages, id) {
             true => format!("it uses storage {id}, which is disabled or restricted to other nodes: enable the storage (pvesm set \
                  {id} --disable 0)"),
             false => format!("it uses storage {id}, which does not exist: remove that disk or image from the guest's hardware"),
@@ -92,55 +92,55 @@ impl<'a> Candidate<'a> {
         );
         reasons.extend(self.clipboard_obstacle());
         let content = if self.is_vm() { "images" } else { "rootdir" };
-        let is_refused = |id: &&String| !storages::accepts_content(&self.facts.supplies.storages, id, content);
-        reasons.extend(config.storages.iter().filter(is_refused).map(|id| {
+        let rejects_content = |id: &&String| !storages::accepts_content(&self.facts.capabilities.storages, id, content);
+        reasons.extend(config.storages.iter().filter(rejects_content).map(|id| {
             format!("its disks are on {id}, which no longer allows that content type: add {content} to the storage's \
                  content types")
         }));
-        let mut others =
-            config.inactive_volumes.iter().filter(|volume| volume.part != Part::Unused && self.is_local(&volume.storage));
+        let mut inactive_volumes =
+            config.inactive_volumes.iter().filter(|inactive| inactive.part != Part::Unused && self.is_local(&inactive.storage));
         // See `scan_local_volumes`. Containers have no CD images.
-        reasons.extend(others.clone().find(|volume| volume.is_image).map(|volume| {
-            let (source, remedy) = match volume.part {
+        reasons.extend(inactive_volumes.clone().find(|inactive| inactive.is_image).map(|inactive| {
+            let (source, remedy) = match inactive.part {
                 Part::Snapshot => ("one of its snapshots", "remove that snapshot"),
                 _ => ("a pending change", "revert that change"),
             };
-            format!("{source} has a CD image on local storage {}: {remedy}", volume.storage)
+            format!("{source} has a CD image on local storage {}: {remedy}", inactive.storage)
         }));
-        reasons.extend(config.inactive_paths.first().map(|(part, path)| match part {
+        reasons.extend(config.inactive_paths.first().map(|(section, path)| match section {
             Part::Snapshot => format!("one of its snapshots uses {path} on this node: remove that snapshot"),
             _ => {
                 format!("a pending change uses {path} on this node: revert that change")
             }
         }));
-        let clone = config
+        let linked_clone = config
             .volumes
             .iter()
             .chain(&config.inactive_volumes)
-            .find(|volume| volume.is_linked_clone && self.is_local(&volume.storage));
-        reasons.extend(clone.map(|volume| {
+            .find(|inactive| inactive.is_linked_clone && self.is_local(&inactive.storage));
+        reasons.extend(linked_clone.map(|inactive| {
             format!(
                 "its disk {} is a linked clone on local storage {}: move the disk to another storage, which turns it \
                  into a full clone",
-                volume.key, volume.storage
+                inactive.key, inactive.storage
             )
         }));
-        let foreign = config.volumes.iter().chain(&config.inactive_volumes).find(|volume| self.is_foreign(volume));
-        reasons.extend(foreign.map(|volume| {
+        let misnamed = config.volumes.iter().chain(&config.inactive_volumes).find(|inactive| self.belongs_to_other_guest(inactive));
+        reasons.extend(misnamed.map(|inactive| {
             format!(
                 "its disk {} on local storage {} is named after guest {}, and Proxmox VE does not copy another \
                  guest's disks: move the disk to another storage, which renames it",
-                volume.key,
-                volume.storage,
-                volume.owner.unwrap_or_default()
+                inactive.key,
+                inactive.storage,
+                inactive.owner.unwrap_or_default()
             )
         }));
-        let snapshot = others.find(|volume| volume.part == Part::Snapshot && !volume.is_image && self.snapshot_blocks_migration(volume));
-        reasons.extend(snapshot.map(|volume| {
+        let snapshot = inactive_volumes.find(|inactive| inactive.part == Part::Snapshot && !inactive.is_image && self.snapshot_blocks_migration(inactive));
+        reasons.extend(snapshot.map(|inactive| {
             format!(
                 "it has snapshots of disks on local storage {}, which Proxmox VE cannot migrate with a running {}: \
                  remove the snapshots or shut the guest down",
-                volume.storage,
+                inactive.storage,
                 self.guest.kind.label()
             )
         }));
@@ -150,14 +150,14 @@ impl<'a> Candidate<'a> {
     /// Returns whether a device ties the guest to this node, because it can neither be migrated nor be found on another
     /// node.
     fn is_node_bound(&self, device: &str) -> bool {
-        match self.facts.supplies.mappings.for_device(device) {
+        match self.facts.capabilities.mappings.for_device(device) {
             Some(mapped) => !(device.starts_with("hostpci") && mapped.supports_live_migration()),
-            None => !self.facts.supplies.has_device(device, &self.facts.own),
+            None => !self.facts.capabilities.has_device(device, &self.facts.own_name),
         }
     }
 
     /// Returns whether a local disk is named after another guest, which happens if a guest ID was changed by hand.
-    fn is_foreign(&self, disk: &Volume) -> bool {
+    fn belongs_to_other_guest(&self, disk: &Volume) -> bool {
         let is_copied = !disk.is_image && !disk.is_regenerated && self.is_local(&disk.storage);
         is_copied && disk.owner.is_some_and(|owner| owner != self.guest.vmid)
     }
@@ -165,12 +165,12 @@ impl<'a> Candidate<'a> {
     fn clipboard_obstacle(&self) -> Option<String> {
         let version = |machine: &str| {
             let (_, version) = machine.rsplit_once('-')?;
-            let mut numbers = version.split(['.', '+']).map_while(|part| part.parse::<u32>().ok());
+            let mut numbers = version.split(['.', '+']).map_while(|number| number.parse::<u32>().ok());
             Some((numbers.next()?, numbers.next()?))
         };
-        let machine = self.guest.machine.as_deref();
+        let machine = self.guest.machine_type.as_deref();
         let is_blocked =
-            self.guest.config.has_vnc_clipboard && machine.and_then(version).is_none_or(|it| it < MIN_CLIPBOARD_MACHINE);
+            self.guest.config.has_vnc_clipboard && machine.and_then(version).is_none_or(|found_version| found_version < MIN_CLIPBOARD_MACHINE);
         is_blocked.then(|| {
             format!(
                 "it uses the VNC clipboard, which prevents migration before machine version 10.1, and its machine \
@@ -187,40 +187,40 @@ impl<'a> Candidate<'a> {
             true => {
                 !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_regenerated
             }
-            false => !storages::migrates_snapshots(&self.facts.supplies.storages, &disk.storage),
+            false => !storages::migrates_snapshots(&self.facts.capabilities.storages, &disk.storage),
         }
     }
 
     /// Returns what a node lacks to run the guest. If other nodes reported facts and this one did not, it is assumed to
     /// lack the guest's bridges and hook script.
     pub(super) fn missing_on(&self, node: &str) -> Vec<String> {
-        let (supplies, config) = (&self.facts.supplies, &self.guest.config);
-        let mut missing = supplies.missing_for_migration(self.resident(), node);
-        if !supplies.capacities.contains_key(node) && supplies.capacities.values().any(|room| room.interfaces.is_some())
+        let (capabilities, config) = (&self.facts.capabilities, &self.guest.config);
+        let mut missing = capabilities.missing_for_migration(self.hosted_guest(), node);
+        if !capabilities.capacities.contains_key(node) && capabilities.capacities.values().any(|capacity| capacity.interfaces.is_some())
         {
-            let needs = config.bridges.iter().chain(&config.hook_script);
-            missing.extend(needs.map(|need| format!("{need} (Ansible has no facts for that node)")));
+            let requirements = config.bridges.iter().chain(&config.hook_script);
+            missing.extend(requirements.map(|requirement| format!("{requirement} (Ansible has no facts for that node)")));
         }
         missing
     }
 
     /// Returns, for each local storage, the size of the disks that would be copied to a node in full.
-    pub(super) fn copies_to(&self, node: &str) -> Copies<'a> {
+    pub(super) fn copy_sizes_for(&self, node: &str) -> CopySizes<'a> {
         let config = &self.guest.config;
         let has_replica = self.has_replica(node);
-        let others = config.inactive_volumes.iter().filter(|one| one.part != Part::Snapshot);
+        let inactive_volumes = config.inactive_volumes.iter().filter(|inactive| inactive.part != Part::Snapshot);
         // The cloud-init drive is regenerated on the target.
         let is_copied = |volume: &&Volume| {
             // The TPM state disk is only 4 MiB and is transferred separately from the VM (`scan_local_volumes`).
             let is_small = volume.is_regenerated || volume.key.starts_with("tpmstate");
-            let stays = volume.is_image || is_small || (has_replica && volume.is_replicated);
-            !stays && self.is_local(&volume.storage)
+            let is_skipped = volume.is_image || is_small || (has_replica && volume.is_replicated);
+            !is_skipped && self.is_local(&volume.storage)
         };
-        let mut copies = Copies::new();
-        for volume in config.volumes.iter().chain(others).filter(is_copied) {
-            *copies.entry(&volume.storage).or_default() += volume.size;
+        let mut sizes = CopySizes::new();
+        for volume in config.volumes.iter().chain(inactive_volumes).filter(is_copied) {
+            *sizes.entry(&volume.storage).or_default() += volume.size;
         }
-        copies
+        sizes
     }
 
     /// Returns whether replication allows a live migration to the node. Unless it is forced, Proxmox VE migrates a

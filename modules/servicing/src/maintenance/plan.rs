@@ -10,20 +10,20 @@ use super::budget::Budget;
 use super::destination::{MEMORY_FORECAST, target_nodes};
 use super::facts::{Facts, Guest};
 use super::obstacles::Candidate;
-use super::record::{Moved, Stopped};
+use super::record::{MovedGuest, StoppedGuest};
 use super::{Request, prechecks};
 
 /// The planned action for each guest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// Guests to migrate.
-    pub moves: Vec<Moved>,
+    pub moves: Vec<MovedGuest>,
     /// Fallback targets by guest ID, tried if the CPU of the planned target turns out to be incompatible.
-    pub alternatives: BTreeMap<u32, Vec<String>>,
+    pub fallback_targets: BTreeMap<u32, Vec<String>>,
     /// Guests to shut down.
-    pub stops: Vec<Stopped>,
+    pub stops: Vec<StoppedGuest>,
     /// Guests that keep running as long as the node stays powered on.
-    pub stays: Vec<u32>,
+    pub remaining_guests: Vec<u32>,
     /// Guests that HA moves.
     pub managed: Vec<String>,
     /// Human-readable description of the plan, one line per guest.
@@ -37,25 +37,25 @@ pub struct Plan {
 /// Returns the plan for taking the node out of service, or every finding that prevents it.
 pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     let mut findings = prechecks::refusals(facts, request);
-    if !facts.standing.is_quorate {
+    if !facts.membership.is_quorate {
         return Err(findings);
     }
-    let own = &facts.own;
-    let is_available = |name: &&str| *name != own && !facts.in_maintenance.iter().any(|other| other == name);
-    let others: Vec<&str> =
-        facts.standing.online_nodes().into_iter().map(|node| node.name.as_str()).filter(is_available).collect();
-    let mut budget = Budget(facts.supplies.capacities.clone());
+    let own_name = &facts.own_name;
+    let is_available = |name: &&str| *name != own_name && !facts.in_maintenance.iter().any(|other| other == name);
+    let other_nodes: Vec<&str> =
+        facts.membership.online_nodes().into_iter().map(|node| node.name.as_str()).filter(is_available).collect();
+    let mut budget = Budget(facts.capabilities.capacities.clone());
     let mut plan = Plan::default();
     let mut guests: Vec<&Guest> = facts.guests.iter().collect();
     // Place the largest guests first, because they fit on the fewest nodes.
     guests.sort_by_key(|guest| (std::cmp::Reverse(guest.config.memory), guest.vmid));
     for guest in guests {
-        let case = Candidate::new(facts, guest);
-        let finding = match target_nodes(&case, request, &others, &budget) {
+        let candidate = Candidate::new(facts, guest);
+        let finding = match target_nodes(&candidate, request, &other_nodes, &budget) {
             Ok(nodes) => {
-                plan.add_move(&case, &nodes, &mut budget).filter(|_| !request.is_ignored(MEMORY_FORECAST))
+                plan.add_move(&candidate, &nodes, &mut budget).filter(|_| !request.is_ignored(MEMORY_FORECAST))
             }
-            Err(why) => plan.add_stop(facts, request, guest, &why.join("; ")),
+            Err(reasons) => plan.add_stop(facts, request, guest, &reasons.join("; ")),
         };
         findings.extend(finding);
     }
@@ -65,66 +65,66 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
 impl Plan {
     /// Adds a guest that can be migrated to the plan. Returns a finding if HA would move it to a node with too little
     /// memory.
-    fn add_move(&mut self, case: &Candidate<'_>, nodes: &[&str], budget: &mut Budget) -> Option<Finding> {
-        let (guest, title, is_managed) = (case.guest, case.guest.title(), case.facts.is_managed(case.guest));
+    fn add_move(&mut self, candidate: &Candidate<'_>, nodes: &[&str], budget: &mut Budget) -> Option<Finding> {
+        let (guest, guest_name, is_managed) = (candidate.guest, candidate.guest.display_name(), candidate.facts.is_managed(candidate.guest));
         let (to, fallbacks) = nodes.split_first()?;
         let shortfall = budget.memory_shortfall(to, &guest.config).filter(|_| is_managed);
         budget.reserve_memory(to, &guest.config);
         for node in if is_managed { nodes } else { &nodes[..1] } {
-            budget.reserve_space(node, &case.copies_to(node));
-            let snippets = case.facts.supplies.missing_snippets(case.resident(), node).join(", ");
+            budget.reserve_space(node, &candidate.copy_sizes_for(node));
+            let snippets = candidate.facts.capabilities.missing_snippets(candidate.hosted_guest(), node).join(", ");
             if !snippets.is_empty() {
                 self.warnings.push(format!(
-                    "{title} can run on {node}, but cannot be restarted there without {snippets}"
+                    "{guest_name} can run on {node}, but cannot be restarted there without {snippets}"
                 ));
             }
         }
         if is_managed {
             self.managed.push(guest.sid());
-            self.report.push(format!("{title} is moved by HA"));
+            self.report.push(format!("{guest_name} is moved by HA"));
         } else {
-            let how = if guest.kind == Kind::Lxc { ", where it is restarted" } else { "" };
-            self.report.push(format!("{title} migrates to {to}{how}"));
-            self.moves.push(Moved { vmid: guest.vmid, kind: guest.kind, to: (*to).to_owned() });
+            let restart_note = if guest.kind == Kind::Lxc { ", where it is restarted" } else { "" };
+            self.report.push(format!("{guest_name} migrates to {to}{restart_note}"));
+            self.moves.push(MovedGuest { vmid: guest.vmid, kind: guest.kind, to: (*to).to_owned() });
             if !guest.config.cpu_type.is_empty() {
-                self.alternatives.insert(guest.vmid, fallbacks.iter().map(|name| (*name).to_owned()).collect());
+                self.fallback_targets.insert(guest.vmid, fallbacks.iter().map(|name| (*name).to_owned()).collect());
             }
         }
-        let text = format!("{title} {}, and HA would move it regardless", shortfall?);
-        Some(Finding::error(MEMORY_FORECAST, text))
+        let message = format!("{guest_name} {}, and HA would move it regardless", shortfall?);
+        Some(Finding::error(MEMORY_FORECAST, message))
     }
 
     /// Plans the shutdown of a guest that cannot be migrated. Returns a finding if it cannot be shut down either.
-    fn add_stop(&mut self, facts: &Facts, request: &Request, guest: &Guest, why: &str) -> Option<Finding> {
-        let (title, vmid, is_managed) = (guest.title(), guest.vmid, facts.is_managed(guest));
-        let text = if !request.shut_down.contains(&vmid) {
-            format!("{title} cannot be migrated: {why}. To shut it down instead, set pve_maintenance_shutdown={vmid}")
+    fn add_stop(&mut self, facts: &Facts, request: &Request, guest: &Guest, reasons: &str) -> Option<Finding> {
+        let (guest_name, vmid, is_managed) = (guest.display_name(), guest.vmid, facts.is_managed(guest));
+        let message = if !request.shut_down.contains(&vmid) {
+            format!("{guest_name} cannot be migrated: {reasons}. To shut it down instead, set pve_maintenance_shutdown={vmid}")
         } else if is_managed && guest.kind == Kind::Qemu {
             // PVE/HA/Resources/PVEVM.pm, `shutdown`.
             format!(
-                "{title} cannot be migrated ({why}), and HA forcibly stops a guest that does not shut down in time: \
+                "{guest_name} cannot be migrated ({reasons}), and HA forcibly stops a guest that does not shut down in time: \
                  first release it from HA with \"ha-manager set {} --state ignored\"",
                 guest.sid()
             )
         } else if facts.is_controller(guest) {
             format!(
-                "{title} cannot be shut down, because this playbook runs in it or reaches the nodes through it: run \
+                "{guest_name} cannot be shut down, because this playbook runs in it or reaches the nodes through it: run \
                  the playbook from another host"
             )
         } else if request.stays_on && !is_managed {
-            self.report.push(format!("{title} keeps running while {} stays powered on", facts.own));
-            self.stays.push(vmid);
+            self.report.push(format!("{guest_name} keeps running while {} stays powered on", facts.own_name));
+            self.remaining_guests.push(vmid);
             return None;
         } else if guest.is_paused {
             format!(
-                "{title} cannot be migrated ({why}) and cannot be shut down while it is paused: run \"qm resume \
+                "{guest_name} cannot be migrated ({reasons}) and cannot be shut down while it is paused: run \"qm resume \
                  {vmid}\" first"
             )
         } else {
-            self.report.push(format!("{title} is shut down"));
-            self.stops.push(Stopped { vmid, kind: guest.kind });
+            self.report.push(format!("{guest_name} is shut down"));
+            self.stops.push(StoppedGuest { vmid, kind: guest.kind });
             return None;
         };
-        Some(Finding::error("guest-stays", text))
+        Some(Finding::error("guest-stays", message))
     }
 }

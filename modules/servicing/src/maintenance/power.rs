@@ -12,59 +12,60 @@ use tools::guests;
 
 use super::POLL_INTERVAL;
 use super::inspect::{is_on_node, running_guests};
-use super::record::{Record, Stopped};
+use super::record::{Record, StoppedGuest};
 
-/// Shutdown timeout for a guest that does not configure its own. It is the same as when its node shuts down.
+/// Shutdown timeout for a guest that does not configure its own. Proxmox VE uses the same value when it shuts down a
+/// node.
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the guests in startup order, each with its startup settings.
-fn in_startup_order(node: &Node, own: &str, guests: &[Stopped]) -> anyhow::Result<Vec<(Stopped, Startup)>> {
+fn in_startup_order(node: &Node, own_name: &str, guests: &[StoppedGuest]) -> anyhow::Result<Vec<(StoppedGuest, Startup)>> {
     let mut ordered = Vec::new();
     for guest in guests {
-        ordered.push((guest.clone(), guests::config(node, own, guest.kind, guest.vmid)?.startup));
+        ordered.push((guest.clone(), guests::config(node, own_name, guest.kind, guest.vmid)?.startup));
     }
     ordered.sort_by_key(|(guest, startup)| startup.rank(guest.vmid));
     Ok(ordered)
 }
 
-pub(super) fn is_running(node: &Node, own: &str, vmid: u32) -> anyhow::Result<bool> {
-    Ok(running_guests(node, own)?.iter().any(|(other, _)| *other == vmid))
+pub(super) fn is_running(node: &Node, own_name: &str, vmid: u32) -> anyhow::Result<bool> {
+    Ok(running_guests(node, own_name)?.iter().any(|(other, _)| *other == vmid))
 }
 
 /// Shuts guests down in reverse startup order, each in its own step.
-pub(super) fn shut_down_all(run: &mut Run<'_>, own: &str, stops: &[Stopped]) -> anyhow::Result<()> {
-    for (stop, startup) in in_startup_order(run.node, own, stops)?.iter().rev() {
+pub(super) fn shut_down_all(run: &mut Run<'_>, own_name: &str, guests: &[StoppedGuest]) -> anyhow::Result<()> {
+    for (guest, startup) in in_startup_order(run.node, own_name, guests)?.iter().rev() {
         let timeout = startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs);
-        run.step(&format!("shut {} down", stop.title()), |run| {
-            run.with_deadline_suspended(|run, _| shut_down(run.node, own, stop, timeout)).map(|seen| ((), seen.to_owned()))
+        run.step(&format!("shut {} down", guest.display_name()), |run| {
+            run.with_deadline_suspended(|run, _| shut_down(run.node, own_name, guest, timeout)).map(|detail| ((), detail.to_owned()))
         })?;
     }
     Ok(())
 }
 
 /// Shuts a guest down gracefully. Never forces it off.
-fn shut_down(node: &Node, own: &str, stop: &Stopped, timeout: Duration) -> anyhow::Result<&'static str> {
-    let record_request = |asked: Option<u64>| {
-        Record::change(node, own, |record| match asked {
-            Some(time) => drop(record.asked.insert(stop.vmid, time)),
-            None => drop(record.asked.remove(&stop.vmid)),
+fn shut_down(node: &Node, own_name: &str, guest: &StoppedGuest, timeout: Duration) -> anyhow::Result<&'static str> {
+    let record_request = |requested_at: Option<u64>| {
+        Record::update(node, own_name, |record| match requested_at {
+            Some(time) => drop(record.shutdown_requests.insert(guest.vmid, time)),
+            None => drop(record.shutdown_requests.remove(&guest.vmid)),
         })
     };
-    if !is_running(node, own, stop.vmid)? {
+    if !is_running(node, own_name, guest.vmid)? {
         return record_request(None).map(|()| "the guest was already stopped");
     }
     record_request(Some(unix_seconds(node)))?;
-    let limit = Deadline::after(node, timeout);
-    let output = guests::shut_down(node, stop.kind, stop.vmid, timeout)?;
+    let deadline = Deadline::after(node, timeout);
+    let output = guests::shut_down(node, guest.kind, guest.vmid, timeout)?;
     let message = output.tail().replace('\n', " | ");
-    if !output.is_success() && !limit.is_expired(node) && is_running(node, own, stop.vmid)? {
+    if !output.is_success() && !deadline.is_expired(node) && is_running(node, own_name, guest.vmid)? {
         record_request(None)?;
-        bail!("{} could not be shut down and is still running: {message}", stop.title());
+        bail!("{} could not be shut down and is still running: {message}", guest.display_name());
     }
     // For an HA guest, the command exits before the shutdown takes place.
-    let what = format!("{} to shut down (command output: {message})", stop.title());
-    Deadline::after(node, timeout.max(SHUTDOWN_TIMEOUT)).wait(node, &what, POLL_INTERVAL, || {
-        Ok(match is_running(node, own, stop.vmid)? {
+    let description = format!("{} to shut down (command output: {message})", guest.display_name());
+    Deadline::after(node, timeout.max(SHUTDOWN_TIMEOUT)).wait(node, &description, POLL_INTERVAL, || {
+        Ok(match is_running(node, own_name, guest.vmid)? {
             true => Progress::Pending("the guest is still running and may still power off".to_owned()),
             false => Progress::Done(()),
         })
@@ -76,16 +77,16 @@ fn shut_down(node: &Node, own: &str, stop: &Stopped, timeout: Duration) -> anyho
 /// prevent the remaining guests from starting.
 pub(super) fn start_all(
     run: &mut Run<'_>,
-    own: &str,
-    guests: &[Stopped],
-) -> anyhow::Result<Vec<(Stopped, String)>> {
+    own_name: &str,
+    guests: &[StoppedGuest],
+) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
     let (mut failed, mut delay) = (Vec::new(), Deadline::after(run.node, Duration::ZERO));
-    for (guest, startup) in in_startup_order(run.node, own, guests)? {
-        let started = run.step(&format!("start {}", guest.title()), |run| {
-            if !delay.is_expired(run.node) && !is_running(run.node, own, guest.vmid)? {
+    for (guest, startup) in in_startup_order(run.node, own_name, guests)? {
+        let started = run.step(&format!("start {}", guest.display_name()), |run| {
+            if !delay.is_expired(run.node) && !is_running(run.node, own_name, guest.vmid)? {
                 run.with_deadline_suspended(|run, _| wait_for_delay(run.node, delay))?;
             }
-            start(run, own, &guest)
+            start(run, own_name, &guest)
         });
         match started {
             Ok(()) => delay = Deadline::after(run.node, Duration::from_secs(startup.up)),
@@ -102,20 +103,20 @@ fn wait_for_delay(node: &Node, delay: Deadline) -> anyhow::Result<()> {
 }
 
 /// Starts a guest and waits until it is running.
-pub(super) fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<((), String)> {
+pub(super) fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> anyhow::Result<((), String)> {
     let node = run.node;
-    if !is_on_node(node, own, guest.vmid)? {
+    if !is_on_node(node, own_name, guest.vmid)? {
         return Ok(((), "the guest is no longer on this node".to_owned()));
     }
-    if is_running(node, own, guest.vmid)? {
+    if is_running(node, own_name, guest.vmid)? {
         return Ok(((), "the guest is already running".to_owned()));
     }
     let message = guests::start(node, guest.kind, guest.vmid, run.deadline.remaining(node))
-        .with_context(|| format!("{} failed to start", guest.title()))?
+        .with_context(|| format!("{} failed to start", guest.display_name()))?
         .tail();
-    let what = format!("{} to start (command output: {})", guest.title(), message.replace('\n', " | "));
-    run.deadline.within(node, Duration::from_secs(60)).wait(node, &what, POLL_INTERVAL, || {
-        Ok(match is_running(node, own, guest.vmid)? {
+    let description = format!("{} to start (command output: {})", guest.display_name(), message.replace('\n', " | "));
+    run.deadline.within(node, Duration::from_secs(60)).wait(node, &description, POLL_INTERVAL, || {
+        Ok(match is_running(node, own_name, guest.vmid)? {
             true => Progress::Done(((), "the guest is running".to_owned())),
             false => Progress::Pending("the guest is stopped".to_owned()),
         })

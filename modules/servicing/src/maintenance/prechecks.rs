@@ -11,8 +11,8 @@ use super::facts::Facts;
 /// reported.
 pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let own = &facts.own;
-    if !facts.standing.is_quorate {
+    let own_name = &facts.own_name;
+    if !facts.membership.is_quorate {
         findings.push(Finding::error(
             "no-quorum",
             "the cluster has no quorum: run sddc.pve.recover to find the cause".to_owned(),
@@ -20,51 +20,51 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
         return findings;
     }
     let already_out: Vec<&str> =
-        facts.out_of_service.iter().map(String::as_str).filter(|name| name != own).collect();
-    if !facts.standing.is_quorate_without(own) {
+        facts.out_of_service.iter().map(String::as_str).filter(|name| name != own_name).collect();
+    if !facts.membership.is_quorate_without(own_name) {
         if !request.is_ignored("quorum-forecast") {
             findings.push(Finding::error("quorum-forecast", describe_quorum_loss(facts)));
         }
     } else if !request.is_ignored("maintenance-forecast")
-        && facts.standing.quorum_depends_on(&[&already_out[..], &[own.as_str()]].concat())
+        && facts.membership.quorum_depends_on(&[&already_out[..], &[own_name.as_str()]].concat())
     {
-        let text = format!(
-            "{} is already out of service, and powering off {own} as well would break quorum: return the other node \
+        let message = format!(
+            "{} is already out of service, and powering off {own_name} as well would break quorum: return the other node \
              to service first",
             already_out.join(", ")
         );
-        findings.push(Finding::error("maintenance-forecast", text));
+        findings.push(Finding::error("maintenance-forecast", message));
     }
-    if !facts.ceph.is_empty() && !request.is_ignored("ceph-forecast") {
-        let text = format!(
-            "without {own}, some Ceph data could not be read or written ({}): run \"ceph -s\" to see what is already \
+    if !facts.ceph_blockers.is_empty() && !request.is_ignored("ceph-forecast") {
+        let message = format!(
+            "without {own_name}, some Ceph data could not be read or written ({}): run \"ceph -s\" to see what is already \
              missing",
-            facts.ceph.join("; ")
+            facts.ceph_blockers.join("; ")
         );
-        findings.push(Finding::error("ceph-forecast", text));
+        findings.push(Finding::error("ceph-forecast", message));
     }
     if !request.is_ignored(TASKS_RUNNING) {
-        findings.extend(facts.ceph_restarts.iter().map(|text| Finding::error(TASKS_RUNNING, text)));
+        findings.extend(facts.ceph_restarts.iter().map(|message| Finding::error(TASKS_RUNNING, message)));
     }
     if facts.ha.as_ref().is_some_and(|ha| ha.is_disarmed) {
-        let text =
+        let message =
             "HA is disarmed and will not move any guests: run \"ha-manager crm-command arm-ha\" first";
-        findings.push(Finding::error("ha-disarmed", text));
+        findings.push(Finding::error("ha-disarmed", message));
     }
     findings
 }
 
 fn describe_quorum_loss(facts: &Facts) -> String {
-    let (expected, online) = facts.standing.votes();
-    let own = facts.standing.nodes.iter().find(|node| node.name == facts.own).map_or(1, |node| node.votes);
-    let absent = facts.standing.offline_members();
-    let remedy = match absent.is_empty() {
-        false => format!("bring {} online first", absent.join(", ")),
+    let (expected, online) = facts.membership.votes();
+    let own_votes = facts.membership.nodes.iter().find(|node| node.name == facts.own_name).map_or(1, |node| node.votes);
+    let offline = facts.membership.offline_members();
+    let remedy = match offline.is_empty() {
+        false => format!("bring {} online first", offline.join(", ")),
         true => "add a quorum device (sddc.pve.qdevice) to give a two-node cluster an additional vote".to_owned(),
     };
     format!(
         "without {}, the other nodes would have {} of {expected} votes and lose quorum: {remedy}",
-        facts.own,
-        online.saturating_sub(own)
+        facts.own_name,
+        online.saturating_sub(own_votes)
     )
 }

@@ -33,7 +33,7 @@ fn boot_id(node: &Node) -> anyhow::Result<String> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons {
     /// Reasons that a reboot may resolve.
-    pub due: Vec<String>,
+    pub pending: Vec<String>,
     /// Reasons that the previous reboot was meant to resolve but did not.
     pub unresolved: Vec<String>,
 }
@@ -42,9 +42,9 @@ pub struct Reasons {
 /// cause.
 fn is_changed_since_boot(node: &Node) -> anyhow::Result<bool> {
     let stat = node.read("/proc/stat")?.unwrap_or_default();
-    let booted = stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
-    let changed = std::fs::metadata(node.path(DPKG_STATUS)).and_then(|file| file.modified());
-    Ok(changed.is_ok_and(|changed| changed > UNIX_EPOCH + Duration::from_secs(booted)))
+    let boot_time = stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0);
+    let modified = std::fs::metadata(node.path(DPKG_STATUS)).and_then(|file| file.modified());
+    Ok(modified.is_ok_and(|modified| modified > UNIX_EPOCH + Duration::from_secs(boot_time)))
 }
 
 /// Returns the current reasons for a reboot.
@@ -52,20 +52,20 @@ pub fn current_reasons(node: &Node) -> anyhow::Result<Reasons> {
     let text = node.read(&path())?.unwrap_or_default();
     let attempt: RebootAttempt = serde_json::from_str(&text).unwrap_or_default();
     let was_rebooted = attempt.boot != boot_id(node)? && !is_changed_since_boot(node)?;
-    let (unresolved, due) = reboot_required::reasons(node)?
+    let (unresolved, pending) = reboot_required::reasons(node)?
         .into_iter()
         .partition(|reason| was_rebooted && attempt.reasons.contains(reason));
-    Ok(Reasons { due, unresolved })
+    Ok(Reasons { pending, unresolved })
 }
 
 /// Records why the node is about to be rebooted.
 pub fn record_attempt(node: &Node, reasons: &Reasons) -> anyhow::Result<()> {
-    if reasons.due.is_empty() {
+    if reasons.pending.is_empty() {
         return if reasons.unresolved.is_empty() { node.remove(&path()).map(drop) } else { Ok(()) };
     }
     node.create_private_dir(STATE_DIR)?;
-    let all = reasons.due.iter().chain(&reasons.unresolved).cloned().collect();
-    let attempt = RebootAttempt { version: 1, boot: boot_id(node)?, reasons: all };
+    let all_reasons = reasons.pending.iter().chain(&reasons.unresolved).cloned().collect();
+    let attempt = RebootAttempt { version: 1, boot: boot_id(node)?, reasons: all_reasons };
     node.write(&path(), &serde_json::to_vec(&attempt)?, FileMode::Private).map(drop)
 }
 
@@ -79,27 +79,27 @@ mod tests {
     fn reboot_is_not_repeated_for_a_reason_that_it_did_not_resolve() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
-        let rebooted = |id: &str| {
+        let counts_after_boot = |id: &str| {
             fake.write("/proc/sys/kernel/random/boot_id", id);
             let reasons = current_reasons(&node).unwrap();
             record_attempt(&node, &reasons).unwrap();
-            (reasons.due.len(), reasons.unresolved.len())
+            (reasons.pending.len(), reasons.unresolved.len())
         };
         // The boot time is in the year 2100.
         fake.write("/proc/stat", "cpu 1 2\nbtime 4102444800\n");
         fake.write("/proc/sys/kernel/osrelease", "6.14.8-2-pve\n");
         fake.write("/boot/vmlinuz-6.17.2-1-pve", "");
         assert_eq!(
-            [rebooted("a"), rebooted("a"), rebooted("b"), rebooted("b")],
+            [counts_after_boot("a"), counts_after_boot("a"), counts_after_boot("b"), counts_after_boot("b")],
             [(1, 0), (1, 0), (0, 1), (0, 1)]
         );
         // A new reason still requires a reboot.
         fake.write("/run/reboot-required", "");
-        assert_eq!([rebooted("b"), rebooted("c")], [(1, 1), (0, 2)]);
+        assert_eq!([counts_after_boot("b"), counts_after_boot("c")], [(1, 1), (0, 2)]);
         fake.write("/boot/vmlinuz-6.17.9-1-pve", "");
-        assert_eq!(rebooted("c"), (1, 1));
+        assert_eq!(counts_after_boot("c"), (1, 1));
         // After a package change, the same reasons may have a new cause.
         fake.write("/proc/stat", "btime 1\n");
-        assert_eq!(rebooted("d"), (2, 0));
+        assert_eq!(counts_after_boot("d"), (2, 0));
     }
 }

@@ -15,26 +15,26 @@ pub struct Record {
     /// Version of the file format.
     pub version: u32,
     /// Guests that were migrated to another node, or were about to be.
-    pub moved: Vec<Moved>,
+    pub moved: Vec<MovedGuest>,
     /// Guests that were shut down, or were about to be.
-    pub stopped: Vec<Stopped>,
+    pub stopped: Vec<StoppedGuest>,
     /// Guests that were asked to shut down but have not been seen stopped yet, each with the time of the request in
     /// seconds since 1970.
-    pub asked: BTreeMap<u32, u64>,
+    #[serde(rename = "asked")] pub shutdown_requests: BTreeMap<u32, u64>,
     /// Whether local disks were allowed to be copied. This also applies when the guests migrate back.
     pub local_disks: bool,
-    /// IDs of the refusals that were ignored. They are also ignored when the guests migrate back.
+    /// IDs of the checks that were ignored. They are also ignored when the guests migrate back.
     pub ignore: Vec<String>,
     /// Whether this maintenance set Ceph's `noout` flag for the node, and therefore has to clear it.
-    pub is_ceph_waiting: bool,
+    #[serde(rename = "is_ceph_waiting")] pub has_set_noout: bool,
     /// Whether the node is back in service and only its guests remain to be migrated back.
-    pub is_back: bool,
+    #[serde(rename = "is_back")] pub is_in_service: bool,
 }
 
 /// A guest that was migrated to another node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct Moved {
+pub struct MovedGuest {
     /// Guest ID.
     pub vmid: u32,
     /// Guest type: VM or container.
@@ -46,15 +46,15 @@ pub struct Moved {
 /// A guest that was shut down.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct Stopped {
+pub struct StoppedGuest {
     /// Guest ID.
     pub vmid: u32,
     /// Guest type: VM or container.
     pub kind: Kind,
 }
 
-impl Stopped {
-    pub(crate) fn title(&self) -> String {
+impl StoppedGuest {
+    pub(crate) fn display_name(&self) -> String {
         format!("{} {}", self.kind.label(), self.vmid)
     }
 }
@@ -77,9 +77,9 @@ impl Record {
     }
 
     /// Loads, modifies and saves the record of a node.
-    pub(super) fn change(node: &Node, name: &str, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
+    pub(super) fn update(node: &Node, name: &str, modify: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
         let mut record = Self::load(node, name)?.unwrap_or_default();
-        change(&mut record);
+        modify(&mut record);
         record.save(node, name)
     }
 
@@ -94,7 +94,7 @@ impl Record {
 
 /// Returns the names of the nodes that are out of service and may be powered off.
 pub fn out_of_service(node: &Node) -> anyhow::Result<Vec<String>> {
-    names_matching(node, |record| !record.is_back)
+    names_matching(node, |record| !record.is_in_service)
 }
 
 /// Returns the names of the nodes that have guests to be migrated back.
@@ -103,13 +103,13 @@ pub(super) fn awaiting_guests(node: &Node) -> anyhow::Result<Vec<String>> {
 }
 
 fn names_matching(node: &Node, predicate: fn(&Record) -> bool) -> anyhow::Result<Vec<String>> {
-    let mut found = Vec::new();
+    let mut names = Vec::new();
     for name in all(node)? {
         if Record::load(node, &name)?.as_ref().is_some_and(predicate) {
-            found.push(name);
+            names.push(name);
         }
     }
-    Ok(found)
+    Ok(names)
 }
 
 /// Returns the names of all nodes in maintenance.

@@ -1,8 +1,9 @@
-//! Describes the refusals of maintenance for the documentation.
+//! Describes the maintenance checks for the documentation.
 
 use formats::check::Check;
 
-/// Every refusal to take a node out of service or to return it, including those whose ID only appears in a hint.
+/// Every check that can prevent a node from leaving or returning to service, including those whose ID only appears in a
+/// hint.
 pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "no-quorum",
@@ -14,8 +15,7 @@ pub const REFUSALS: &[Check] = &[
         "quorum-forecast",
         "The other nodes keep quorum without this node.",
         "Bring the missing nodes online. A two-node cluster needs a [quorum \
-         device](../collection/roles/qdevice/README.md). Ignore this refusal only if the node stays powered \
-         on.",
+         device](../collection/roles/qdevice/README.md). Ignore this check only if the node stays powered on.",
         (),
     ),
     Check::error(
@@ -79,13 +79,13 @@ pub const REFUSALS: &[Check] = &[
     Check::error(
         "unknown-settings",
         "No guest has a setting or an HA rule that this version of the collection does not recognise.",
-        "If the guest can migrate regardless, ignore this refusal.",
+        "If the guest can migrate regardless, ignore this check.",
         (),
     ),
     Check::error(
         "guest-off",
         "When the node returns to service, every guest that was shut down for the maintenance starts again.",
-        "Fix the cause and run the playbook again. If you ignore this failure, the guests stay off.",
+        "Fix the cause and run the playbook again. If you ignore this check, the guests stay stopped.",
         (),
     ),
 ];

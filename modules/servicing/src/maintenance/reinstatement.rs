@@ -14,14 +14,14 @@ use tools::{ceph, ha_manager};
 use super::inspect::{guests_of, has_ha, split_by_ha};
 use super::migration::migrate;
 use super::power::{is_running, start_all};
-use super::{POLL_INTERVAL, Moved, Record, Request, Stopped, TOOL_TIMEOUT};
+use super::{POLL_INTERVAL, MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT};
 
 /// How long HA must be idle to count as stable. This is longer than one ten-second round of the HA manager.
 const HA_IDLE_PERIOD: Duration = Duration::from_secs(12);
 
 /// Number of seconds after which a guest that is still running is assumed to have ignored its shutdown request.
 const SHUTDOWN_PENDING_SECONDS: u64 = 3600;
-/// ID of the failure for a guest that does not start again.
+/// ID of the check that fails if a guest does not start again.
 const GUEST_OFF: &str = "guest-off";
 
 pub(super) fn reinstate(run: &mut Run<'_>, request: &Request, with_guests: bool) -> anyhow::Result<Value> {
@@ -36,81 +36,81 @@ pub(super) fn reinstate(run: &mut Run<'_>, request: &Request, with_guests: bool)
     Ok(json!({ "moved": moved, "stopped": [] }))
 }
 
-/// Returns the node to service, and returns the guests that still have to be migrated back. HA moves its own guests
-/// back automatically. If `waits_for_ha` is set, this function waits until it has done so.
+/// Returns the node to service. The result lists the guests that still have to be migrated back. HA moves its own
+/// guests back automatically, and this function waits for that if `waits_for_ha` is set.
 pub(super) fn return_to_service(
     run: &mut Run<'_>,
     request: &Request,
     with_guests: bool,
     waits_for_ha: bool,
-) -> anyhow::Result<Vec<Moved>> {
-    let own = &request.own;
-    let mut record = Record::load(run.node, own)?.unwrap_or_default();
-    let places = observe::all_guests(run.node)?;
-    let is_here = |vmid: u32| places.get(own).is_some_and(|here| here.iter().any(|found| found.vmid == vmid));
+) -> anyhow::Result<Vec<MovedGuest>> {
+    let own_name = &request.own;
+    let mut record = Record::load(run.node, own_name)?.unwrap_or_default();
+    let guests_by_node = observe::all_guests(run.node)?;
+    let is_local = |vmid: u32| guests_by_node.get(own_name).is_some_and(|local_guests| local_guests.iter().any(|entry| entry.vmid == vmid));
     // A container whose migration was interrupted is stopped but still on this node.
-    let never_left = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_here(guest.vmid));
-    let never_left: Vec<Stopped> =
-        never_left.map(|guest| Stopped { vmid: guest.vmid, kind: guest.kind }).collect();
-    let (pending, off) = split_by_pending_shutdown(run, own, &record)?;
-    let (managed, unmanaged) = split_by_ha(run.node, [off, never_left].concat())?;
+    let interrupted = record.moved.iter().filter(|guest| guest.kind == Kind::Lxc && is_local(guest.vmid));
+    let interrupted: Vec<StoppedGuest> =
+        interrupted.map(|guest| StoppedGuest { vmid: guest.vmid, kind: guest.kind }).collect();
+    let (pending, to_start) = split_by_pending_shutdown(run, own_name, &record)?;
+    let (managed, unmanaged) = split_by_ha(run.node, [to_start, interrupted].concat())?;
     // Unmanaged guests are started first, because HA takes minutes to move its guests back.
-    let mut failed = start_all(run, own, &unmanaged)?;
+    let mut failed = start_all(run, own_name, &unmanaged)?;
     if has_ha(run.node)? {
         run.step("give the node back to high availability", |run| {
-            ha_manager::set_maintenance(run.node, own, false, TOOL_TIMEOUT)?;
-            let what = format!("HA to end maintenance mode on {own} and move its guests back");
+            ha_manager::set_maintenance(run.node, own_name, false, TOOL_TIMEOUT)?;
+            let description = format!("HA to end maintenance mode on {own_name} and move its guests back");
             // HA decides one round later which guests move back, so it only counts as idle after it has stayed idle for
             // more than a round.
             let mut idle_since = None;
-            run.deadline.wait(run.node, &what, POLL_INTERVAL, || {
+            run.deadline.wait(run.node, &description, POLL_INTERVAL, || {
                 let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
-                let moving = if waits_for_ha { status.in_transition() } else { status.in_transition_on(own) };
-                if status.is_in_maintenance(own) || !moving.is_empty() {
+                let moving = if waits_for_ha { status.in_transition() } else { status.in_transition_on(own_name) };
+                if status.is_in_maintenance(own_name) || !moving.is_empty() {
                     idle_since = None;
                     let mode =
-                        format!("{own} is {}", status.nodes.get(own).map_or("unknown", String::as_str));
+                        format!("{own_name} is {}", status.nodes.get(own_name).map_or("unknown", String::as_str));
                     return Ok(Progress::Pending(if moving.is_empty() { mode } else { moving.join(", ") }));
                 }
                 let since = *idle_since.get_or_insert(run.node.monotonic());
-                let is_settled = run.node.monotonic().saturating_sub(since) >= HA_IDLE_PERIOD;
-                Ok(match is_settled {
+                let is_stable = run.node.monotonic().saturating_sub(since) >= HA_IDLE_PERIOD;
+                Ok(match is_stable {
                     true => Progress::Done(((), "no HA guest is moving".to_owned())),
                     false => Progress::Pending("HA may still move guests".to_owned()),
                 })
             })
         })?;
     }
-    // The flag is cleared even if none of the node's OSDs came back up.
-    if record.is_ceph_waiting && run.node.pmxcfs().exists(ceph::CONF)? {
+    // The `noout` flag is cleared even if none of the node's OSDs came back up.
+    if record.has_set_noout && run.node.pmxcfs().exists(ceph::CONF)? {
         run.step("stop Ceph from waiting for the node", |run| {
-            ceph::set_node_noout(run.node, own, false)?;
-            record.is_ceph_waiting = false;
-            record.save(run.node, own).map(|()| ((), String::new()))
+            ceph::set_node_noout(run.node, own_name, false)?;
+            record.has_set_noout = false;
+            record.save(run.node, own_name).map(|()| ((), String::new()))
         })?;
     }
-    failed.extend(start_all(run, own, &managed)?);
+    failed.extend(start_all(run, own_name, &managed)?);
     for (guest, reason) in failed.extract_if(.., |_| request.is_ignored(GUEST_OFF)) {
-        run.warn(format!("{} remains stopped: {reason}", guest.title()));
+        run.warn(format!("{} remains stopped: {reason}", guest.display_name()));
     }
-    record.asked.retain(|vmid, _| pending.iter().any(|guest| guest.vmid == *vmid));
+    record.shutdown_requests.retain(|vmid, _| pending.iter().any(|guest| guest.vmid == *vmid));
     record.stopped = pending.into_iter().chain(failed.iter().map(|(guest, _)| guest.clone())).collect();
-    let places = observe::all_guests(run.node)?;
+    let guests_by_node = observe::all_guests(run.node)?;
     // A guest that the administrator has moved in the meantime is left where it is.
-    let is_there = |guest: &Moved| {
-        places.get(&guest.to).is_some_and(|there| there.iter().any(|found| found.vmid == guest.vmid))
+    let is_on_target = |guest: &MovedGuest| {
+        guests_by_node.get(&guest.to).is_some_and(|target_guests| target_guests.iter().any(|entry| entry.vmid == guest.vmid))
     };
-    record.moved.retain(|guest| with_guests && is_there(guest));
-    record.is_back = true;
+    record.moved.retain(|guest| with_guests && is_on_target(guest));
+    record.is_in_service = true;
     run.step("remove the node from those in maintenance", |run| {
-        record.save_or_remove(run.node, own)?;
+        record.save_or_remove(run.node, own_name)?;
         Ok(((), format!("{} guests remain to be migrated back", record.moved.len())))
     })?;
     ensure!(
         failed.is_empty(),
-        "{own} is back in service, but some guests did not start: {}. Fix the cause and run again to start them and \
+        "{own_name} is back in service, but some guests did not start: {}. Fix the cause and run again to start them and \
          migrate the other guests back. To leave them stopped, set pve_maintenance_ignore={GUEST_OFF}",
-        Vec::from_iter(failed.iter().map(|(guest, reason)| format!("{}: {reason}", guest.title()))).join("; ")
+        Vec::from_iter(failed.iter().map(|(guest, reason)| format!("{}: {reason}", guest.display_name()))).join("; ")
     );
     Ok(record.moved)
 }
@@ -119,19 +119,19 @@ pub(super) fn return_to_service(
 /// and the rest.
 fn split_by_pending_shutdown(
     run: &mut Run<'_>,
-    own: &str,
+    own_name: &str,
     record: &Record,
-) -> anyhow::Result<(Vec<Stopped>, Vec<Stopped>)> {
+) -> anyhow::Result<(Vec<StoppedGuest>, Vec<StoppedGuest>)> {
     let (mut pending, mut others) = (Vec::new(), Vec::new());
     for guest in record.stopped.iter().cloned() {
         let is_recent =
-            record.asked.get(&guest.vmid).is_some_and(|time| unix_seconds(run.node) < time + SHUTDOWN_PENDING_SECONDS);
-        if is_recent && is_running(run.node, own, guest.vmid)? {
+            record.shutdown_requests.get(&guest.vmid).is_some_and(|requested_at| unix_seconds(run.node) < requested_at + SHUTDOWN_PENDING_SECONDS);
+        if is_recent && is_running(run.node, own_name, guest.vmid)? {
             run.warn(format!(
                 "{} was asked to shut down and may still power off. If it does, start it with sddc.pve.maintenance \
-                 -e pve_maintenance={own} -e pve_maintenance_state=absent. To give it more time, set \"down=\" in its \
+                 -e pve_maintenance={own_name} -e pve_maintenance_state=absent. To give it more time, set \"down=\" in its \
                  startup option",
-                guest.title()
+                guest.display_name()
             ));
             pending.push(guest);
         } else {
@@ -142,30 +142,30 @@ fn split_by_pending_shutdown(
 }
 
 pub(super) fn send_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
-    let own = &request.own;
+    let own_name = &request.own;
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     if !MembershipState::query(run.node, &conf)?.online.contains(to) {
         bail!("{to} is offline: its guests stay on this node until it is back online");
     }
-    let mut guests = guests_of(run.node, to, own)?;
-    guests.retain(|guest| !request.stays.contains(&guest.vmid));
-    let forget = |run: &Run<'_>, is_done: &dyn Fn(&Moved) -> bool| {
+    let mut guests = guests_of(run.node, to, own_name)?;
+    guests.retain(|guest| !request.remaining_guests.contains(&guest.vmid));
+    let remove_from_record = |run: &Run<'_>, should_remove: &dyn Fn(&MovedGuest) -> bool| {
         let Some(mut record) = Record::load(run.node, to)? else { return Ok(()) };
-        record.moved.retain(|guest| !is_done(guest));
+        record.moved.retain(|guest| !should_remove(guest));
         record.save_or_remove(run.node, to)
     };
     for guest in &guests {
         migrate(run, request, guest, to)?;
-        forget(run, &|other| other.vmid == guest.vmid)?;
+        remove_from_record(run, &|other| other.vmid == guest.vmid)?;
     }
     // Guests that have been moved off this node in the meantime are left where they are.
-    forget(run, &|guest| guest.to == *own && !request.stays.contains(&guest.vmid))?;
-    ensure!(request.obstacles.is_empty(), stranded_message(&request.obstacles));
+    remove_from_record(run, &|guest| guest.to == *own_name && !request.remaining_guests.contains(&guest.vmid))?;
+    ensure!(request.obstacles.is_empty(), cannot_return_message(&request.obstacles));
     Ok(json!({ "moved": guests, "stopped": [], "report": request.report }))
 }
 
 /// Formats the error message for guests that cannot be migrated back.
-pub fn stranded_message(obstacles: &[String]) -> String {
+pub fn cannot_return_message(obstacles: &[String]) -> String {
     format!(
         "{}. Fix the cause and run again, or set pve_maintenance_return=false to leave the guests where they are",
         obstacles.join(". ")

@@ -11,7 +11,7 @@ use tools::guests::Kind;
 use tools::ha_manager::Status;
 
 use super::facts::{Facts, Guest};
-use super::{Moved, Request, plan, plan_return};
+use super::{MovedGuest, Request, plan, plan_return};
 
 const STORAGES: &str =
     "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver x\n\nnfs: half\n\tserver x\n\tnodes pve2,pve3\n";
@@ -23,25 +23,25 @@ fn guest(vmid: u32, config: &str) -> Guest {
 /// Returns the facts of pve3, one of three nodes, running these guests.
 fn facts(guests: Vec<Guest>) -> Facts {
     let conf = CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
-    let mut standing = MembershipState::from_conf(&conf);
-    standing.is_quorate = true;
-    standing.online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
-    let mut facts = Facts { own: "pve3".to_owned(), guests, standing, ..Facts::default() };
-    STORAGES.clone_into(&mut facts.supplies.storages);
+    let mut membership = MembershipState::from_conf(&conf);
+    membership.is_quorate = true;
+    membership.online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
+    let mut facts = Facts { own_name: "pve3".to_owned(), guests, membership, ..Facts::default() };
+    STORAGES.clone_into(&mut facts.capabilities.storages);
     capacity_of(&mut facts, "pve1").memory = Some(4096);
     capacity_of(&mut facts, "pve2").memory = Some(3000);
     facts
 }
 
 fn capacity_of<'f>(facts: &'f mut Facts, name: &str) -> &'f mut NodeCapacity {
-    facts.supplies.capacities.entry(name.to_owned()).or_default()
+    facts.capabilities.capacities.entry(name.to_owned()).or_default()
 }
 
-fn words(text: &str) -> Option<Vec<String>> {
+fn word_list(text: &str) -> Option<Vec<String>> {
     Some(text.split_whitespace().map(str::to_owned).collect())
 }
 
-fn describe(facts: &Facts, request: &Request) -> Vec<String> {
+fn describe_plan(facts: &Facts, request: &Request) -> Vec<String> {
     match plan(facts, request) {
         Ok(plan) => plan.report,
         Err(findings) => findings.iter().map(ToString::to_string).collect(),
@@ -56,7 +56,7 @@ fn guests_migrate_to_the_node_with_the_most_available_memory() {
         guest(3, "memory: 1500"),
     ];
     assert_eq!(
-        describe(&facts(guests), &Request::default()),
+        describe_plan(&facts(guests), &Request::default()),
         ["VM 2 (db) migrates to pve1", "VM 3 migrates to pve2", "VM 1 migrates to pve1"]
     );
 }
@@ -74,21 +74,21 @@ fn unmovable_guests_are_reported_and_only_shut_down_on_request() {
     let facts = facts(guests);
     let findings = plan(&facts, &Request::default()).unwrap_err();
     assert_eq!(findings.len(), 5);
-    let text = describe(&facts, &Request::default()).join("\n");
-    for part in [
+    let text = describe_plan(&facts, &Request::default()).join("\n");
+    for expected in [
         "VM 1 cannot be migrated: it uses hostpci0",
         "local storage local: set pve_maintenance_local_disks",
         "eject the image",
         "(backup)",
         "4096 MiB available",
     ] {
-        assert!(text.contains(part), "{part}: {text}");
+        assert!(text.contains(expected), "{expected}: {text}");
     }
     let request = Request { shut_down: vec![1, 3, 4, 5, 6], local_disks: true, ..Request::default() };
     let plan = plan(&facts, &request).unwrap();
     assert_eq!(plan.stops.iter().map(|stop| stop.vmid).collect::<Vec<_>>(), [5, 1, 3, 4]);
     // Guest 6 may be shut down, but is migrated because it can be.
-    assert_eq!(plan.moves.iter().map(|one| one.vmid).collect::<Vec<_>>(), [2, 6]);
+    assert_eq!(plan.moves.iter().map(|moved| moved.vmid).collect::<Vec<_>>(), [2, 6]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn local_volumes_in_a_snapshot_prevent_migration() {
     let disk = "scsi0: local:4/a\n\n[clean]\nscsi0: local:4/a\n";
     let facts = facts(vec![guest(3, image), guest(4, disk)]);
     let request = Request { local_disks: true, ..Request::default() };
-    let lines = describe(&facts, &request);
+    let lines = describe_plan(&facts, &request);
     assert!(lines[0].contains("VM 3 cannot be migrated: one of its snapshots has a CD image on local storage local"), "{lines:?}");
     assert!(lines[1].contains("VM 4 cannot be migrated: it has snapshots of disks on local storage local"), "{lines:?}");
 }
@@ -105,16 +105,16 @@ fn local_volumes_in_a_snapshot_prevent_migration() {
 #[test]
 fn maintenance_is_refused_when_quorum_depends_on_the_node() {
     let mut facts = facts(Vec::new());
-    facts.standing.online.remove("pve1");
-    let text = describe(&facts, &Request::default()).join("");
+    facts.membership.online.remove("pve1");
+    let text = describe_plan(&facts, &Request::default()).join("");
     assert!(
         text.contains("without pve3, the other nodes would have 1 of 3 votes and lose quorum: bring pve1 online first"),
         "{text}"
     );
     let request = Request { ignore: vec!["quorum-forecast".to_owned()], ..Request::default() };
     assert!(plan(&facts, &request).is_ok());
-    facts.standing.is_quorate = false;
-    assert!(describe(&facts, &request)[0].contains("no quorum"));
+    facts.membership.is_quorate = false;
+    assert!(describe_plan(&facts, &request)[0].contains("no quorum"));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn quorum_check_assumes_all_out_of_service_nodes_are_powered_off() {
     let mut facts = facts(Vec::new());
     facts.out_of_service = vec!["pve2".to_owned()];
     assert!(
-        describe(&facts, &Request::default())[0].starts_with("[maintenance-forecast] pve2 is already out of service")
+        describe_plan(&facts, &Request::default())[0].starts_with("[maintenance-forecast] pve2 is already out of service")
     );
     let request = Request { ignore: vec!["maintenance-forecast".to_owned()], ..Request::default() };
     assert!(plan(&facts, &request).is_ok());
@@ -135,18 +135,18 @@ fn quorum_check_assumes_all_out_of_service_nodes_are_powered_off() {
 fn replicated_guest_migrates_to_its_replication_target() {
     let mut facts =
         facts(vec![guest(1, "memory: 64\nscsi0: nas:1/a\nide0: local:1/vm-1-cloudinit,media=cdrom")]);
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
-    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
-    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve9\n");
-    assert!(describe(&facts, &Request::default())[0].contains("it is not replicated to any online node"));
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
+    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve9\n");
+    assert!(describe_plan(&facts, &Request::default())[0].contains("it is not replicated to any online node"));
 }
 
 #[test]
 fn maintenance_is_refused_when_ceph_depends_on_the_node() {
     let mut facts = facts(Vec::new());
-    facts.ceph = vec!["3 PGs would be inactive".to_owned()];
-    assert!(describe(&facts, &Request::default())[0].contains("(3 PGs would be inactive)"));
+    facts.ceph_blockers = vec!["3 PGs would be inactive".to_owned()];
+    assert!(describe_plan(&facts, &Request::default())[0].contains("(3 PGs would be inactive)"));
     let request = Request { ignore: vec!["ceph-forecast".to_owned()], ..Request::default() };
     assert!(plan(&facts, &request).is_ok());
 }
@@ -154,43 +154,43 @@ fn maintenance_is_refused_when_ceph_depends_on_the_node() {
 #[test]
 fn node_in_maintenance_is_not_a_migration_target() {
     let mut facts = facts(vec![guest(1, "scsi0: half:1/a")]);
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.in_maintenance = vec!["pve2".to_owned()];
-    assert!(describe(&facts, &Request::default())[0].contains("(pve1 lacks storage half)"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("(pve1 lacks storage half)"));
 }
 
 #[test]
 fn ha_moves_its_guests_if_its_rules_allow_a_target() {
     let mut facts = facts(vec![guest(100, "scsi0: nas:1/a")]);
-    let place = ("pve3".to_owned(), "started".to_owned());
-    facts.ha = Some(Status { services: [("vm:100".to_owned(), place)].into(), ..Status::default() });
-    let prefers = "node-affinity: one\n\tnodes pve3:2\n\tresources vm:100\n";
-    facts.rules = parse(prefers.as_bytes());
-    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by HA"]);
-    let strict =
-        format!("{prefers}\tstrict 1\n\nnode-affinity: two\n\tnodes pve1\n\tresources vm:9\n\tstrict 1\n");
-    facts.rules = parse(strict.as_bytes());
-    assert!(describe(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
+    let service = ("pve3".to_owned(), "started".to_owned());
+    facts.ha = Some(Status { services: [("vm:100".to_owned(), service)].into(), ..Status::default() });
+    let preference_rule = "node-affinity: one\n\tnodes pve3:2\n\tresources vm:100\n";
+    facts.rules = parse(preference_rule.as_bytes());
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 100 is moved by HA"]);
+    let strict_rules =
+        format!("{preference_rule}\tstrict 1\n\nnode-affinity: two\n\tnodes pve1\n\tresources vm:9\n\tstrict 1\n");
+    facts.rules = parse(strict_rules.as_bytes());
+    assert!(describe_plan(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
     // Once vm:7 and vm:8 are placed, every other node runs a resource from which vm:100 must be kept apart.
     facts.rules = parse(b"resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:7,vm:8\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by HA"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let services = &mut facts.ha.as_mut().unwrap().services;
     for (sid, node) in [("vm:7", "pve1"), ("vm:8", "pve2")] {
         services.insert(sid.to_owned(), (node.to_owned(), "started".to_owned()));
     }
-    assert!(describe(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("the HA rules do not allow it to run"));
     // A stopped resource does not occupy its node.
     let services = &mut facts.ha.as_mut().unwrap().services;
     services.insert("vm:8".to_owned(), ("pve2".to_owned(), "stopped".to_owned()));
-    assert_eq!(describe(&facts, &Request::default()), ["VM 100 is moved by HA"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 100 is moved by HA"]);
     let services = &mut facts.ha.as_mut().unwrap().services;
     services.insert("vm:8".to_owned(), ("pve2".to_owned(), "started".to_owned()));
     // A shutdown is refused, because HA might force the VM off.
     let request = Request { shut_down: vec![100], ..Request::default() };
-    assert!(describe(&facts, &request)[0].contains("ha-manager set vm:100 --state ignored"));
+    assert!(describe_plan(&facts, &request)[0].contains("ha-manager set vm:100 --state ignored"));
     facts.rules.clear();
     facts.ha.as_mut().unwrap().services.insert("vm:100".to_owned(), ("pve3".to_owned(), "error".to_owned()));
-    assert!(describe(&facts, &Request::default())[0].contains("has given up on it"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("has given up on it"));
     facts
         .ha
         .as_mut()
@@ -198,7 +198,7 @@ fn ha_moves_its_guests_if_its_rules_allow_a_target() {
         .services
         .insert("vm:100".to_owned(), ("pve3".to_owned(), "started".to_owned()));
     facts.ha.as_mut().unwrap().is_disarmed = true;
-    assert!(describe(&facts, &Request::default())[0].contains("arm-ha"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("arm-ha"));
 }
 
 /// Returns a container with this configuration.
@@ -210,14 +210,14 @@ fn container(vmid: u32, config: &str) -> Guest {
 fn facts_with(guest: Guest, is_managed: bool) -> Facts {
     let sid = guest.sid();
     let mut facts = facts(vec![guest]);
-    facts.supplies.storages.push_str("\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n");
-    let place = ("pve3".to_owned(), "started".to_owned());
-    facts.ha = is_managed.then(|| Status { services: [(sid, place)].into(), ..Status::default() });
+    facts.capabilities.storages.push_str("\nlvmthin: thin\n\tvgname pve\n\nzfspool: tank\n\tpool tank\n\nnfs: disks\n\tserver x\n\tcontent images\n");
+    let service = ("pve3".to_owned(), "started".to_owned());
+    facts.ha = is_managed.then(|| Status { services: [(sid, service)].into(), ..Status::default() });
     for (name, interfaces, snippets) in [("pve1", "lo vmbr0", "local:snippets/a.sh"), ("pve2", "vmbr0", "")] {
-        let room = capacity_of(&mut facts, name);
-        (room.interfaces, room.snippets) = (words(interfaces), words(snippets));
+        let capacity = capacity_of(&mut facts, name);
+        (capacity.interfaces, capacity.snippets) = (word_list(interfaces), word_list(snippets));
     }
-    facts.supplies.mappings.pci =
+    facts.capabilities.mappings.pci =
         "gpu\n\tlive-migration-capable 1\n\tmap id=1,node=pve1\n\tmap id=1,node=pve2\n\nnic\n\tmap id=2,node=pve1\n".into();
     facts
 }
@@ -265,10 +265,10 @@ fn guests_that_proxmox_ve_cannot_migrate_are_refused() {
         (vm, "scsi0: half:1/a\nunused0: gone:1/b\n", "it uses storage gone, which does not exist"),
     ];
     let request = Request { local_disks: true, ..Request::default() };
-    for (make, config, text) in cases {
+    for (make_guest, config, expected) in cases {
         for is_managed in [false, true] {
-            let message = describe(&facts_with(make(1, config), is_managed), &request).join("\n");
-            assert!(message.contains(text), "{config}: {message}");
+            let message = describe_plan(&facts_with(make_guest(1, config), is_managed), &request).join("\n");
+            assert!(message.contains(expected), "{config}: {message}");
         }
     }
 }
@@ -276,67 +276,67 @@ fn guests_that_proxmox_ve_cannot_migrate_are_refused() {
 #[test]
 fn guest_migrates_if_another_node_provides_what_it_needs() {
     let request = Request { local_disks: true, ..Request::default() };
-    let to = |guest: Guest| describe(&facts_with(guest, false), &request).join("\n");
-    assert_eq!(to(guest(1, "hookscript: local:snippets/a.sh\n")), "VM 1 migrates to pve1");
-    assert_eq!(to(guest(1, "hostpci0: mapping=gpu\nnet0: virtio=1,bridge=vmbr0\n")), "VM 1 migrates to pve1");
-    let clean = container(1, "rootfs: tank:subvol-1-disk-0\n\n[clean]\nrootfs: tank:subvol-1-disk-0\n");
-    assert_eq!(to(clean), "container 1 migrates to pve1, where it is restarted");
-    let films = container(1, "rootfs: nas:1/a\nlxc.mount.entry: /mnt/pve/half/films films none bind\n");
-    assert!(to(films).contains("migrates to pve2"));
+    let describe_guest = |guest: Guest| describe_plan(&facts_with(guest, false), &request).join("\n");
+    assert_eq!(describe_guest(guest(1, "hookscript: local:snippets/a.sh\n")), "VM 1 migrates to pve1");
+    assert_eq!(describe_guest(guest(1, "hostpci0: mapping=gpu\nnet0: virtio=1,bridge=vmbr0\n")), "VM 1 migrates to pve1");
+    let with_snapshot = container(1, "rootfs: tank:subvol-1-disk-0\n\n[clean]\nrootfs: tank:subvol-1-disk-0\n");
+    assert_eq!(describe_guest(with_snapshot), "container 1 migrates to pve1, where it is restarted");
+    let with_bind_mount = container(1, "rootfs: nas:1/a\nlxc.mount.entry: /mnt/pve/half/films films none bind\n");
+    assert!(describe_guest(with_bind_mount).contains("migrates to pve2"));
     let clipboard =
-        Guest { machine: Some("pc-q35-10.1+pve0".into()), ..guest(1, "vga: qxl,clipboard=vnc\n") };
-    assert_eq!(to(clipboard), "VM 1 migrates to pve1");
+        Guest { machine_type: Some("pc-q35-10.1+pve0".into()), ..guest(1, "vga: qxl,clipboard=vnc\n") };
+    assert_eq!(describe_guest(clipboard), "VM 1 migrates to pve1");
 }
 
 #[test]
 fn local_disks_are_only_copied_with_permission() {
     let mut facts = facts_with(guest(1, "scsi0: thin:vm-1-disk-0\n"), true);
     assert!(
-        describe(&facts, &Request::default())[0]
+        describe_plan(&facts, &Request::default())[0]
             .contains("HA would copy them: set pve_maintenance_local_disks")
     );
     let request = Request { local_disks: true, ..Request::default() };
-    assert_eq!(describe(&facts, &request), ["VM 1 is moved by HA"]);
+    assert_eq!(describe_plan(&facts, &request), ["VM 1 is moved by HA"]);
     // If the target has a replica, only the changes since the last replication are copied.
-    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
+    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve2\n");
     for request in [&request, &Request::default()] {
-        let refusal = describe(&facts, request).concat();
+        let refusal = describe_plan(&facts, request).concat();
         assert!(
             refusal.contains("pve1, which is not a replication target") && !refusal.contains("local_disks"),
             "{refusal}"
         );
     }
     facts.rules = parse(b"node-affinity: one\n\tnodes pve2\n\tresources vm:1\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by HA"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 is moved by HA"]);
     facts.ha = None;
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
 }
 
 #[test]
 fn memory_is_also_checked_for_ha_guests() {
     let mut facts = facts_with(guest(1, "memory: 9000\n"), true);
-    let first_lines = describe(&facts, &Request::default());
+    let lines = describe_plan(&facts, &Request::default());
     assert!(
-        first_lines[0].starts_with(
+        lines[0].starts_with(
             "[memory-forecast] VM 1 needs 9000 MiB of memory, but no other node has more than 4096 MiB available"
         ),
-        "{first_lines:?}"
+        "{lines:?}"
     );
     let request = Request { ignore: vec!["memory-forecast".to_owned()], ..Request::default() };
-    assert_eq!(describe(&facts, &request), ["VM 1 is moved by HA"]);
+    assert_eq!(describe_plan(&facts, &request), ["VM 1 is moved by HA"]);
     // The memory that the HA guest takes is not available to the next guest.
     facts.guests = vec![guest(1, "memory: 4000\n"), guest(2, "memory: 3500\n")];
     assert!(
-        describe(&facts, &Request::default())[0]
+        describe_plan(&facts, &Request::default())[0]
             .contains("VM 2 cannot be migrated: it needs 3500 MiB of memory, but no other node has more than 3000")
     );
-    assert_eq!(describe(&facts, &request).len(), 2);
+    assert_eq!(describe_plan(&facts, &request).len(), 2);
 }
 
 #[test]
 fn problems_that_the_proxmox_ve_disk_scan_would_find_are_reported_up_front() {
     let request = Request { local_disks: true, ..Request::default() };
-    for (config, text) in [
+    for (config, expected) in [
         (
             "scsi0: nas:1/a\n\n[clean]\nide2: cdrom,media=cdrom\n",
             "one of its snapshots uses ide2: cdrom on this node",
@@ -353,91 +353,91 @@ fn problems_that_the_proxmox_ve_disk_scan_would_find_are_reported_up_front() {
     ] {
         for is_managed in [false, true] {
             let mut facts = facts_with(guest(1, config), is_managed);
-            facts.supplies.storages.push_str("\nnfs: off\n\tserver x\n\tdisable\n");
-            let message = describe(&facts, &request).join("\n");
-            assert!(message.contains(text) && !message.contains("lacks"), "{config}: {message}");
+            facts.capabilities.storages.push_str("\nnfs: off\n\tserver x\n\tdisable\n");
+            let message = describe_plan(&facts, &request).join("\n");
+            assert!(message.contains(expected) && !message.contains("lacks"), "{config}: {message}");
         }
     }
 }
 
 #[test]
 fn local_tpm_state_and_cloud_init_drive_do_not_prevent_migration() {
-    let small = "scsi0: nas:1/a\ntpmstate0: thin:vm-1-disk-1,size=4M\nide0: thin:vm-1-cloudinit,media=cdrom\n\n[clean]\nscsi0: nas:1/a\nide0: \
+    let config = "scsi0: nas:1/a\ntpmstate0: thin:vm-1-disk-1,size=4M\nide0: thin:vm-1-cloudinit,media=cdrom\n\n[clean]\nscsi0: nas:1/a\nide0: \
                  thin:vm-1-cloudinit,media=cdrom\n";
-    assert_eq!(describe(&facts_with(guest(1, small), false), &Request::default()), ["VM 1 migrates to pve1"]);
+    assert_eq!(describe_plan(&facts_with(guest(1, config), false), &Request::default()), ["VM 1 migrates to pve1"]);
 }
 
 #[test]
 fn vm_only_migrates_to_a_node_with_a_compatible_cpu() {
     let mut facts = facts_with(guest(1, "cpu: host\nscsi0: nas:1/a\n"), false);
-    capacity_of(&mut facts, "pve1").processor = words("GenuineIntel aes popcnt sse4_1 sse4_2 ssse3");
-    capacity_of(&mut facts, "pve2").processor = words("GenuineIntel aes avx2 vaes");
-    capacity_of(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    capacity_of(&mut facts, "pve1").processor = word_list("GenuineIntel aes popcnt sse4_1 sse4_2 ssse3");
+    capacity_of(&mut facts, "pve2").processor = word_list("GenuineIntel aes avx2 vaes");
+    capacity_of(&mut facts, "pve3").processor = word_list("GenuineIntel aes avx2");
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     // The VM would see additional CPU features on pve2, which it would lose when it migrates back.
-    let returning = Request { brings_home: true, ..Request::default() };
+    let with_return = Request { migrates_back: true, ..Request::default() };
     assert!(
-        describe(&facts, &returning)[0]
+        describe_plan(&facts, &with_return)[0]
             .contains("migrates back from pve2, because pve3 lacks the CPU flags vaes")
     );
-    let accepting = Request { ignore: vec!["processor-forecast".to_owned()], ..returning };
-    assert_eq!(describe(&facts, &accepting), ["VM 1 migrates to pve2"]);
-    capacity_of(&mut facts, "pve2").processor = words("AuthenticAMD aes avx2");
-    assert!(describe(&facts, &Request::default())[0].contains(
+    let ignoring_check = Request { ignore: vec!["processor-forecast".to_owned()], ..with_return };
+    assert_eq!(describe_plan(&facts, &ignoring_check), ["VM 1 migrates to pve2"]);
+    capacity_of(&mut facts, "pve2").processor = word_list("AuthenticAMD aes avx2");
+    assert!(describe_plan(&facts, &Request::default())[0].contains(
         "(pve1 lacks the CPU flags avx2 (cpu: host); pve2 lacks a CPU made by GenuineIntel (cpu: host))"
     ));
     facts.guests = vec![guest(1, "cores: 8\nsockets: 2\nscsi0: nas:1/a\n")];
     (capacity_of(&mut facts, "pve1").cpus, capacity_of(&mut facts, "pve2").cpus) = (Some(8), Some(16));
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.guests = vec![guest(1, "cpu: x86-64-v2-AES\nscsi0: nas:1/a\n")];
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
     facts.guests = vec![guest(1, "cpu: EPYC\nscsi0: nas:1/a\n")];
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.guests = vec![guest(1, "cpu: x86-64-v4\nscsi0: nas:1/a\n")];
-    assert!(describe(&facts, &Request::default())[0].contains("avx512vl (cpu: x86-64-v4)"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("avx512vl (cpu: x86-64-v4)"));
 }
 
 #[test]
 fn container_migrates_to_a_node_that_has_its_id_ranges() {
     let config = "rootfs: nas:1/a\nlxc.idmap: u 0 100000 1000\nlxc.idmap: u 1000 1000 1\nlxc.idmap: u 1001 101001 64535\n";
     let mut facts = facts_with(container(1, config), false);
-    for (name, own) in [("pve1", ""), ("pve2", "u:1000:1"), ("pve3", "u:1000:1")] {
-        capacity_of(&mut facts, name).id_ranges = words(&format!("u:100000:65536 {own}"));
+    for (name, extra_range) in [("pve1", ""), ("pve2", "u:1000:1"), ("pve3", "u:1000:1")] {
+        capacity_of(&mut facts, name).id_ranges = word_list(&format!("u:100000:65536 {extra_range}"));
     }
     assert_eq!(
-        describe(&facts, &Request::default()),
+        describe_plan(&facts, &Request::default()),
         ["container 1 migrates to pve2, where it is restarted"]
     );
-    capacity_of(&mut facts, "pve2").id_ranges = words("u:100000:65536");
-    assert!(describe(&facts, &Request::default())[0].contains("pve2 lacks root:1000:1 in /etc/subuid"));
+    capacity_of(&mut facts, "pve2").id_ranges = word_list("u:100000:65536");
+    assert!(describe_plan(&facts, &Request::default())[0].contains("pve2 lacks root:1000:1 in /etc/subuid"));
 }
 
 #[test]
 fn guest_that_hosts_the_controller_is_never_stopped() {
     let nic = "net0: name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=dhcp\n";
     let mut facts = facts_with(container(1, &format!("rootfs: nas:1/a\n{nic}")), true);
-    facts.controller = vec!["10.0.0.5".to_owned(), "bc:24:11:00:00:02".to_owned()];
-    assert!(describe(&facts, &Request::default())[0].contains("run the playbook from another host"));
+    facts.controller_addresses = vec!["10.0.0.5".to_owned(), "bc:24:11:00:00:02".to_owned()];
+    assert!(describe_plan(&facts, &Request::default())[0].contains("run the playbook from another host"));
     let request = Request { shut_down: vec![1], ..Request::default() };
-    assert!(describe(&facts, &request)[0].contains("cannot be shut down, because this playbook runs in it"));
+    assert!(describe_plan(&facts, &request)[0].contains("cannot be shut down, because this playbook runs in it"));
     // A VM keeps running during its migration.
     facts.guests = vec![guest(1, "net0: virtio=BC:24:11:00:00:02,bridge=vmbr0\n")];
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve1"]);
 }
 
 #[test]
 fn guests_stay_within_their_major_release_during_an_upgrade() {
     let mut facts = facts(vec![guest(1, "memory: 1024")]);
-    let mut with = |releases: [u32; 3], request: &Request| {
+    let mut describe_with_releases = |releases: [u32; 3], request: &Request| {
         for (name, release) in ["pve1", "pve2", "pve3"].into_iter().zip(releases) {
             capacity_of(&mut facts, name).release = Some(release);
         }
-        describe(&facts, request).concat()
+        describe_plan(&facts, request).concat()
     };
-    assert_eq!(with([9, 8, 8], &Request::default()), "VM 1 migrates to pve2");
-    assert!(with([8, 8, 9], &Request::default()).contains("to pve1 and back between two major releases of Proxmox VE"));
+    assert_eq!(describe_with_releases([9, 8, 8], &Request::default()), "VM 1 migrates to pve2");
+    assert!(describe_with_releases([8, 8, 9], &Request::default()).contains("to pve1 and back between two major releases of Proxmox VE"));
     let request = Request { ignore: vec!["release-forecast".to_owned()], ..Request::default() };
-    assert_eq!(with([9, 9, 8], &request), "VM 1 migrates to pve1");
+    assert_eq!(describe_with_releases([9, 9, 8], &request), "VM 1 migrates to pve1");
 }
 
 /// Gives a node the active storages `nas` and `thin`. The latter has 100 GiB, of which `free` GiB are free.
@@ -453,21 +453,21 @@ fn copied_disks_must_not_fill_the_target_pool() {
     set_thin_pool(&mut facts, "pve1", 40);
     set_thin_pool(&mut facts, "pve2", 40);
     facts.guests.push(disk(2));
-    assert_eq!(describe(&facts, &request), ["VM 1 migrates to pve1", "VM 2 migrates to pve2"]);
+    assert_eq!(describe_plan(&facts, &request), ["VM 1 migrates to pve1", "VM 2 migrates to pve2"]);
     facts.guests.push(disk(3));
-    let refusal = describe(&facts, &request).concat();
+    let refusal = describe_plan(&facts, &request).concat();
     assert!(
         refusal.contains("VM 3 cannot be migrated: its disks on thin need 30720 MiB, but pve1 can spare only 5120 MiB"),
         "{refusal}"
     );
     assert_eq!(
-        describe(&facts, &Request { ignore: vec!["space-forecast".to_owned()], ..request.clone() }).len(),
+        describe_plan(&facts, &Request { ignore: vec!["space-forecast".to_owned()], ..request.clone() }).len(),
         3
     );
     // HA may select either node, so both need enough space.
     let mut managed = facts_with(disk(1), true);
     set_thin_pool(&mut managed, "pve2", 34);
-    assert!(describe(&managed, &request)[0].contains("pve2 can spare"));
+    assert!(describe_plan(&managed, &request)[0].contains("pve2 can spare"));
 }
 
 #[test]
@@ -475,7 +475,7 @@ fn disks_are_not_copied_to_a_configured_but_inactive_storage() {
     let mut facts = facts_with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
     set_thin_pool(&mut facts, "pve1", 99);
     assert_eq!(
-        describe(&facts, &Request { local_disks: true, ..Request::default() }),
+        describe_plan(&facts, &Request { local_disks: true, ..Request::default() }),
         ["VM 1 migrates to pve2"]
     );
 }
@@ -484,7 +484,7 @@ fn disks_are_not_copied_to_a_configured_but_inactive_storage() {
 fn free_huge_pages_only_count_for_guests_that_use_them() {
     let mut facts = facts(vec![guest(1, "hugepages: 1024\nmemory: 8192\n")]);
     capacity_of(&mut facts, "pve2").huge_pages = 8192;
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
     facts.guests = vec![guest(1, "memory: 8192\n")];
     assert!(plan(&facts, &Request::default()).is_err());
 }
@@ -497,7 +497,7 @@ fn vm_prefers_a_node_with_its_snippets_and_otherwise_gets_a_warning() {
     );
     let warnings = plan(&facts, &Request::default()).unwrap().warnings;
     assert_eq!(warnings, ["VM 1 can run on pve1, but cannot be restarted there without local:snippets/u.yml"]);
-    capacity_of(&mut facts, "pve2").snippets = words("local:snippets/u.yml");
+    capacity_of(&mut facts, "pve2").snippets = word_list("local:snippets/u.yml");
     let plan = plan(&facts, &Request::default()).unwrap();
     assert_eq!((plan.moves[0].to.as_str(), plan.warnings.len()), ("pve2", 0));
 }
@@ -505,12 +505,12 @@ fn vm_prefers_a_node_with_its_snippets_and_otherwise_gets_a_warning() {
 #[test]
 fn target_of_a_failing_replication_job_is_rejected() {
     let mut facts = facts_with(guest(1, "scsi0: tank:vm-1-disk-0\n"), false);
-    facts.supplies.jobs = jobs(b"local: 1-0\n\ttarget pve1\n\nlocal: 1-1\n\tdisable 0\n\ttarget pve2\n");
+    facts.capabilities.jobs = jobs(b"local: 1-0\n\ttarget pve1\n\nlocal: 1-1\n\tdisable 0\n\ttarget pve2\n");
     capacity_of(&mut facts, "pve3").stale_replicas.insert("1-0".to_owned(), "fails".to_owned());
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
-    facts.supplies.jobs.pop();
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 migrates to pve2"]);
+    facts.capabilities.jobs.pop();
     assert!(
-        describe(&facts, &Request::default())[0].contains("its replication job 1-0 fails: repair the job first")
+        describe_plan(&facts, &Request::default())[0].contains("its replication job 1-0 fails: repair the job first")
     );
 }
 
@@ -519,11 +519,11 @@ fn negative_node_affinity_is_honoured_and_unknown_settings_are_refused() {
     let mut facts = facts_with(guest(1, "hookscript: local:snippets/a.sh\n"), true);
     facts.rules =
         parse(b"node-affinity: away\n\taffinity negative\n\tnodes pve2\n\tresources vm:1\n\tstrict 1\n");
-    assert_eq!(describe(&facts, &Request::default()), ["VM 1 is moved by HA"]);
+    assert_eq!(describe_plan(&facts, &Request::default()), ["VM 1 is moved by HA"]);
     facts.rules.extend(parse(b"rack-affinity: racks\n\tresources vm:1\n"));
-    assert!(describe(&facts, &Request::default())[0].contains("its HA rule racks has the type rack-affinity"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("its HA rule racks has the type rack-affinity"));
     facts.guests[0].config.unknown_keys.push("warp0".to_owned());
-    assert!(describe(&facts, &Request::default())[0].contains("it has warp0, which this version"));
+    assert!(describe_plan(&facts, &Request::default())[0].contains("it has warp0, which this version"));
     assert!(
         plan(&facts, &Request { ignore: vec!["unknown-settings".to_owned()], ..Request::default() }).is_ok()
     );
@@ -534,16 +534,16 @@ fn migration_back_is_checked_like_the_outbound_migration() {
     let mut facts =
         facts_with(guest(1, "cpu: host\nnet0: virtio=1,bridge=vmbr7\nscsi0: thin:vm-1-disk-0,size=30G\n"), false);
     set_thin_pool(&mut facts, "pve1", 20);
-    capacity_of(&mut facts, "pve1").processor = words("GenuineIntel aes");
-    capacity_of(&mut facts, "pve3").processor = words("GenuineIntel aes avx2");
-    let away = [Moved { vmid: 1, ..Moved::default() }];
-    let refused = plan_return(&facts, &Request::default(), "pve1", &away);
-    assert_eq!(refused.stays, [1]);
-    for part in ["VM 1 stays on pve3", "avx2", "vmbr7", "pve_maintenance_local_disks=true", "can spare"] {
-        assert!(refused.obstacles[0].contains(part), "{part}: {:?}", refused.obstacles);
+    capacity_of(&mut facts, "pve1").processor = word_list("GenuineIntel aes");
+    capacity_of(&mut facts, "pve3").processor = word_list("GenuineIntel aes avx2");
+    let moved_guests = [MovedGuest { vmid: 1, ..MovedGuest::default() }];
+    let refused = plan_return(&facts, &Request::default(), "pve1", &moved_guests);
+    assert_eq!(refused.remaining_guests, [1]);
+    for expected in ["VM 1 stays on pve3", "avx2", "vmbr7", "pve_maintenance_local_disks=true", "can spare"] {
+        assert!(refused.obstacles[0].contains(expected), "{expected}: {:?}", refused.obstacles);
     }
-    capacity_of(&mut facts, "pve1").interfaces = words("vmbr7");
-    let ignore = words("processor-forecast space-forecast").unwrap();
+    capacity_of(&mut facts, "pve1").interfaces = word_list("vmbr7");
+    let ignore = word_list("processor-forecast space-forecast").unwrap();
     let allowed = Request { local_disks: true, ignore, ..Request::default() };
-    assert_eq!(plan_return(&facts, &allowed, "pve1", &away).report, ["VM 1 migrates back to pve1"]);
+    assert_eq!(plan_return(&facts, &allowed, "pve1", &moved_guests).report, ["VM 1 migrates back to pve1"]);
 }

@@ -53,8 +53,8 @@ pub struct Request {
 }
 
 /// Returns the operation's target for the journal.
-pub fn target(own: &str) -> String {
-    format!("packages of {own}")
+pub fn target(own_name: &str) -> String {
+    format!("packages of {own_name}")
 }
 
 /// The pending updates and reboot reasons of a node.
@@ -90,15 +90,15 @@ pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpd
     // apt cannot simulate an update while packages are half-configured.
     let (changes, kept_back) =
         if unfinished.is_empty() { apt::pending_updates(node, TOOL_TIMEOUT)? } else { Default::default() };
-    let lost = essential_removals(&changes);
+    let removed = essential_removals(&changes);
     ensure!(
-        lost.is_empty(),
+        removed.is_empty(),
         "the update would remove {}: a package source is missing or belongs to a different release; see \"apt-get \
          --simulate dist-upgrade\"",
-        lost.join(", ")
+        removed.join(", ")
     );
-    if let Some(text) = release_change(&changes) {
-        bail!("{text}");
+    if let Some(message) = release_change(&changes) {
+        bail!("{message}");
     }
     if let Some((problem, remedy)) = grub::grub_pc_conflict(node, &changes) {
         bail!("{problem}: {remedy}");
@@ -133,7 +133,7 @@ fn ensure_space_for_kernel(node: &Node) -> anyhow::Result<()> {
     let output = node.run(&Cmd::new("df", args, TOOL_TIMEOUT))?;
     for line in output.stdout.lines().skip(1) {
         let [_, _, _, free, _, mount_point] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
-        let needed = KERNEL_SPACE_MIB.iter().find(|(place, _)| *place == mount_point).map_or(0, |(_, needed)| *needed);
+        let needed = KERNEL_SPACE_MIB.iter().find(|(path, _)| *path == mount_point).map_or(0, |(_, needed)| *needed);
         let free = free.parse::<u64>().map_or(needed, |free| free >> 10);
         ensure!(
             free >= needed,
@@ -145,7 +145,7 @@ fn ensure_space_for_kernel(node: &Node) -> anyhow::Result<()> {
 }
 
 /// Returns an error message if the changes would install a different major release. That is more than an update,
-/// because the existing configuration may not be valid there.
+/// because the existing configuration may not be valid in the new release.
 fn release_change(changes: &[Change]) -> Option<String> {
     RELEASE_PACKAGES.iter().find_map(|(name, product, hint)| {
         let change = changes.iter().find(|change| change.name == *name)?;
@@ -162,8 +162,8 @@ fn release_change(changes: &[Change]) -> Option<String> {
 /// Returns whether the change installs a new kernel. Each kernel is a separate package, such as
 /// `proxmox-kernel-6.17.2-1-pve-signed`.
 fn is_kernel(change: &Change) -> bool {
-    let rest = change.name.strip_prefix("proxmox-kernel-").or(change.name.strip_prefix("pve-kernel-"));
-    change.from.is_none() && change.to.is_some() && rest.is_some_and(|rest| rest.contains("-pve"))
+    let suffix = change.name.strip_prefix("proxmox-kernel-").or(change.name.strip_prefix("pve-kernel-"));
+    change.from.is_none() && change.to.is_some() && suffix.is_some_and(|suffix| suffix.contains("-pve"))
 }
 
 operation::register!(Request);
@@ -210,7 +210,7 @@ fn run_phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
     })?;
     let reboot = reboots::current_reasons(run.node)?;
     reboots::record_attempt(run.node, &reboot)?;
-    Ok(json!({ "reboot": reboot.due }))
+    Ok(json!({ "reboot": reboot.pending }))
 }
 
 #[cfg(test)]
@@ -237,9 +237,9 @@ mod tests {
         let fake = node_with_updates(
             "Inst proxmox-kernel-6.17 [6.17.1-1] (6.17.2-1 P [all])\nInst proxmox-kernel-6.17.2-1-pve-signed (6.17.2-1 P [amd64])\n",
         );
-        let due = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
-        assert_eq!((due.packages.len(), due.reboot.due.len()), (2, 0));
-        assert_eq!(due.reboot_after, ["proxmox-kernel-6.17.2-1-pve-signed installs a new kernel"]);
+        let updates = find_updates(&fake.node(), TOOL_TIMEOUT).unwrap();
+        assert_eq!((updates.packages.len(), updates.reboot.pending.len()), (2, 0));
+        assert_eq!(updates.reboot_after, ["proxmox-kernel-6.17.2-1-pve-signed installs a new kernel"]);
     }
 
     #[test]
@@ -291,13 +291,13 @@ mod tests {
 
     #[test]
     fn update_to_another_major_release_is_refused() {
-        for (simulated, text) in [
+        for (simulated, expected) in [
             ("Inst proxmox-ve [8.4.0] (9.1.0 P [all])\n", "provide Proxmox VE 9, but this node has 8"),
             ("Inst base-files [12.4+deb12u12] (13.8 D [all])\n", "provide Debian 13"),
             ("Inst ceph-osd [18.2.7-pve1] (19.2.3-pve1 P [all])\n", "provide Ceph 19, but this node has 18"),
         ] {
             let error = find_updates(&node_with_updates(simulated).node(), TOOL_TIMEOUT).unwrap_err().to_string();
-            assert!(error.contains(text), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
         assert!(find_updates(&node_with_updates("Inst proxmox-ve [9.0.0] (9.1.0 P [all])\n").node(), TOOL_TIMEOUT).is_ok());
     }

@@ -9,7 +9,7 @@ use host::Node;
 use serde::Deserialize;
 use tools::{guests, pvesh, pvesm};
 
-use crate::maintenance::Stopped;
+use crate::maintenance::StoppedGuest;
 
 /// Timeout for querying the storage status. Each storage whose server is unreachable adds several seconds.
 pub(super) const STORAGE_STATUS_TIMEOUT: Duration = Duration::from_secs(120);
@@ -21,7 +21,7 @@ struct ContentEntry {
 
 /// Returns the guests with a missing disk, each with the reason. Only the content of local storages is checked, because
 /// a reinstallation does not wipe shared ones.
-pub(super) fn guests_with_missing_disks(node: &Node, own: &str, all: &[Stopped]) -> anyhow::Result<Vec<(Stopped, String)>> {
+pub(super) fn guests_with_missing_disks(node: &Node, own: &str, all: &[StoppedGuest]) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
     if all.is_empty() {
         return Ok(Vec::new());
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tools::services;
 
 use super::TOOL_TIMEOUT;
-use crate::maintenance::Stopped;
+use crate::maintenance::StoppedGuest;
 
 pub(super) const PATH: &str = "/var/lib/sddc-pve/held.json";
 const DROP_INS: &str = "/etc/systemd/system/pve-guests.service.d";
@@ -31,7 +31,7 @@ pub struct Hold {
     /// Version of the file format.
     pub version: u32,
     /// Guests that were running before the shutdown.
-    pub guests: Vec<Stopped>,
+    pub guests: Vec<StoppedGuest>,
     /// Members that were online before the shutdown.
     pub members: BTreeSet<String>,
     /// Number of OSDs that were up before the shutdown.
@@ -108,7 +108,7 @@ impl Hold {
     }
 
     /// Lets the next boot start guests as usual. Only the guests in `left`, which have not started, stay on record.
-    pub(super) fn release(node: &Node, left: Vec<Stopped>) -> anyhow::Result<()> {
+    pub(super) fn release(node: &Node, left: Vec<StoppedGuest>) -> anyhow::Result<()> {
         let mut has_changed = node.remove(DROP_IN)?;
         for unit in [SCHEDULER, LRM].into_iter().filter(|unit| node.exists(&drop_in_of(unit))) {
             if services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {

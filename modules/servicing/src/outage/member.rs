@@ -15,7 +15,7 @@ use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
 use super::stopping::GuestShutdown;
 use super::{POLL_INTERVAL, TOOL_TIMEOUT};
-use crate::maintenance::{Stopped, running_guests};
+use crate::maintenance::{StoppedGuest, running_guests};
 
 /// The subcommand of the `pve` binary that runs one of these steps.
 pub const COMMAND: &str = "__shutdown";
@@ -80,7 +80,7 @@ pub fn locked_guests(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
     let mut lines = Vec::new();
     for (vmid, kind) in running_guests(node, own)? {
         let lock = guests::config(node, own, kind, vmid)?.lock.filter(|lock| lock != "backup");
-        let title = Stopped { vmid, kind }.title();
+        let title = StoppedGuest { vmid, kind }.display_name();
         lines.extend(lock.map(|lock| {
             format!("{title} on {own} is locked ({lock}). It will be shut down like the other guests, but will not start \
                  again until it is unlocked")
@@ -116,7 +116,7 @@ fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<Str
 }
 
 /// Stops scheduled jobs and backups. Returns the guests that are running afterwards, and notes for the user.
-fn stop_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String>)> {
+fn stop_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<StoppedGuest>, Vec<String>)> {
     let mut notes = Vec::from_iter(
         hold::stop_scheduler(node).err().map(|error| format!("could not stop the scheduler: {error:#}")),
     );
@@ -126,11 +126,11 @@ fn stop_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<Stopped>, Vec<String
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
         notes.push("a running backup was stopped".to_owned());
     }
-    let running_guests = Vec::from_iter(running_guests(node, own)?.into_iter().map(|(vmid, kind)| Stopped { vmid, kind }));
+    let running_guests = Vec::from_iter(running_guests(node, own)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }));
     Ok((running_guests, notes))
 }
 
-fn record_guests(node: &Node, running_guests: &[Stopped], osds: u64) -> anyhow::Result<()> {
+fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> anyhow::Result<()> {
     // Guests that the start is still retrying count as running.
     let mut hold =
         if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::active(node)? };

@@ -12,7 +12,7 @@ use tools::ha_manager;
 use tools::lrm::ManagerStatus;
 
 use super::{POLL_INTERVAL, TOOL_TIMEOUT, hold, restored};
-use crate::maintenance::Stopped;
+use crate::maintenance::StoppedGuest;
 
 /// Timeout for the HA manager to react to a change. It runs every ten seconds.
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,7 +28,7 @@ pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
 
 /// Returns the guests that this node's LRM will start as soon as it is released. The list is empty unless the LRM is
 /// held.
-pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stopped>> {
+pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<StoppedGuest>> {
     if !hold::is_lrm_held(node) {
         return Ok(Vec::new());
     }
@@ -37,7 +37,7 @@ pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stop
     Ok(here
         .iter()
         .filter(|guest| started.contains(&guest.vmid))
-        .map(|guest| Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) })
+        .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) })
         .collect())
 }
 
@@ -61,7 +61,7 @@ fn ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
 
 /// Sets a guest's request state to `stopped` if HA would otherwise start it, and returns whether the state was changed.
 /// Starting the guest reverts the change.
-pub(super) fn keep_stopped(node: &Node, guest: &Stopped) -> anyhow::Result<bool> {
+pub(super) fn keep_stopped(node: &Node, guest: &StoppedGuest) -> anyhow::Result<bool> {
     let is_started = in_state(node, |state| state == "started")?.contains(&guest.vmid);
     if is_started {
         request_state(node, guest, "stopped")?;
@@ -70,7 +70,7 @@ pub(super) fn keep_stopped(node: &Node, guest: &Stopped) -> anyhow::Result<bool>
 }
 
 /// Sets a guest's request state.
-pub(super) fn request_state(node: &Node, guest: &Stopped, state: &str) -> anyhow::Result<()> {
+pub(super) fn request_state(node: &Node, guest: &StoppedGuest, state: &str) -> anyhow::Result<()> {
     let sid = guest.kind.sid(guest.vmid);
     if ha::Config::read(node)?.resources.iter().all(|resource| resource.sid() != sid) {
         return restored::set_state(node, guest.vmid, state);

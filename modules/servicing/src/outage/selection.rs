@@ -13,19 +13,19 @@ use super::replicas::{self, Verdict};
 use super::restored::{self, HELD_REPLICATION};
 use super::start::AT_BOOT;
 use super::{disks, resources};
-use crate::maintenance::Stopped;
+use crate::maintenance::StoppedGuest;
 
 /// Which guests to start, which to keep stopped, and which replication jobs to enable.
 #[derive(Debug, Default)]
 pub struct Selection {
     /// The guests to start.
-    pub guests: Vec<Stopped>,
+    pub guests: Vec<StoppedGuest>,
     /// Explanations of why other guests stay stopped, one per line.
     pub notes: Vec<String>,
     /// Guests that HA must not start either.
-    kept_stopped: Vec<Stopped>,
+    kept_stopped: Vec<StoppedGuest>,
     /// Guests with newer disks on another node, which must therefore not start at the next boot either.
-    outdated: Vec<Stopped>,
+    outdated: Vec<StoppedGuest>,
     /// Replication jobs of a restored cluster, and whether to enable each.
     jobs: Vec<(Job, bool)>,
 }
@@ -58,12 +58,12 @@ impl Selection {
     fn add_after_installation(&mut self, node: &Node, own: &str) -> anyhow::Result<()> {
         let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
         let here = Vec::from_iter(
-            here.iter().map(|guest| Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
+            here.iter().map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
         let mut unstartable = self.compare_replicas(node, own, &here)?;
         self.outdated.extend(here.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
         for (guest, why) in disks::guests_with_missing_disks(node, own, &here)? {
-            self.notes.push(format!("{} on {own} stays stopped: {why}", guest.title()));
+            self.notes.push(format!("{} on {own} stays stopped: {why}", guest.display_name()));
             unstartable.insert(guest.vmid);
         }
         // The HA request state overrides `onboot`. Resources that HA is already managing are left to HA, which may know
@@ -90,7 +90,7 @@ impl Selection {
         &mut self,
         node: &Node,
         own: &str,
-        here: &[Stopped],
+        here: &[StoppedGuest],
     ) -> anyhow::Result<BTreeSet<u32>> {
         if !restored::is_held(node)? {
             return Ok(BTreeSet::new());
@@ -110,7 +110,7 @@ impl Selection {
         for (job, verdict) in verdicts {
             let Some(guest) = here.iter().find(|guest| guest.vmid == job.vmid) else { continue };
             let (title, directory, Job { id, vmid, target, .. }) =
-                (guest.title(), guest.kind.directory(), &job);
+                (guest.display_name(), guest.kind.directory(), &job);
             self.notes.extend(match &verdict {
                 Verdict::Safe => None,
                 Verdict::TargetIsNewer => Some(format!(

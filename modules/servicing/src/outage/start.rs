@@ -122,7 +122,7 @@ impl Operation for Request {
         });
         if !failures.is_empty() {
             let reasons = Vec::from_iter(
-                failures.iter().map(|(guest, why)| format!("{} is not running: {why}", guest.title())),
+                failures.iter().map(|(guest, why)| format!("{} is not running: {why}", guest.display_name())),
             );
             released
                 .unwrap_or_else(|error| Some(format!("{error:#}")))

@@ -18,7 +18,7 @@ use tools::{pvesm, sdn};
 use super::disks::STORAGE_STATUS_TIMEOUT;
 use super::progress::{Attempt, OtherMembers};
 use super::{POLL_INTERVAL, TOOL_TIMEOUT, resources};
-use crate::maintenance::{Stopped, running_guests};
+use crate::maintenance::{StoppedGuest, running_guests};
 
 /// The lock file that vzdump holds while it runs (pve-manager `PVE/VZDump.pm`).
 const VZDUMP_LOCK: &str = "/run/vzdump.lock";
@@ -28,7 +28,7 @@ const GUEST_START_TIMEOUT: Duration = Duration::from_secs(180);
 const STORAGE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Guests that are not running, each with the reason.
-pub(super) type Failures = Vec<(Stopped, String)>;
+pub(super) type Failures = Vec<(StoppedGuest, String)>;
 
 /// Removes stale backup locks unless a backup is running, as Proxmox VE does at boot (PVE/API2/Nodes.pm,
 /// `remove_locks_on_startup`).
@@ -37,7 +37,7 @@ pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Resul
     let locked = || {
         let mut found = Vec::new();
         for guest in observe::all_guests(node)?.remove(own).unwrap_or_default() {
-            let guest = Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
+            let guest = StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
             let lock = guests::config(node, own, guest.kind, guest.vmid)?.lock;
             found.extend((lock.as_deref() == Some("backup")).then_some(guest));
         }
@@ -52,8 +52,8 @@ pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Resul
     };
     for guest in locked()? {
         run.warn(match guests::unlock(node, guest.kind, guest.vmid) {
-            Ok(()) => format!("a stale backup lock was removed from {}", guest.title()),
-            Err(error) => format!("could not remove a stale backup lock from {}: {error:#}", guest.title()),
+            Ok(()) => format!("a stale backup lock was removed from {}", guest.display_name()),
+            Err(error) => format!("could not remove a stale backup lock from {}: {error:#}", guest.display_name()),
         });
     }
     Ok(())
@@ -63,14 +63,14 @@ pub(super) fn remove_backup_locks(run: &mut Run<'_>, own: &str) -> anyhow::Resul
 pub(super) fn start_all(
     run: &mut Run<'_>,
     own: &str,
-    all: &[Stopped],
+    all: &[StoppedGuest],
     storage_timeout: Duration,
 ) -> anyhow::Result<Failures> {
     let node = run.node;
     if all.is_empty() {
         return Ok(Vec::new());
     }
-    let mut orders: BTreeMap<u64, BTreeMap<u32, (&Stopped, GuestConfig)>> = BTreeMap::new();
+    let mut orders: BTreeMap<u64, BTreeMap<u32, (&StoppedGuest, GuestConfig)>> = BTreeMap::new();
     for guest in all {
         let config = guests::config(node, own, guest.kind, guest.vmid)?;
         orders.entry(config.startup.order()).or_default().insert(guest.vmid, (guest, config));
@@ -89,7 +89,7 @@ pub(super) fn start_all(
         while let Some((guest, config)) =
             storages.next_ready(node, &group)?.and_then(|vmid| group.remove(&vmid))
         {
-            let started = run.step(&format!("start {}", guest.title()), |run| {
+            let started = run.step(&format!("start {}", guest.display_name()), |run| {
                 await_delay(run, attempt.delay.1)?;
                 start(run, own, guest).map(|is_new| (is_new, String::new()))
             });
@@ -105,7 +105,7 @@ pub(super) fn start_all(
     }
     let (here, now) = (observe::guests(node, own)?, running_guests(node, own)?);
     let has_stopped =
-        |guest: &&Stopped| here.contains(&guest.vmid) && !now.contains(&(guest.vmid, guest.kind));
+        |guest: &&StoppedGuest| here.contains(&guest.vmid) && !now.contains(&(guest.vmid, guest.kind));
     let stopped = Vec::from_iter(
         all.iter().filter(has_stopped).filter(|guest| failures.iter().all(|(other, _)| other != *guest)),
     );
@@ -153,7 +153,7 @@ impl Storages {
     fn next_ready(
         &mut self,
         node: &Node,
-        group: &BTreeMap<u32, (&Stopped, GuestConfig)>,
+        group: &BTreeMap<u32, (&StoppedGuest, GuestConfig)>,
     ) -> anyhow::Result<Option<u32>> {
         let (first, deadline) = (group.keys().next().copied(), self.deadline);
         let ready = |active: &BTreeSet<String>| {
@@ -194,10 +194,10 @@ fn await_delay(run: &mut Run<'_>, until: u64) -> anyhow::Result<()> {
 }
 
 /// Starts a guest and waits until it is running. Returns false if there was nothing to start.
-fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
-    let (node, Stopped { vmid, kind }) = (run.node, guest);
+fn start(run: &mut Run<'_>, own: &str, guest: &StoppedGuest) -> anyhow::Result<bool> {
+    let (node, StoppedGuest { vmid, kind }) = (run.node, guest);
     let Some(host) = host_of(node, guest)? else {
-        run.warn(format!("{} was running before the shutdown but no longer exists", guest.title()));
+        run.warn(format!("{} was running before the shutdown but no longer exists", guest.display_name()));
         return Ok(false);
     };
     let lock = guests::config(node, &host, *kind, *vmid)?.lock;
@@ -236,14 +236,14 @@ fn start(run: &mut Run<'_>, own: &str, guest: &Stopped) -> anyhow::Result<bool> 
     })
 }
 
-fn host_of(node: &Node, guest: &Stopped) -> anyhow::Result<Option<String>> {
+fn host_of(node: &Node, guest: &StoppedGuest) -> anyhow::Result<Option<String>> {
     let is_same_guest =
         |other: &formats::facts::Guest| other.vmid == guest.vmid && Kind::from_vmlist(&other.kind) == guest.kind;
     Ok(observe::all_guests(node)?.into_iter().find(|(_, all)| all.iter().any(is_same_guest)).map(|(name, _)| name))
 }
 
 /// Returns whether the guest is running on its current node, to which HA may have moved it.
-fn is_guest_running(node: &Node, own: &str, guest: &Stopped) -> anyhow::Result<bool> {
+fn is_guest_running(node: &Node, own: &str, guest: &StoppedGuest) -> anyhow::Result<bool> {
     Ok(match host_of(node, guest)? {
         Some(host) if host == own => guests::running(node, guest.kind, TOOL_TIMEOUT)?.contains(&guest.vmid),
         Some(host) => guests::state_on(node, &host, guest.kind, guest.vmid)? != "stopped",

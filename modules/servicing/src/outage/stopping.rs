@@ -11,7 +11,7 @@ use host::{Deadline, Node, Progress};
 use tools::guests::{self, Kind};
 
 use super::{POLL_INTERVAL, TOOL_TIMEOUT, resources};
-use crate::maintenance::{SHUTDOWN_TIMEOUT, Stopped};
+use crate::maintenance::{SHUTDOWN_TIMEOUT, StoppedGuest};
 
 /// The maximum number of concurrent requests. Each `qm` call is a Perl process of 150 MB.
 const MAX_PARALLEL: usize = 16;
@@ -24,7 +24,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(15);
 
 struct Guest {
-    id: Stopped,
+    id: StoppedGuest,
     config: GuestConfig,
 }
 
@@ -92,7 +92,7 @@ impl<'n> GuestShutdown<'n> {
     fn running(&self, matches: impl Fn(&Guest) -> bool) -> anyhow::Result<Vec<Guest>> {
         let mut all = Vec::new();
         for guest in observe::all_guests(self.node)?.remove(self.own).unwrap_or_default() {
-            let id = Stopped { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
+            let id = StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
             let guest = Guest { config: guests::config(self.node, self.own, id.kind, id.vmid)?, id };
             all.extend(matches(&guest).then_some(guest));
         }
@@ -150,7 +150,7 @@ impl<'n> GuestShutdown<'n> {
             if guests::resume(self.node, guest.id.vmid).is_ok_and(|output| output.is_success()) {
                 self.notes.push(format!(
                     "{} was paused and has been resumed so that it can shut down",
-                    guest.id.title()
+                    guest.id.display_name()
                 ));
             }
         }
@@ -170,15 +170,15 @@ impl<'n> GuestShutdown<'n> {
             self.notes.push(match self.refused.get(&id.vmid) {
                 Some(why) => format!(
                     "{} refused to shut down ({why}) and was stopped forcibly at the deadline",
-                    id.title()
+                    id.display_name()
                 ),
                 None => format!(
                     "{} did not shut down in time and was stopped forcibly at the deadline",
-                    id.title()
+                    id.display_name()
                 ),
             });
         }
-        let left = Vec::from_iter(left.iter().map(Stopped::title));
+        let left = Vec::from_iter(left.iter().map(StoppedGuest::display_name));
         ensure!(
             left.is_empty(),
             "{}",

@@ -26,39 +26,39 @@ pub static MODULE: Module =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
-    let own = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
+    let own_name = names::own_name(node).map_err(|error| Failure::new(format!("{error:#}")))?;
     let migrate_back = args.migrate_back.given_or(args.bring_home);
-    let action = match (args.state, own == args.node) {
+    let action = match (args.state, own_name == args.node) {
         (State::Present, true) => Action::Leave,
         (State::Absent, true) => Action::Return { with_guests: migrate_back },
-        (State::Absent, false) => Action::SendHome { to: args.node.clone() },
+        (State::Absent, false) => Action::MigrateBack { to: args.node.clone() },
         (State::Present, false) => {
-            let text = format!("this node is {own}: only {} itself can migrate its guests", args.node);
-            return Err(Failure::new(text));
+            let message = format!("this node is {own_name}: only {} itself can migrate its guests", args.node);
+            return Err(Failure::new(message));
         }
     };
     if let Some(id) = args.resume.as_ref().and_then(|resume| resume.operation.as_ref()) {
-        return follow(Session::for_following(node, args.timeout), &args, &own, &action, id);
+        return follow(Session::for_following(node, args.timeout), &args, &own_name, &action, id);
     }
-    let target = |own: &str| maintenance::target(own, &action);
+    let target = |own_name: &str| maintenance::target(own_name, &action);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
     session.audit = args.audit;
     session.describe_attempt(&args.cluster_name, None, vec![args.node.clone()]);
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text));
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message));
     }
     let mut request = Request {
         cluster_name: args.cluster_name.clone(),
-        own: own.clone(),
+        own: own_name.clone(),
         action: action.clone(),
         shut_down: args.shutdown.clone(),
-        brings_home: migrate_back,
+        migrates_back: migrate_back,
         stays_on: args.stays_on,
         local_disks: args.local_disks,
         ignore: args.ignore.clone(),
         ..Request::default()
     };
-    session.inspect("look at the cluster", |node| {
+    session.inspect("inspect the cluster", |node| {
         let cluster = observe::shared_conf(node)?;
         let name = cluster.as_ref().and_then(|conf| conf.cluster_name()).unwrap_or_default().to_owned();
         anyhow::ensure!(
@@ -70,7 +70,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
             crate::upgrade::ensure_not_in_progress(node)?;
         }
         // Whatever was allowed for the outbound migration is also allowed for the migration back.
-        if let Action::SendHome { to } = &action {
+        if let Action::MigrateBack { to } = &action {
             let record = Record::load(node, to)?.unwrap_or_default();
             request.local_disks |= record.local_disks;
             request.ignore.extend(record.ignore);
@@ -80,80 +80,80 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if let Some(interim) = wait_for_tasks(&mut session, &args, &request, is_check)? {
         return Ok(interim);
     }
-    let facts = session.inspect("look at the guests", |node| maintenance::gather_facts(node, &args.nodes, &action))?;
+    let facts = session.inspect("inspect the guests", |node| maintenance::gather_facts(node, &args.nodes, &action))?;
     // Plan even if the node is already out of service, because a caller that repeats the request is about to power it
     // off.
     let plan = plan(&mut session, &facts, &request)?;
     session.warnings.extend(plan.warnings);
-    request.stays = plan.stays;
-    if session.inspect("look at the node", |node| maintenance::is_done(node, &request, &facts))? {
+    request.remaining_guests = plan.remaining_guests;
+    if session.inspect("inspect the node", |node| maintenance::is_done(node, &request, &facts))? {
         let msg = match &action {
-            Action::Leave if !request.stays.is_empty() => {
-                format!("{own} is out of service: only guests that cannot be migrated are still running on it")
+            Action::Leave if !request.remaining_guests.is_empty() => {
+                format!("{own_name} is out of service: only guests that cannot be migrated are still running on it")
             }
-            Action::Leave => format!("{own} is out of service: no guests are running on it"),
-            Action::Return { .. } => format!("{own} is in service"),
-            Action::SendHome { to } => format!("{own} hosts no guests from {to}"),
+            Action::Leave => format!("{own_name} is out of service: no guests are running on it"),
+            Action::Return { .. } => format!("{own_name} is in service"),
+            Action::MigrateBack { to } => format!("{own_name} hosts no guests from {to}"),
         };
         return Ok(session.outcome(session.attached.is_some(), msg).with("report", json!([])));
     }
     if is_check && !plan.obstacles.is_empty() {
-        return Err(session.failure(anyhow::anyhow!(maintenance::stranded_message(&plan.obstacles))));
+        return Err(session.failure(anyhow::anyhow!(maintenance::cannot_return_message(&plan.obstacles))));
     }
     if is_check {
         let prediction = match &action {
-            Action::Leave => format!("{own} would be taken out of service"),
-            Action::Return { .. } => format!("{own} would be returned to service"),
-            Action::SendHome { to } => format!("the guests of {to} would be migrated back"),
+            Action::Leave => format!("{own_name} would be taken out of service"),
+            Action::Return { .. } => format!("{own_name} would be returned to service"),
+            Action::MigrateBack { to } => format!("the guests of {to} would be migrated back"),
         };
         return Ok(session.outcome(true, prediction).with("report", plan.report));
     }
     let id = session.start(Request {
         moves: plan.moves,
         stops: plan.stops,
-        alternatives: plan.alternatives,
+        fallback_targets: plan.fallback_targets,
         paused: facts.guests.iter().filter(|guest| guest.is_paused).map(|guest| guest.vmid).collect(),
         report: plan.report,
         obstacles: plan.obstacles,
         ..request
     })?;
-    follow(session, &args, &own, &action, &id)
+    follow(session, &args, &own_name, &action, &id)
 }
 
 fn plan(session: &mut Session<'_>, facts: &Facts, request: &Request) -> Result<Plan, Failure> {
-    let own = &facts.own;
+    let own_name = &facts.own_name;
     match &request.action {
         Action::Leave => maintenance::plan(facts, request).map_err(|refusals| {
             refusal(
                 session,
-                &format!("{own} cannot be taken out of service"),
+                &format!("{own_name} cannot be taken out of service"),
                 refusals.iter().map(ToString::to_string).collect(),
             )
         }),
         Action::Return { .. } => Ok(Plan::default()),
-        Action::SendHome { to } => session.inspect("plan the way back", |node| {
-            Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_of(node, to, own)?))
+        Action::MigrateBack { to } => session.inspect("plan the migration back", |node| {
+            Ok(maintenance::plan_return(facts, request, to, &maintenance::guests_of(node, to, own_name)?))
         }),
     }
 }
 
-fn refusal(session: &mut Session<'_>, what: &str, refusals: Vec<String>) -> Failure {
-    session.refusal(&format!("nothing was changed: {what}"), &refusals).with("refusals", refusals)
+fn refusal(session: &mut Session<'_>, summary: &str, refusals: Vec<String>) -> Failure {
+    session.refusal(&format!("nothing was changed: {summary}"), &refusals).with("refusals", refusals)
 }
 
-/// Waits for backups and other tasks before guests leave this node. Returns an interim result if one is due before they
-/// finish.
+/// Waits for backups and other tasks before guests leave this node. Returns an interim result if the interim interval
+/// elapses before the tasks finish.
 fn wait_for_tasks(
     session: &mut Session<'_>,
     args: &Args,
     request: &Request,
     is_check: bool,
 ) -> Result<Option<Outcome>, Failure> {
-    let (node, own) = (session.node, &request.own);
-    let activities = session.inspect("look at the tasks", |node| match &request.action {
+    let (node, own_name) = (session.node, &request.own);
+    let activities = session.inspect("list the running tasks", |node| match &request.action {
         Action::Return { .. } => Ok(Vec::new()),
-        Action::SendHome { to } if maintenance::guests_of(node, to, own)?.is_empty() => Ok(Vec::new()),
-        _ => busy::activities(node, own),
+        Action::MigrateBack { to } if maintenance::guests_of(node, to, own_name)?.is_empty() => Ok(Vec::new()),
+        _ => busy::activities(node, own_name),
     })?;
     if activities.is_empty() {
         return Ok(None);
@@ -162,22 +162,22 @@ fn wait_for_tasks(
     let until = args.resume.as_ref().and_then(|resume| resume.until);
     if until.is_none() {
         let verb = if is_ignored { "is not waiting" } else { "is waiting" };
-        session.warnings.push(format!("{own} {verb} for {}", activities.join(", ")));
+        session.warnings.push(format!("{own_name} {verb} for {}", activities.join(", ")));
     }
     if is_check || is_ignored {
         return Ok(None);
     }
     let until = until.unwrap_or(unix_seconds(node) + args.timeout);
-    let left = Duration::from_secs(until.saturating_sub(unix_seconds(node)));
-    let waited = Deadline::after(node, left.min(interim_interval(args))).wait(node, "tasks to finish", POLL_INTERVAL, || {
-        let activities = busy::activities(node, own)?;
+    let remaining = Duration::from_secs(until.saturating_sub(unix_seconds(node)));
+    let wait_result = Deadline::after(node, remaining.min(interim_interval(args))).wait(node, "tasks to finish", POLL_INTERVAL, || {
+        let activities = busy::activities(node, own_name)?;
         Ok(if activities.is_empty() { Progress::Done(()) } else { Progress::Pending(activities.join(", ")) })
     });
-    match waited.map_err(anyhow::Error::downcast::<Expired>) {
+    match wait_result.map_err(anyhow::Error::downcast::<Expired>) {
         Ok(()) => Ok(None),
-        Err(Ok(Expired { last, .. })) if interim_interval(args) < left => Ok(Some(interim(
+        Err(Ok(Expired { last, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
             session,
-            &format!("{own} is waiting for {last}"),
+            &format!("{own_name} is waiting for {last}"),
             Resume { until: Some(until), operation: None },
         ))),
         Err(Ok(Expired { last, .. })) => {
@@ -186,7 +186,7 @@ fn wait_for_tasks(
                  pve_maintenance_timeout. To continue anyway, set pve_maintenance_ignore={TASKS_RUNNING}",
                 args.timeout
             );
-            Err(refusal(session, &format!("{own} is busy"), vec![message]))
+            Err(refusal(session, &format!("{own_name} is busy"), vec![message]))
         }
         Err(Err(error)) => Err(session.failure(error)),
     }
@@ -196,29 +196,29 @@ fn wait_for_tasks(
 fn follow(
     mut session: Session<'_>,
     args: &Args,
-    own: &str,
+    own_name: &str,
     action: &Action,
     id: &str,
 ) -> Result<Outcome, Failure> {
     let result = match session.follow(id, interim_interval(args))? {
         Progress::Done(result) => result,
         Progress::Pending(step) => {
-            let activities = session.inspect("look at the tasks", |node| busy::activities(node, own))?;
-            let text = [vec![format!("{own} is at {step}")], activities].concat().join(": ");
-            return Ok(interim(&session, &text, Resume { operation: Some(id.to_owned()), until: None }));
+            let activities = session.inspect("list the running tasks", |node| busy::activities(node, own_name))?;
+            let message = [vec![format!("{own_name} is at {step}")], activities].concat().join(": ");
+            return Ok(interim(&session, &message, Resume { operation: Some(id.to_owned()), until: None }));
         }
     };
     let msg = match action {
-        Action::Leave => format!("{own} is out of service"),
-        Action::Return { .. } => format!("{own} is back in service"),
-        Action::SendHome { to } => format!("the guests of {to} were migrated back"),
+        Action::Leave => format!("{own_name} is out of service"),
+        Action::Return { .. } => format!("{own_name} is back in service"),
+        Action::MigrateBack { to } => format!("the guests of {to} were migrated back"),
     };
     let outcome = session.outcome(true, msg).with("report", result.get("report").unwrap_or(&json!([])));
     Ok(outcome.with("moved", &result["moved"]).with("stopped", &result["stopped"]))
 }
 
-fn interim(session: &Session<'_>, text: &str, resume: Resume) -> Outcome {
-    session.outcome(false, text).with("resume", resume)
+fn interim(session: &Session<'_>, message: &str, resume: Resume) -> Outcome {
+    session.outcome(false, message).with("resume", resume)
 }
 
 fn interim_interval(args: &Args) -> Duration {

@@ -39,14 +39,14 @@ pub struct Args {
     /// A container is stopped while its disks are copied.
     #[option(default = false)]
     pub local_disks: bool,
-    /// Whether O(state=absent) migrates the guests back to the node. If so, O(state=present) also checks that they can return.
-    /// HA moves the guests that it manages back in any case.
+    /// Whether O(state=absent) migrates the guests back to the node. If so, O(state=present) also checks that they can
+    /// return. HA always moves its own guests back.
     #[option(default = true)]
     pub migrate_back: OrDefault<bool>,
     /// Former name of O(migrate_back). Ignored if that option is given.
     #[option(default = true)]
     pub bring_home: bool,
-    /// IDs of the refusals to ignore.
+    /// IDs of the checks to ignore.
     #[option(choices = [
         "quorum-forecast", "maintenance-forecast", "ceph-forecast", "memory-forecast", "release-forecast",
         "space-forecast", "processor-forecast", "unknown-settings", "tasks-running", "guest-off",
@@ -56,8 +56,8 @@ pub struct Args {
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Seconds to wait for backups and other tasks. The same limit applies again to the rest of the operation.
-    /// Migrations do not count towards it as long as they make progress. Neither do guest shutdowns, which are limited
-    /// by the C(down) value of the guest's C(startup) option, or to three minutes.
+    /// Migrations do not count towards the limit as long as they make progress. Neither do guest shutdowns, which are
+    /// limited by the C(down) value of the guest's C(startup) option, or to three minutes.
     #[option(default = 3600, range = LONG_TIMEOUT_RANGE)]
     pub timeout: u64,
     /// Internal: seconds after which an interim result is returned. The action plugin shows it as progress.

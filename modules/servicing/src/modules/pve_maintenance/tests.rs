@@ -53,14 +53,14 @@ fn all_guests_are_moved_and_a_second_run_changes_nothing() {
         ])
     );
     assert!(fake.machine().guests.running.is_empty());
-    let again = call(&fake, args("present"));
+    let second_run = call(&fake, args("present"));
     assert_eq!(
-        (&again["changed"], &again["msg"]),
+        (&second_run["changed"], &second_run["msg"]),
         (&json!(false), &json!("pve3 is out of service: no guests are running on it"))
     );
 
-    let back = call(&fake, args("absent"));
-    assert_eq!(back["moved"].as_array().map(Vec::len), Some(2), "{back:?}");
+    let returned = call(&fake, args("absent"));
+    assert_eq!(returned["moved"].as_array().map(Vec::len), Some(2), "{returned:?}");
     assert!(fake.machine().guests.maintenance.is_empty());
 }
 
@@ -77,8 +77,8 @@ fn former_option_bring_home_applies_unless_migrate_back_is_given() {
         for &(name, value) in &options {
             arguments[name] = json!(value);
         }
-        let back = call(&fake, arguments);
-        assert_eq!(back["moved"].as_array().map(Vec::len), Some(moved), "{options:?}: {back:?}");
+        let returned = call(&fake, arguments);
+        assert_eq!(returned["moved"].as_array().map(Vec::len), Some(moved), "{options:?}: {returned:?}");
     }
 }
 
@@ -183,9 +183,9 @@ fn only_ha_guests_stay_stopped_for_the_whole_of_ha_maintenance_mode() {
         "pct start 104",
     ];
     let calls = fake.calls();
-    let found: Vec<&str> =
-        calls.iter().filter_map(|call| order.into_iter().find(|words| call.contains(words))).collect();
-    assert_eq!(found, order);
+    let actual_order: Vec<&str> =
+        calls.iter().filter_map(|call| order.into_iter().find(|command| call.contains(command))).collect();
+    assert_eq!(actual_order, order);
 }
 
 #[test]
@@ -225,20 +225,20 @@ fn node_in_ha_maintenance_mode_is_not_a_migration_target() {
 
 #[test]
 fn next_run_reaches_the_same_result_after_a_kill_at_any_command() {
-    for number in 1.. {
+    for command_number in 1.. {
         let fake = member();
         let run_module = |node: &Node| run_module(run, node, &invocation(&MODULE, args("present")));
-        if killed_at(&fake, number, run_module).is_some() {
+        if killed_at(&fake, command_number, run_module).is_some() {
             break;
         }
         let result = call(&fake, args("present"));
-        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
-        assert!(fake.machine().guests.running.is_empty(), "killed at {number}");
-        assert_eq!(call(&fake, args("present"))["changed"], false, "killed at {number}");
+        assert!(result.get("failed").is_none(), "killed at {command_number}: {result:?}");
+        assert!(fake.machine().guests.running.is_empty(), "killed at {command_number}");
+        assert_eq!(call(&fake, args("present"))["changed"], false, "killed at {command_number}");
         assert_eq!(
             call(&fake, args("absent"))["moved"].as_array().map(Vec::len),
             Some(2),
-            "killed at {number}"
+            "killed at {command_number}"
         );
     }
 }

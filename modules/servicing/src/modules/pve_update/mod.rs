@@ -25,67 +25,67 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let is_read_only = is_check || args.state == State::Looked;
     let mut session = Session::begin(node, args.timeout, is_read_only, Request::KIND, update::target)?;
     session.audit = args.audit;
-    let own = session.facts.node.clone();
-    session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
+    let own_name = session.facts.node.clone();
+    session.describe_attempt(&args.cluster_name, None, vec![own_name.clone()]);
     if args.state == State::Idle {
         let deadline = session.deadline();
-        session.inspect("wait until all has settled", |node| idle::wait_until_idle(node, deadline))?;
+        session.inspect("wait until HA and Ceph are idle", |node| idle::wait_until_idle(node, deadline))?;
         return Ok(session.outcome(false, "HA and Ceph are idle"));
     }
-    let limit = Duration::from_secs(args.timeout);
-    let due = session.inspect("look for updates", |node| {
+    let timeout = Duration::from_secs(args.timeout);
+    let updates = session.inspect("check for updates", |node| {
         crate::upgrade::ensure_not_in_progress(node)?;
-        update::find_updates(node, limit)
+        update::find_updates(node, timeout)
     })?;
     let is_in_maintenance =
-        session.inspect("look at the node", |node| Ok(maintenance::in_maintenance(node)?.contains(&own)))?;
+        session.inspect("check whether the node is in maintenance", |node| Ok(maintenance::in_maintenance(node)?.contains(&own_name)))?;
     let has_monitor = session
-        .inspect("look at Ceph", |node| Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
-    for reason in &due.reboot.unresolved {
+        .inspect("check for a Ceph monitor", |node| Ok(ceph::local_daemons(node)?.iter().any(|daemon| daemon.starts_with("mon."))))?;
+    for reason in &updates.reboot.unresolved {
         session.warnings.push(format!(
-            "{own} was rebooted, but the reason for the reboot persists: {reason}. \"cat /proc/cmdline\" shows what \
+            "{own_name} was rebooted, but the reason for the reboot persists: {reason}. \"cat /proc/cmdline\" shows what \
              it booted. To change that, see \"Host Bootloader\" in the Proxmox VE manual"
         ));
     }
-    if !due.kept_back.is_empty() {
+    if !updates.kept_back.is_empty() {
         session.warnings.push(format!(
-            "apt keeps back some packages on {own}: {}. \"apt-mark showhold\" lists held packages, and \"apt-get \
+            "apt keeps back some packages on {own_name}: {}. \"apt-mark showhold\" lists held packages, and \"apt-get \
              --simulate install {}\" shows any other cause",
-            due.kept_back.join(", "),
-            due.kept_back[0]
+            updates.kept_back.join(", "),
+            updates.kept_back[0]
         ));
     }
     let unfinished_operation = session.unfinished.take();
-    let needs_update = !due.packages.is_empty() || !due.unfinished.is_empty() || unfinished_operation.is_some();
-    let is_due = needs_update || !due.reboot.due.is_empty() || is_in_maintenance;
-    let with_fields = |outcome: Outcome, due: &PendingUpdates, reboot: &serde_json::Value| {
+    let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty() || unfinished_operation.is_some();
+    let is_due = needs_update || !updates.reboot.pending.is_empty() || is_in_maintenance;
+    let with_fields = |outcome: Outcome, updates: &PendingUpdates, reboot: &serde_json::Value| {
         outcome
-            .with("packages", json!(due.packages))
+            .with("packages", json!(updates.packages))
             .with("reboot", reboot)
-            .with("reboot_after", &due.reboot_after)
-            .with("unfinished", &due.unfinished)
+            .with("reboot_after", &updates.reboot_after)
+            .with("unfinished", &updates.unfinished)
             .with("is_due", is_due)
             .with("has_monitor", has_monitor)
             .with("is_in_maintenance", is_in_maintenance)
     };
     if args.state == State::Looked || !needs_update || is_check {
-        let msg = match (due.packages.len(), unfinished_operation) {
+        let msg = match (updates.packages.len(), unfinished_operation) {
             (_, Some(text)) => text,
             (0, None) if needs_update => {
-                format!("some packages on {own} are not configured: {}", due.unfinished.join(", "))
+                format!("some packages on {own_name} are not configured: {}", updates.unfinished.join(", "))
             }
-            (0, None) => format!("{own} is up to date"),
-            (count, None) => format!("{count} packages on {own} have updates"),
+            (0, None) => format!("{own_name} is up to date"),
+            (count, None) => format!("{count} packages on {own_name} have updates"),
         };
         if args.state == State::Present && !is_check {
-            session.inspect("record the reasons for the reboot", |node| reboots::record_attempt(node, &due.reboot))?;
+            session.inspect("record the reasons for the reboot", |node| reboots::record_attempt(node, &updates.reboot))?;
         }
         let is_changed = args.state == State::Present && (needs_update || session.attached.is_some());
-        return Ok(with_fields(session.outcome(is_changed, msg), &due, &json!(due.reboot.due)));
+        return Ok(with_fields(session.outcome(is_changed, msg), &updates, &json!(updates.reboot.pending)));
     }
-    let request = Request { cluster_name: args.cluster_name, own: own.clone() };
+    let request = Request { cluster_name: args.cluster_name, own: own_name.clone() };
     let result = session.perform(request)?;
-    Ok(with_fields(session.outcome(true, format!("{own} was updated")), &due, &result["reboot"]))
+    Ok(with_fields(session.outcome(true, format!("{own_name} was updated")), &updates, &result["reboot"]))
 }
 
 #[cfg(test)]
@@ -130,19 +130,19 @@ mod tests {
     #[test]
     fn packages_are_updated_once_and_a_required_reboot_is_reported() {
         let fake = member();
-        let listed = call(&fake, "looked");
-        assert_eq!((&listed["changed"], &listed["is_due"]), (&json!(false), &json!(true)), "{listed:?}");
-        assert_eq!(listed["packages"], json!([{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]));
+        let read_only = call(&fake, "looked");
+        assert_eq!((&read_only["changed"], &read_only["is_due"]), (&json!(false), &json!(true)), "{read_only:?}");
+        assert_eq!(read_only["packages"], json!([{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]));
         let info_call = invocation(&pve_update_info::MODULE, json!({"cluster_name": "oracle"}));
         let info = fields(run_module(pve_update_info::run, &fake.node(), &info_call));
-        assert_eq!((&info["changed"], &info["packages"]), (&json!(false), &listed["packages"]));
+        assert_eq!((&info["changed"], &info["packages"]), (&json!(false), &read_only["packages"]));
         let updated = call(&fake, "present");
         assert_eq!(
             (&updated["changed"], &updated["reboot"]),
             (&json!(true), &json!(["a package asks for it"]))
         );
-        let again = call(&fake, "present");
-        assert_eq!((&again["changed"], &again["is_due"]), (&json!(false), &json!(true)));
+        let second_run = call(&fake, "present");
+        assert_eq!((&second_run["changed"], &second_run["is_due"]), (&json!(false), &json!(true)));
         std::fs::remove_file(fake.path("/run/reboot-required")).unwrap();
         assert_eq!(call(&fake, "looked")["is_due"], false);
         assert_eq!(call(&fake, "idle")["changed"], false);

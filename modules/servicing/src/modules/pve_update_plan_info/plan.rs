@@ -1,4 +1,4 @@
-//! Plans the order of a rolling update, and which maintenance refusals to ignore for each node.
+//! Plans the order of a rolling update, and which maintenance checks to ignore for each node.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ const MAX_LISTED_PACKAGES: usize = 12;
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) order: Vec<String>,
-    pub(super) ignore: BTreeMap<String, Ignored>,
+    pub(super) ignore: BTreeMap<String, IgnoredChecks>,
     pub(super) may_reboot: Vec<String>,
     pub(super) report: Vec<String>,
 }
 
-/// Maintenance refusals to ignore before the package update and before the reboot.
+/// Maintenance checks to ignore before the package update and before the reboot.
 #[derive(Debug, Serialize)]
-pub(super) struct Ignored {
+pub(super) struct IgnoredChecks {
     packages: Vec<String>,
     reboot: Vec<String>,
 }
@@ -44,7 +44,7 @@ struct Package {
 }
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
-    let (mut due, mut ignore, mut report) = (Vec::new(), BTreeMap::new(), Vec::new());
+    let (mut due_nodes, mut ignore, mut report) = (Vec::new(), BTreeMap::new(), Vec::new());
     let mut may_reboot = Vec::new();
     for (name, result) in &args.updates {
         let settings = args.settings_of(name);
@@ -55,31 +55,31 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         let reboots = settings.reboot && !updates.reboot_reasons().is_empty();
         ensure!(
             !(reboots && settings.is_controller),
-            "You are running this on {name}, which needs a reboot. Nothing was changed. Run the playbook from \
+            "this playbook is running on {name}, which needs a reboot. Nothing was changed. Run the playbook from \
              another host, or use -e pve_update_reboot=never and reboot {name} yourself"
         );
         let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty();
         if is_due && (needs_update || updates.is_in_maintenance || settings.reboot) {
-            due.push(((!updates.is_in_maintenance, !updates.has_monitor), name.clone()));
+            due_nodes.push(((!updates.is_in_maintenance, !updates.has_monitor), name.clone()));
         }
-        ignore.insert(name.clone(), ignored(&settings.ignore, reboots));
+        ignore.insert(name.clone(), ignored_checks(&settings.ignore, reboots));
         may_reboot.extend(settings.reboot.then(|| name.clone()));
         report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
-    due.sort_by_key(|(rank, _)| *rank);
-    Ok(Plan { order: due.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
+    due_nodes.sort_by_key(|(rank, _)| *rank);
+    Ok(Plan { order: due_nodes.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
 }
 
-fn ignored(accepted: &[String], reboots: bool) -> Ignored {
+fn ignored_checks(requested: &[String], reboots: bool) -> IgnoredChecks {
     // A node that an earlier run left out of service is not powered off.
-    let always =
-        accepted.iter().map(|id| id.trim()).filter(|id| !id.is_empty()).chain(["maintenance-forecast"]);
+    let always_ignored =
+        requested.iter().map(|id| id.trim()).filter(|id| !id.is_empty()).chain(["maintenance-forecast"]);
     // It does not matter if quorum or Ceph depends on a node that stays powered on. Both are still checked before a
     // reboot, because an update can require one unexpectedly.
-    let stays_on = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !reboots);
-    Ignored {
-        packages: always.clone().chain(stays_on).map(str::to_owned).collect(),
-        reboot: always.map(str::to_owned).collect(),
+    let ignored_without_reboot = ["quorum-forecast", "ceph-forecast"].into_iter().filter(|_| !reboots);
+    IgnoredChecks {
+        packages: always_ignored.clone().chain(ignored_without_reboot).map(str::to_owned).collect(),
+        reboot: always_ignored.map(str::to_owned).collect(),
     }
 }
 
@@ -159,31 +159,31 @@ mod tests {
     #[test]
     fn quorum_and_ceph_are_checked_before_every_reboot() {
         let ignore = plan(&args()).unwrap().ignore;
-        let always = ["memory-forecast", "maintenance-forecast"];
-        assert_eq!(ignore["d"].packages, always);
-        assert_eq!(ignore["e"].reboot, always);
-        assert_eq!(ignore["e"].packages, [always, ["quorum-forecast", "ceph-forecast"]].concat());
+        let always_ignored = ["memory-forecast", "maintenance-forecast"];
+        assert_eq!(ignore["d"].packages, always_ignored);
+        assert_eq!(ignore["e"].reboot, always_ignored);
+        assert_eq!(ignore["e"].packages, [always_ignored, ["quorum-forecast", "ceph-forecast"]].concat());
     }
 
     #[test]
     fn per_node_settings_apply_only_to_that_node() {
-        let with = |reboot: bool| {
+        let plan_with_reboot = |reboot: bool| {
             let settings = json!([{"name": "d", "reboot": reboot, "is_controller": true, "ignore": []}]);
             plan(&Args { settings: serde_json::from_value(settings).unwrap(), ..args() })
         };
-        let plan = with(false).unwrap();
+        let plan = plan_with_reboot(false).unwrap();
         assert_eq!(plan.order, ["b", "c", "e"]);
         assert_eq!(plan.may_reboot, ["e", "c", "b", "a"]);
         assert_eq!(plan.ignore["d"].reboot, ["maintenance-forecast"]);
         assert_eq!(plan.ignore["e"].reboot, ["memory-forecast", "maintenance-forecast"]);
-        assert!(with(true).unwrap_err().to_string().starts_with("You are running this on d,"));
+        assert!(plan_with_reboot(true).unwrap_err().to_string().starts_with("this playbook is running on d,"));
     }
 
     #[test]
     fn controller_is_not_rebooted() {
-        let on = |name: &str| plan(&Args { controller: Some(name.into()), ..args() });
-        assert!(on("d").unwrap_err().to_string().starts_with("You are running this on d,"));
-        assert!(on("e").is_ok());
+        let plan_with_controller = |name: &str| plan(&Args { controller: Some(name.into()), ..args() });
+        assert!(plan_with_controller("d").unwrap_err().to_string().starts_with("this playbook is running on d,"));
+        assert!(plan_with_controller("e").is_ok());
     }
 
     #[test]

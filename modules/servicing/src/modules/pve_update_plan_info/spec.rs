@@ -15,7 +15,7 @@ pub struct Args {
     pub reboot: bool,
     /// The node on which Ansible runs, if any. The plan is refused if this node would have to be rebooted.
     pub controller: Option<String>,
-    /// IDs of the M(sddc.pve.pve_maintenance) refusals to ignore.
+    /// IDs of the M(sddc.pve.pve_maintenance) checks to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,
     /// Per-node overrides of O(reboot), O(controller) and O(ignore).
@@ -70,7 +70,7 @@ const TABLE: Spec = Spec {
             "ignore",
             Kind::Dict,
             &[
-                "For each node, the refusals that M(sddc.pve.pve_maintenance) ignores before the package update \
+                "For each node, the checks that M(sddc.pve.pve_maintenance) ignores before the package update \
                  (C(packages)) and before the reboot (C(reboot)).",
             ],
         ),

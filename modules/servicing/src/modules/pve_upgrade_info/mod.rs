@@ -53,7 +53,7 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
         own: own.clone(),
         shut_down: args.shutdown,
         local_disks: args.local_disks,
-        brings_home: args.migrate_back.given_or(args.bring_home),
+        migrates_back: args.migrate_back.given_or(args.bring_home),
         ignore,
         ..maintenance::Request::default()
     };

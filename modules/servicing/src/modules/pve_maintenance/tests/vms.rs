@@ -17,9 +17,9 @@ fn member_with_vms(configs: &[&str]) -> Fake {
 }
 
 fn call_with(fake: &Fake, overrides: Value) -> Map<String, Value> {
-    let mut all = args("present");
-    all.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
-    call(fake, all)
+    let mut arguments = args("present");
+    arguments.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
+    call(fake, arguments)
 }
 
 fn failed(stdout: &str, stderr: &str) -> Option<Result<Output, host::RunError>> {
@@ -131,10 +131,10 @@ fn backup_is_reported_and_awaited_even_without_running_guests() {
         (&interim["msg"], &interim["changed"]),
         (&json!("pve3 is waiting for the backup of guest 100"), &json!(false))
     );
-    let again = json!({"timeout": 50, "interim": 30, "resume": interim["resume"]});
-    assert_eq!(call_with(&fake, again.clone())["failed"], true);
+    let resume_args = json!({"timeout": 50, "interim": 30, "resume": interim["resume"]});
+    assert_eq!(call_with(&fake, resume_args.clone())["failed"], true);
     fake.machine().end_task(7);
-    assert_eq!(call_with(&fake, again)["msg"], "pve3 is out of service");
+    assert_eq!(call_with(&fake, resume_args)["msg"], "pve3 is out of service");
 }
 
 #[test]
@@ -159,9 +159,9 @@ fn replication_is_awaited_before_and_during_the_migration() {
             .contains("replication job 201-0 did not finish")
     );
     fake.machine().end_task(9);
-    let mut refusals = 0..3;
+    let mut lock_failures = 0..3;
     fake.on(move |_, cmd| {
-        cmd.line().starts_with("qm migrate").then(|| refusals.next())??;
+        cmd.line().starts_with("qm migrate").then(|| lock_failures.next())??;
         failed("", "can't lock file '/var/lock/pve-manager/pve-migrate-201' - got timeout")
     });
     assert_eq!(call(&fake, args("present"))["moved"][0]["to"], "pve2");
@@ -211,10 +211,10 @@ fn permission_to_copy_local_disks_also_applies_to_the_migration_back() {
     call_with(&fake, json!({"local_disks": true}));
     let record = fake.node().read("/etc/pve/priv/sddc-pve/maintenance/pve3.json").unwrap().unwrap();
     // Set up the same VM as if it had been migrated here from pve2.
-    let host = member_with_vms(&["scsi0: local:201/a\n"]);
-    host.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
-    assert_eq!(call_with(&host, json!({"node": "pve2", "state": "absent"}))["changed"], true);
-    assert_eq!(commands_starting_with(&host, "qm migrate"), ["qm migrate 201 pve2 --online --with-local-disks"]);
+    let target_node = member_with_vms(&["scsi0: local:201/a\n"]);
+    target_node.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
+    assert_eq!(call_with(&target_node, json!({"node": "pve2", "state": "absent"}))["changed"], true);
+    assert_eq!(commands_starting_with(&target_node, "qm migrate"), ["qm migrate 201 pve2 --online --with-local-disks"]);
 }
 
 #[test]
@@ -234,21 +234,21 @@ fn backup_is_awaited_before_guests_migrate_back() {
     let fake = member_with_vms(&[""]);
     call(&fake, args("present"));
     let record = fake.node().read("/etc/pve/priv/sddc-pve/maintenance/pve3.json").unwrap().unwrap();
-    let host = member_with_vms(&[""]);
-    host.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
-    host.machine().begin_task(7, "vzdump", "");
-    let back = json!({"node": "pve2", "state": "absent", "timeout": 20});
-    let refused = call_with(&host, back.clone());
+    let target_node = member_with_vms(&[""]);
+    target_node.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.replace("pve1", "pve3"));
+    target_node.machine().begin_task(7, "vzdump", "");
+    let return_args = json!({"node": "pve2", "state": "absent", "timeout": 20});
+    let refused = call_with(&target_node, return_args.clone());
     assert!(refused["msg"].as_str().unwrap().contains("[tasks-running] a backup did not finish"), "{refused:?}");
-    host.machine().end_task(7);
-    call_with(&host, back);
-    assert_eq!(commands_starting_with(&host, "qm migrate"), ["qm migrate 201 pve2 --online"]);
+    target_node.machine().end_task(7);
+    call_with(&target_node, return_args);
+    assert_eq!(commands_starting_with(&target_node, "qm migrate"), ["qm migrate 201 pve2 --online"]);
 }
 
 #[test]
 fn ha_migration_attempts_blocked_by_replication_do_not_count_as_failures() {
     let attempt = json!({"exit_code": 1, "sid": "vm:102", "state": "migrate"});
-    for (seconds, text) in [(60, "pve3 is out of service"), (2, "2 migrations failed")] {
+    for (seconds, expected) in [(60, "pve3 is out of service"), (2, "2 migrations failed")] {
         let fake = member();
         fake.write(
             "/etc/pve/nodes/pve3/lrm_status",
@@ -259,20 +259,20 @@ fn ha_migration_attempts_blocked_by_replication_do_not_count_as_failures() {
         let state = json!({"last_sync": now, "last_try": now, "duration": seconds});
         fake.write(STATES, json!({"102": {"local/pve1": state}}).to_string());
         let result = call(&fake, args("present"));
-        assert!(result["msg"].as_str().unwrap().contains(text), "{result:?}");
+        assert!(result["msg"].as_str().unwrap().contains(expected), "{result:?}");
     }
 }
 
 #[test]
 fn ha_does_not_time_out_while_its_migration_makes_progress() {
-    for (step, text) in
+    for (increment, expected) in
         [(1, "pve3 is out of service"), (0, "no migration made progress within pve_maintenance_timeout")]
     {
         let (fake, mut copied) = (member(), 0);
         fake.machine().guests.polls_until_evacuated = 10;
         fake.on(move |machine, cmd| {
             if cmd.line() == "ha-manager status" && !machine.guests.maintenance.is_empty() {
-                copied += step;
+                copied += increment;
                 machine.write("/var/log/pve/tasks/active", "");
                 let log = machine.begin_task(7, "qmigrate", "102");
                 machine.write(&log, format!("transferred {copied} GiB\n"));
@@ -281,6 +281,6 @@ fn ha_does_not_time_out_while_its_migration_makes_progress() {
             None
         });
         let result = call_with(&fake, json!({"timeout": 200}));
-        assert!(result["msg"].as_str().unwrap().contains(text), "{result:?}");
+        assert!(result["msg"].as_str().unwrap().contains(expected), "{result:?}");
     }
 }
