@@ -109,7 +109,7 @@ impl Operation for Change {
 
     fn audit_entry(&self) -> Entry {
         let (cluster, own) = self.cluster_and_node();
-        Entry::about(cluster, vec![own.to_owned()])
+        Entry::for_cluster(cluster, vec![own.to_owned()])
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

@@ -110,7 +110,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, vec![self.node.clone()])
+        Entry::for_cluster(&self.cluster_name, vec![self.node.clone()])
     }
 
     fn stop_conflicting(node: &Node) -> anyhow::Result<()> {

@@ -26,8 +26,8 @@ impl Socket {
     pub(super) fn bind(address: SocketAddr) -> io::Result<Self> {
         let inner = UdpSocket::bind(address)?;
         inner.set_nonblocking(true)?;
-        // Exceeding the system limit requires a capability that a restricted root lacks. The buffer then keeps its
-        // default size.
+        // Exceeding the system limit requires a capability that root may lack in a restricted environment. In that case
+        // the buffer keeps its default size.
         let _ = setsockopt(&inner, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE);
         if address.is_ipv6() {
             // Reject datagrams larger than the path MTU instead of fragmenting them. No such option is available here
@@ -56,8 +56,8 @@ impl Socket {
     }
 
     /// Sends a datagram to the given address.
-    pub fn send_to(&self, bytes: &[u8], to: SocketAddr) -> io::Result<()> {
-        self.inner.send_to(bytes, to).map(drop)
+    pub fn send_to(&self, bytes: &[u8], destination: SocketAddr) -> io::Result<()> {
+        self.inner.send_to(bytes, destination).map(drop)
     }
 
     /// Receives the next pending datagram, if any, and returns its length and sender.
@@ -76,12 +76,12 @@ impl Node {
         self.host.bind(address)
     }
 
-    /// Waits until one of the sockets is readable or `limit` has elapsed. A signal may end the wait early.
-    pub fn wait_for_datagram(&self, sockets: &[Socket], limit: Duration) {
+    /// Waits until one of the sockets is readable or `timeout` has elapsed. A signal may end the wait early.
+    pub fn wait_for_datagram(&self, sockets: &[Socket], timeout: Duration) {
         let mut poll_fds: Vec<PollFd<'_>> =
             sockets.iter().map(|socket| PollFd::new(socket.inner.as_fd(), PollFlags::POLLIN)).collect();
         // Round up to a whole millisecond, to avoid busy-waiting for the remaining fraction.
-        let millis = (limit + Duration::from_micros(999)).as_millis().min(60_000) as u16;
+        let millis = (timeout + Duration::from_micros(999)).as_millis().min(60_000) as u16;
         let _ = poll(&mut poll_fds, PollTimeout::from(millis));
     }
 }
@@ -92,30 +92,30 @@ mod tests {
 
     #[test]
     fn a_port_is_never_shared() {
-        let own = Socket::bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let error = Socket::bind(own.inner.local_addr().unwrap()).map(drop).unwrap_err();
+        let socket = Socket::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let error = Socket::bind(socket.inner.local_addr().unwrap()).map(drop).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::AddrInUse);
-        assert!(!nix::sys::socket::getsockopt(&own.inner, sockopt::ReuseAddr).unwrap());
-        assert!(!nix::sys::socket::getsockopt(&own.inner, sockopt::ReusePort).unwrap());
+        assert!(!nix::sys::socket::getsockopt(&socket.inner, sockopt::ReuseAddr).unwrap());
+        assert!(!nix::sys::socket::getsockopt(&socket.inner, sockopt::ReusePort).unwrap());
     }
 
     #[test]
     fn waits_for_a_datagram_and_reports_a_refused_one() {
         let node = Node::new(Box::new(crate::RealHost::default()), "/".into());
-        let [one, two] = [(); 2].map(|()| Socket::bind("127.0.0.1:0".parse().unwrap()).unwrap());
-        let (receiver, sender) = (two.inner.local_addr().unwrap(), one.inner.local_addr().unwrap());
-        one.connect(receiver).unwrap();
-        assert!(one.path_mtu().unwrap() > 1280);
-        one.send(b"ask").unwrap();
-        let sockets = [two];
+        let [client, server] = [(); 2].map(|()| Socket::bind("127.0.0.1:0".parse().unwrap()).unwrap());
+        let (receiver, sender) = (server.inner.local_addr().unwrap(), client.inner.local_addr().unwrap());
+        client.connect(receiver).unwrap();
+        assert!(client.path_mtu().unwrap() > 1280);
+        client.send(b"ask").unwrap();
+        let sockets = [server];
         node.wait_for_datagram(&sockets, Duration::from_secs(60));
         let mut buffer = [0; 16];
         assert_eq!(sockets[0].receive(&mut buffer).unwrap(), Some((3, sender)));
         assert_eq!(sockets[0].receive(&mut buffer).unwrap(), None);
         // Closing the socket would not be enough, because a process just forked by another test may still hold it.
         sockets[0].connect(receiver).unwrap();
-        one.send(b"ask").unwrap();
-        let sockets = [one];
+        client.send(b"ask").unwrap();
+        let sockets = [client];
         node.wait_for_datagram(&sockets, Duration::from_secs(60));
         assert_eq!(sockets[0].receive(&mut buffer).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     }

@@ -9,7 +9,7 @@ use crate::pmxcfs::Unavailable;
 /// A point in time on the node's monotonic clock at which an operation times out.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
-    at: Duration,
+    expires_at: Duration,
 }
 
 /// The result of polling a condition once.
@@ -23,25 +23,25 @@ pub enum Progress<T> {
 
 /// The error of a wait whose deadline passed before the condition held.
 #[derive(Debug, thiserror::Error)]
-#[error("gave up waiting for {what} after {} s; last state seen: {last}", waited.as_secs())]
+#[error("gave up waiting for {description} after {} s; last state seen: {last_state}", waited.as_secs())]
 pub struct Expired {
     /// A description of the awaited condition.
-    pub what: String,
+    pub description: String,
     /// The last observed state.
-    pub last: String,
+    pub last_state: String,
     /// How long the wait lasted.
     pub waited: Duration,
 }
 
 impl Deadline {
-    /// Returns the deadline that is `after` from now.
-    pub fn after(node: &Node, after: Duration) -> Self {
-        Self { at: node.monotonic().saturating_add(after) }
+    /// Returns a deadline that is `duration` from now.
+    pub fn after(node: &Node, duration: Duration) -> Self {
+        Self { expires_at: node.monotonic().saturating_add(duration) }
     }
 
-    /// Returns this deadline or the one that is `after` from now, whichever is earlier.
-    pub fn within(self, node: &Node, after: Duration) -> Self {
-        Self { at: self.at.min(Self::after(node, after).at) }
+    /// Returns the earlier of this deadline and the one that is `duration` from now.
+    pub fn within(self, node: &Node, duration: Duration) -> Self {
+        Self { expires_at: self.expires_at.min(Self::after(node, duration).expires_at) }
     }
 
     /// Returns the remaining time. It is zero if the deadline has passed or this process has received SIGTERM.
@@ -49,7 +49,7 @@ impl Deadline {
         if node.is_terminating() {
             return Duration::ZERO;
         }
-        self.at.saturating_sub(node.monotonic())
+        self.expires_at.saturating_sub(node.monotonic())
     }
 
     /// Whether no time remains.
@@ -64,7 +64,7 @@ impl Deadline {
     pub fn wait<T>(
         self,
         node: &Node,
-        what: &str,
+        description: &str,
         interval: Duration,
         mut poll: impl FnMut() -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
@@ -77,14 +77,14 @@ impl Deadline {
             });
             match progress? {
                 Progress::Done(value) => return Ok(value),
-                Progress::Pending(last) if is_last_attempt => return Err(expired(node, what, last, started)),
+                Progress::Pending(last_state) if is_last_attempt => return Err(expired(node, description, last_state, started)),
                 Progress::Pending(_) => node.sleep(interval.min(self.remaining(node))),
             }
         }
     }
 }
 
-fn expired(node: &Node, what: &str, last: String, started: Duration) -> anyhow::Error {
+fn expired(node: &Node, description: &str, last_state: String, started: Duration) -> anyhow::Error {
     let waited = node.monotonic().saturating_sub(started);
-    Expired { what: what.to_owned(), last, waited }.into()
+    Expired { description: description.to_owned(), last_state, waited }.into()
 }

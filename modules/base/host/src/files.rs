@@ -34,14 +34,14 @@ impl FileMode {
     }
 }
 
-/// Maximum size of a text file. A larger file cannot be the one that its name suggests.
+/// Maximum size of a text file. None of the files that this collection reads is legitimately larger.
 const MAX_TEXT_SIZE: u64 = 32 << 20;
 
 /// Buffer size for reading from pmxcfs. It exceeds the usual file size, and is the most that a single request returns.
 const PMXCFS_READ_SIZE: usize = 128 << 10;
 
-/// The least that a full request to pmxcfs returns: 32 pages, of which the first is partial if the buffer is not
-/// aligned.
+/// The minimum number of bytes that a full-sized request to pmxcfs returns. A request covers 32 pages, and the first
+/// page is partial if the buffer is not aligned.
 const PMXCFS_MIN_REQUEST_SIZE: usize = PMXCFS_READ_SIZE - 4096;
 
 /// Maximum number of times that a large pmxcfs file is reread to get two identical results in a row.
@@ -77,8 +77,8 @@ fn read_consistently(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>>
         return Ok(bytes);
     }
     for _ in 0..MAX_REREADS {
-        let before = std::mem::replace(&mut bytes, read_once(file, path, limit)?);
-        if before == bytes {
+        let previous = std::mem::replace(&mut bytes, read_once(file, path, limit)?);
+        if previous == bytes {
             return Ok(bytes);
         }
     }
@@ -97,7 +97,7 @@ fn read_once(file: &Path, path: &str, limit: u64) -> io::Result<Vec<u8>> {
         let count = loop {
             match file.read(&mut bytes) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                read => break read?,
+                result => break result?,
             }
         };
         bytes.truncate(count);
@@ -191,24 +191,24 @@ impl Node {
         self.write_like(path, content, path)
     }
 
-    /// Writes a file with the owner and mode of the file `model`. If `model` does not exist, the file is
+    /// Writes a file with the same owner and mode as the file `reference`. If `reference` does not exist, the file is
     /// world-readable.
-    pub fn write_like(&self, path: &str, content: &[u8], model: &str) -> anyhow::Result<WriteOutcome> {
-        let model = match fs::metadata(self.path(model)) {
-            Ok(model) => model,
+    pub fn write_like(&self, path: &str, content: &[u8], reference: &str) -> anyhow::Result<WriteOutcome> {
+        let reference = match fs::metadata(self.path(reference)) {
+            Ok(reference) => reference,
             Err(error) if is_absent(&error) => return self.write(path, content, FileMode::Public),
-            Err(error) => return Err(error).with_context(|| format!("cannot access {model:?}")),
+            Err(error) => return Err(error).with_context(|| format!("cannot access {reference:?}")),
         };
         self.ensure_mounted(path)?;
         let attributes = |meta: &fs::Metadata| (meta.uid(), meta.gid(), meta.mode() & 0o7777);
-        let (target, (owner, group, bits)) = (self.path(path), attributes(&model));
-        let has_same_attributes = fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&model));
+        let (target, (owner, group, bits)) = (self.path(path), attributes(&reference));
+        let has_same_attributes = fs::metadata(&target).is_ok_and(|meta| attributes(&meta) == attributes(&reference));
         if has_same_attributes && self.read_bytes(path)?.as_deref() == Some(content) {
             return Ok(WriteOutcome::Unchanged);
         }
         let set_attributes = |file: &fs::File| {
-            let new = file.metadata()?;
-            if (new.uid(), new.gid()) != (owner, group) {
+            let current = file.metadata()?;
+            if (current.uid(), current.gid()) != (owner, group) {
                 fchown(file, Some(owner), Some(group))?;
             }
             set_mode(file, bits)
@@ -222,9 +222,9 @@ impl Node {
     /// Refuses to write below /etc/pve while it is not mounted. pmxcfs can only be mounted on an empty directory, so a
     /// file written there would keep the node out of its cluster.
     fn ensure_mounted(&self, path: &str) -> anyhow::Result<()> {
-        let is_below = Path::new(path).starts_with(MOUNT_POINT) && path != MOUNT_POINT;
+        let is_below_mount_point = Path::new(path).starts_with(MOUNT_POINT) && path != MOUNT_POINT;
         anyhow::ensure!(
-            !is_below || self.is_pmxcfs_mounted(),
+            !is_below_mount_point || self.is_pmxcfs_mounted(),
             "{MOUNT_POINT} is not mounted because pve-cluster is not running, so {path:?} was not written"
         );
         Ok(())
@@ -268,7 +268,7 @@ impl Node {
     pub fn remove_tree(&self, path: &str) -> io::Result<bool> {
         let target = self.path(path);
         let removed = match fs::symlink_metadata(&target) {
-            Ok(found) if found.is_dir() => fs::remove_dir_all(&target),
+            Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(&target),
             Ok(_) => fs::remove_file(&target),
             Err(error) => Err(error),
         };
@@ -289,8 +289,8 @@ impl Node {
     /// Removes the temporary files left next to a file by interrupted writes.
     pub fn remove_temp_files(&self, path: &str) -> anyhow::Result<()> {
         let (dir, name) = path.rsplit_once('/').unwrap_or_default();
-        for other in self.list(dir)?.iter().filter(|other| other.starts_with(&temp_file_prefix(name))) {
-            self.remove(&format!("{dir}/{other}"))?;
+        for entry in self.list(dir)?.iter().filter(|entry| entry.starts_with(&temp_file_prefix(name))) {
+            self.remove(&format!("{dir}/{entry}"))?;
         }
         Ok(())
     }
@@ -329,7 +329,7 @@ pub fn replace(
     set_attributes(file.as_file())?;
     file.as_file_mut().write_all(content)?;
     file.as_file().sync_all()?;
-    file.persist(target).map_err(|failed| failed.error)?;
+    file.persist(target).map_err(|failure| failure.error)?;
     // Syncing the directory makes the rename durable. pmxcfs does not support this, and returns EINVAL or ENOSYS.
     match fs::File::open(dir).and_then(|dir| dir.sync_all()) {
         Err(error) if !matches!(error.raw_os_error(), Some(22 | 38 | 95)) => Err(error),
@@ -378,8 +378,8 @@ mod tests {
     fn nothing_is_written_below_etc_pve_while_it_is_not_mounted() {
         let (_dir, node) = node();
         fs::create_dir_all(node.path("/etc/pve")).unwrap();
-        let refusal = node.create_private_dir("/etc/pve/priv/lock").unwrap_err().to_string();
-        assert!(refusal.contains("pve-cluster is not running"), "{refusal}");
+        let error = node.create_private_dir("/etc/pve/priv/lock").unwrap_err().to_string();
+        assert!(error.contains("pve-cluster is not running"), "{error}");
         assert!(node.write("/etc/pve/storage.cfg", b"", FileMode::Public).is_err());
         assert!(node.list("/etc/pve").unwrap().is_empty());
         fs::write(node.path("/etc/pve/.members"), "{}").unwrap();
@@ -404,16 +404,16 @@ mod tests {
         assert!(!node.remove("/etc/corosync/authkey").unwrap());
     }
 
-    /// A pipe that stays open simulates a file that has grown. A second read would return the later data; here it would
-    /// block.
+    /// A pipe that stays open simulates a file that has grown. On a real file, a second read would return the new data.
+    /// On the pipe, it would block.
     #[test]
     fn a_pmxcfs_file_is_read_with_a_single_call() {
         let (_dir, node) = node();
         fs::create_dir_all(node.path("/etc/pve")).unwrap();
         let path = node.path("/etc/pve/.members");
         nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
-        let (read, content) = std::sync::mpsc::channel();
-        std::thread::spawn(move || read.send(node.read("/etc/pve/.members").unwrap()));
+        let (sender, content) = std::sync::mpsc::channel();
+        std::thread::spawn(move || sender.send(node.read("/etc/pve/.members").unwrap()));
         let mut pipe = OpenOptions::new().write(true).open(&path).unwrap();
         pipe.write_all(b"{}").unwrap();
         let content = content.recv_timeout(std::time::Duration::from_secs(120));
@@ -433,8 +433,8 @@ mod tests {
         let text = format!("{:#}", explain("/etc/pve/priv/lock/a"));
         assert!(text.contains("\"systemctl restart pve-cluster\"") && text.contains("os error 5"), "{text}");
         assert!(!format!("{:#}", explain("/etc/corosync/authkey")).contains("pmxcfs"));
-        let other = explain_write_error(io::Error::from_raw_os_error(nix::libc::EACCES), "/etc/pve/a");
-        assert!(!format!("{other:#}").contains("pmxcfs"));
+        let permission_error = explain_write_error(io::Error::from_raw_os_error(nix::libc::EACCES), "/etc/pve/a");
+        assert!(!format!("{permission_error:#}").contains("pmxcfs"));
     }
 
     #[test]

@@ -61,10 +61,10 @@ pub trait Host: Send + Sync {
     /// Acknowledges SIGTERM, so that later waits, such as those of a rollback, get their full time. Further SIGTERMs
     /// are ignored.
     fn acknowledge_termination(&self) {}
-    /// Sleeps. Only waits for a condition may call this; see [`crate::Deadline::wait`].
+    /// Sleeps for `duration`. Call this only from a loop that polls a condition; see [`crate::Deadline::wait`].
     fn sleep(&self, duration: Duration);
-    /// Whether concurrent work runs in sequence on the calling thread instead. The fake returns true to keep tests
-    /// deterministic.
+    /// Whether work that is normally concurrent runs sequentially on the calling thread. The fake host returns true to
+    /// keep tests deterministic.
     fn is_sequential(&self) -> bool {
         false
     }
@@ -112,7 +112,7 @@ pub struct Cmd {
     pub has_idle_timeout: bool,
     /// How long the program may take to exit after it is sent SIGTERM at the timeout.
     pub grace: Duration,
-    /// A flag that, once set, makes the program time out immediately.
+    /// A cancellation flag. Setting it makes the program time out immediately.
     pub cancel: Option<Arc<AtomicBool>>,
 }
 
@@ -170,7 +170,7 @@ impl Cmd {
             .join(" ")
     }
 
-    /// Returns the text for standard input. Intended for the host that runs the command.
+    /// Returns the text for standard input. Intended for implementations of [`Host`].
     pub fn input(&self) -> &str {
         self.stdin.as_ref().map_or("", |text| text.expose_secret())
     }
@@ -329,7 +329,7 @@ impl Node {
         self.host.acknowledge_termination();
     }
 
-    /// Sleeps. Intended only for [`crate::Deadline::wait`].
+    /// Sleeps for `duration`. Call this only from a loop that polls a condition; see [`crate::Deadline::wait`].
     pub fn sleep(&self, duration: Duration) {
         self.host.sleep(duration);
     }

@@ -59,7 +59,7 @@ impl Node {
         let mut file = open().with_context(|| format!("cannot open lock file {path:?}"))?;
         deadline.wait(self, &format!("the lock {path:?}"), Duration::from_millis(20), || {
             match Flock::lock(file.try_clone()?, FlockArg::LockExclusiveNonblock) {
-                Ok(held) => Ok(Progress::Done(Lock { _file: held })),
+                Ok(lock) => Ok(Progress::Done(Lock { _file: lock })),
                 Err((unlocked, Errno::EWOULDBLOCK)) => {
                     file = unlocked;
                     Ok(Progress::Pending("another process holds the lock".to_owned()))

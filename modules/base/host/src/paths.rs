@@ -19,5 +19,5 @@ pub const CEPH_UPGRADE: &str = "/etc/pve/priv/sddc-pve/ceph-upgrade.json";
 pub const TOKENS: &str = "/etc/pve/priv/sddc-pve/tokens";
 /// Records what a cluster shutdown has changed, until the cluster is started again.
 pub const OUTAGE: &str = "/etc/pve/priv/sddc-pve/outage.json";
-/// Holds the HA configuration files of a restored cluster until its guests may start.
+/// Holds the HA configuration files of a restored cluster until its guests are allowed to start.
 pub const HELD_HA: &str = "/etc/pve/priv/sddc-pve/held-ha";

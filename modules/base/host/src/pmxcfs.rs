@@ -29,8 +29,8 @@ pub enum Unavailable {
     NotConnected,
 }
 
-/// The cluster file system of a node. If it is not mounted, each method waits for pmxcfs to restart, and fails with
-/// [`Unavailable`] if it does not.
+/// The cluster file system of a node. If the file system is not mounted, each method waits for pmxcfs to restart, and
+/// fails with [`Unavailable`] if the wait times out.
 #[derive(Clone, Copy)]
 pub struct Pmxcfs<'n>(&'n Node);
 

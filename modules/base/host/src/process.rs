@@ -59,8 +59,8 @@ pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
 /// Builds the command with a clean environment. `LC_ALL=C` ensures that parsers get English output. The working
 /// directory is `/` because pvecm refuses to run below /etc/pve (pvecm.pm).
 pub(super) fn command(cmd: &Cmd) -> Result<Command, RunError> {
-    let found = WhichConfig::new_with_sys(ProgramLookup).binary_name((&cmd.program).into()).first_result();
-    let program = found.map_err(|_| RunError::NotFound { program: cmd.program.clone() })?;
+    let lookup = WhichConfig::new_with_sys(ProgramLookup).binary_name((&cmd.program).into()).first_result();
+    let program = lookup.map_err(|_| RunError::NotFound { program: cmd.program.clone() })?;
     let mut command = Command::new(program);
     command
         .arg0(&cmd.program)
@@ -139,9 +139,9 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
         let mut remaining = OUTPUT_LIMIT;
         let mut buffer = [0; 8192];
         while let Ok(count @ 1..) = stream.read(&mut buffer) {
-            let keep = (count as u64).min(remaining) as usize;
-            remaining -= keep as u64;
-            if sender.send(buffer[..keep].to_vec()).is_err() {
+            let kept_bytes = (count as u64).min(remaining) as usize;
+            remaining -= kept_bytes as u64;
+            if sender.send(buffer[..kept_bytes].to_vec()).is_err() {
                 return;
             }
         }
@@ -244,15 +244,15 @@ mod tests {
 
     /// Retries with increasing timeouts. The timeout must expire after the shell has started, which takes longer on a
     /// busy machine.
-    fn assert_with_increasing_timeouts(holds: impl Fn(u64) -> bool) {
-        assert!([300, 3000, 30_000].into_iter().any(holds));
+    fn assert_with_increasing_timeouts(condition: impl Fn(u64) -> bool) {
+        assert!([300, 3000, 30_000].into_iter().any(condition));
     }
 
     #[test]
     fn kills_the_whole_process_group_on_timeout() {
         let started = Instant::now();
-        assert_with_increasing_timeouts(|limit| {
-            let error = run("sh", &["-c", "echo begun; sleep 600 & wait"], limit).unwrap_err();
+        assert_with_increasing_timeouts(|timeout_ms| {
+            let error = run("sh", &["-c", "echo begun; sleep 600 & wait"], timeout_ms).unwrap_err();
             matches!(&error, RunError::TimedOut { tail, .. } if tail == "begun")
         });
         assert!(started.elapsed() < Duration::from_secs(120));
@@ -260,9 +260,9 @@ mod tests {
 
     #[test]
     fn a_program_that_reports_progress_outlives_its_idle_timeout() {
-        assert_with_increasing_timeouts(|limit| {
-            let line = format!("for step in $(seq {}); do echo $step; sleep 0.05; done", limit / 25);
-            let cmd = Cmd::new("sh", ["-c", &line], Duration::from_millis(limit)).with_idle_timeout();
+        assert_with_increasing_timeouts(|timeout_ms| {
+            let script = format!("for step in $(seq {}); do echo $step; sleep 0.05; done", timeout_ms / 25);
+            let cmd = Cmd::new("sh", ["-c", &script], Duration::from_millis(timeout_ms)).with_idle_timeout();
             RealHost::default().run(&cmd).is_ok_and(|output| output.is_success())
         });
     }
@@ -278,12 +278,12 @@ mod tests {
     #[test]
     fn a_program_with_a_grace_period_can_exit_cleanly() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let line =
+        let script =
             format!("trap 'echo tidied >{}; exit' TERM; while :; do sleep 0.05; done", file.path().display());
         let started = Instant::now();
-        assert_with_increasing_timeouts(|limit| {
+        assert_with_increasing_timeouts(|timeout_ms| {
             let cmd =
-                Cmd::new("sh", ["-c", &line], Duration::from_millis(limit)).grace(Duration::from_secs(600));
+                Cmd::new("sh", ["-c", &script], Duration::from_millis(timeout_ms)).grace(Duration::from_secs(600));
             assert!(matches!(RealHost::default().run(&cmd).unwrap_err(), RunError::TimedOut { .. }));
             std::fs::read_to_string(file.path()).unwrap() == "tidied\n"
         });
@@ -300,9 +300,9 @@ mod tests {
 
     #[test]
     fn an_exit_is_detected_even_if_a_daemon_keeps_the_streams_open() {
-        assert_with_increasing_timeouts(|limit| {
-            let script = format!("echo done; sleep {} & exit 0", limit / 1000 + 5);
-            run("sh", &["-c", &script], limit)
+        assert_with_increasing_timeouts(|timeout_ms| {
+            let script = format!("echo done; sleep {} & exit 0", timeout_ms / 1000 + 5);
+            run("sh", &["-c", &script], timeout_ms)
                 .is_ok_and(|output| output.code == Some(0) && output.stdout == "done\n")
         });
     }

@@ -29,16 +29,16 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
     let started = Instant::now();
     let mut process = spawn(command).map_err(io_error)?;
     let open_terminal = || process.get_file_handle().map_err(io::Error::other);
-    let mut keyboard = open_terminal().map_err(io_error)?;
-    let screen = drain(Some(open_terminal().map_err(io_error)?));
+    let mut terminal_input = open_terminal().map_err(io_error)?;
+    let terminal_output = drain(Some(open_terminal().map_err(io_error)?));
     let mut last_activity = started;
     // The output since the last answer, and the complete output.
     let (mut unanswered, mut transcript) = (String::new(), String::new());
     // The program is a session leader, so its process group ID equals the session ID. The ID is available once the
     // program has started.
-    let mut group = None;
+    let mut process_group = None;
     let must_kill = loop {
-        match screen.recv_timeout(Duration::from_millis(200)) {
+        match terminal_output.recv_timeout(Duration::from_millis(200)) {
             Ok(bytes) => {
                 let text = String::from_utf8_lossy(&bytes).replace('\r', "");
                 unanswered.push_str(&text);
@@ -48,13 +48,13 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break false,
         }
-        group = group.or_else(|| tcgetsid(&keyboard).ok());
+        process_group = process_group.or_else(|| tcgetsid(&terminal_input).ok());
         match responder(&unanswered, last_activity.elapsed() > PROMPT_SILENCE) {
             PromptAction::Wait => {}
             PromptAction::Answer(text) => {
                 unanswered.clear();
                 last_activity = Instant::now();
-                type_line(&mut keyboard, text.expose_secret());
+                type_line(&mut terminal_input, text.expose_secret());
             }
             PromptAction::Kill => break true,
         }
@@ -62,15 +62,15 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
             break true;
         }
     };
-    let ended = match must_kill {
+    let early_status = match must_kill {
         true => None,
         false => wait_until(|| Ok(exit_status(&process)), started + cmd.timeout).map_err(io_error)?,
     };
-    let status = match ended {
+    let status = match early_status {
         Some(status) => status,
         None => {
             // rexpect kills only the program itself, which would leave its children running.
-            let _ = group.map(|group| killpg(group, Signal::SIGKILL));
+            let _ = process_group.map(|process_group| killpg(process_group, Signal::SIGKILL));
             let _ = process.signal(Signal::SIGKILL);
             process.wait().map_err(io::Error::other).map_err(io_error)?
         }
@@ -83,8 +83,8 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
     }
 }
 
-/// Spawns the program. If it cannot be executed, rexpect also returns in the forked child. That child is a second copy
-/// of this program, and must exit.
+/// Spawns the program. If the program cannot be executed, rexpect also returns in the forked child. That child is a
+/// second copy of this process, and must exit.
 fn spawn(command: Command) -> io::Result<PtyProcess> {
     let parent_pid = std::process::id();
     let spawned = PtyProcess::new(command);
@@ -98,9 +98,9 @@ fn spawn(command: Command) -> io::Result<PtyProcess> {
 }
 
 /// Types a line. Write errors are ignored, because the next poll detects that the program has exited.
-fn type_line(keyboard: &mut File, text: &str) {
+fn type_line(terminal_input: &mut File, text: &str) {
     let line = Zeroizing::new(format!("{text}\n"));
-    let _ = keyboard.write_all(line.as_bytes());
+    let _ = terminal_input.write_all(line.as_bytes());
 }
 
 fn exit_status(process: &PtyProcess) -> Option<WaitStatus> {
@@ -152,8 +152,8 @@ mod tests {
         });
         let child: u32 = output.unwrap().stdout.split(' ').next().unwrap().parse().unwrap();
         // A zombie has no `exe` link.
-        let is_gone = || Ok(std::fs::read_link(format!("/proc/{child}/exe")).is_err().then_some(()));
-        assert!(wait_until(is_gone, Instant::now() + Duration::from_secs(60)).unwrap().is_some());
+        let has_exited = || Ok(std::fs::read_link(format!("/proc/{child}/exe")).is_err().then_some(()));
+        assert!(wait_until(has_exited, Instant::now() + Duration::from_secs(60)).unwrap().is_some());
     }
 
     #[test]
@@ -170,16 +170,16 @@ mod tests {
         std::fs::write(&program, "#!/no/such/interpreter\n").unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
         let cmd = Cmd::new(program.to_str().unwrap(), [""; 0], Duration::from_secs(100));
-        let ended = run_interactive(&cmd, &mut |_, _| PromptAction::Wait);
+        let result = run_interactive(&cmd, &mut |_, _| PromptAction::Wait);
         // Every process that reaches this point writes a line. A forked copy would have exited before the original
         // continues.
-        let returned = dir.path().join("returned");
-        let mut log = std::fs::OpenOptions::new().create(true).append(true).open(&returned).unwrap();
+        let log_path = dir.path().join("returned");
+        let mut log = std::fs::OpenOptions::new().create(true).append(true).open(&log_path).unwrap();
         log.write_all(b"here\n").unwrap();
-        assert_eq!(std::fs::read_to_string(&returned).unwrap(), "here\n");
-        assert_ne!(ended.unwrap().code, Some(0));
-        let missing = Cmd::new("no-such-program", [""; 0], Duration::from_secs(100));
-        let error = run_interactive(&missing, &mut |_, _| PromptAction::Wait).unwrap_err();
+        assert_eq!(std::fs::read_to_string(&log_path).unwrap(), "here\n");
+        assert_ne!(result.unwrap().code, Some(0));
+        let missing_cmd = Cmd::new("no-such-program", [""; 0], Duration::from_secs(100));
+        let error = run_interactive(&missing_cmd, &mut |_, _| PromptAction::Wait).unwrap_err();
         assert_eq!(error.to_string(), "program \"no-such-program\" is not installed on this node");
     }
 }

@@ -30,7 +30,7 @@ impl<T> Spawned<'_, T> {
 }
 
 impl Node {
-    /// Whether concurrent work must run in sequence on the calling thread instead.
+    /// Whether work that is normally concurrent must run sequentially on the calling thread.
     pub fn is_sequential(&self) -> bool {
         self.host.is_sequential()
     }
@@ -67,36 +67,36 @@ impl Node {
         if self.is_sequential() {
             return (work(), watch(&|| false));
         }
-        let (running, ended) = mpsc::channel::<()>();
-        thread::scope(|threads| {
-            let watcher = threads
-                .spawn(move || watch(&|| ended.recv_timeout(interval) == Err(RecvTimeoutError::Timeout)));
+        let (done_sender, done_receiver) = mpsc::channel::<()>();
+        thread::scope(|scope| {
+            let watcher = scope
+                .spawn(move || watch(&|| done_receiver.recv_timeout(interval) == Err(RecvTimeoutError::Timeout)));
             let result = work();
-            drop(running);
+            drop(done_sender);
             (result, watcher.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
         })
     }
 }
 
 fn parallel_map<'a, T: Sync, R: Send>(items: &'a [T], max_threads: usize, work: impl Fn(&'a T) -> R + Sync) -> Vec<R> {
-    let next = AtomicUsize::new(0);
+    let next_index = AtomicUsize::new(0);
     let worker = || {
-        let indices = iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        let indices = iter::repeat_with(|| next_index.fetch_add(1, Ordering::Relaxed));
         Vec::from_iter(indices.map_while(|index| Some((index, work(items.get(index)?)))))
     };
-    let mut done = thread::scope(|scope| {
+    let mut results = thread::scope(|scope| {
         // If the system runs out of threads, the threads already started do all the work.
         let spawned =
             (1..items.len().min(max_threads)).map_while(|_| thread::Builder::new().spawn_scoped(scope, worker).ok());
-        let others = Vec::from_iter(spawned);
-        let mut done = worker();
-        for other in others {
-            done.extend(other.join().unwrap_or_else(|panic| panic::resume_unwind(panic)));
+        let handles = Vec::from_iter(spawned);
+        let mut results = worker();
+        for handle in handles {
+            results.extend(handle.join().unwrap_or_else(|panic| panic::resume_unwind(panic)));
         }
-        done
+        results
     });
-    done.sort_by_key(|(index, _)| *index);
-    done.into_iter().map(|(_, result)| result).collect()
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
 #[cfg(test)]
@@ -108,22 +108,22 @@ mod tests {
 
     #[test]
     fn parallel_map_uses_the_given_thread_count_and_keeps_the_order() {
-        let (items, four) = (Vec::from_iter(0..400), Barrier::new(4));
-        let done = Node::real().parallel_map(&items, 4, |number| {
-            four.wait();
+        let (items, barrier) = (Vec::from_iter(0..400), Barrier::new(4));
+        let results = Node::real().parallel_map(&items, 4, |number| {
+            barrier.wait();
             (*number, thread::current().id())
         });
-        let (numbers, threads): (Vec<i32>, HashSet<_>) = done.into_iter().unzip();
+        let (numbers, threads): (Vec<i32>, HashSet<_>) = results.into_iter().unzip();
         assert_eq!((numbers, threads.len()), (items, 4));
         assert!(parallel_map(&[0; 0], 4, |_| ()).is_empty());
     }
 
     #[test]
     fn spawned_work_runs_concurrently_with_its_caller() {
-        let both = Barrier::new(2);
+        let barrier = Barrier::new(2);
         thread::scope(|scope| {
-            let started = Node::real().spawn(scope, || both.wait().is_leader());
-            assert_ne!(both.wait().is_leader(), started.join().unwrap());
+            let spawned = Node::real().spawn(scope, || barrier.wait().is_leader());
+            assert_ne!(barrier.wait().is_leader(), spawned.join().unwrap());
         });
     }
 

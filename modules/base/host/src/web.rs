@@ -128,19 +128,19 @@ pub fn bind(address: Option<IpAddr>, port: u16) -> anyhow::Result<TcpListener> {
         return TcpListener::bind((address, port))
             .with_context(|| format!("cannot listen on port {port} of {address}"));
     }
-    let bound = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).or_else(|error| match error.kind() {
+    let listener = TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).or_else(|error| match error.kind() {
         io::ErrorKind::AddrInUse => Err(error),
         // Fall back to IPv4 on a host without IPv6.
         _ => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)),
     });
-    bound.with_context(|| format!("cannot listen on port {port}"))
+    listener.with_context(|| format!("cannot listen on port {port}"))
 }
 
 /// Serves requests until the process exits. `periodic_task` runs in the background, with a pause of `interval` between
 /// runs.
 pub fn serve(
-    plain: TcpListener,
-    tls: TcpListener,
+    http_listener: TcpListener,
+    https_listener: TcpListener,
     identity: &Identity,
     handler: &RequestHandler,
     on_rejection: &RejectionHandler,
@@ -151,8 +151,8 @@ pub fn serve(
     let periodic_task = Arc::new(periodic_task);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        tokio::spawn(accept(listener(plain)?, None, handler.clone(), on_rejection.clone()));
-        tokio::spawn(accept(listener(tls)?, Some(acceptor), handler.clone(), on_rejection.clone()));
+        tokio::spawn(accept(listener(http_listener)?, None, handler.clone(), on_rejection.clone()));
+        tokio::spawn(accept(listener(https_listener)?, Some(acceptor), handler.clone(), on_rejection.clone()));
         loop {
             let periodic_task = periodic_task.clone();
             tokio::task::spawn_blocking(move || periodic_task()).await?;
@@ -244,7 +244,7 @@ async fn respond(
             peer: peer.ip().to_canonical(),
             is_tls,
         }),
-        Err(refusal) => refusal,
+        Err(error_response) => error_response,
     };
     let mut response = hyper::Response::new(Full::new(Bytes::from(reply.body.expose_secret().to_owned())));
     *response.status_mut() = hyper::StatusCode::from_u16(reply.status).unwrap_or_default();
@@ -284,13 +284,13 @@ impl<S: AsyncRead + Unpin> Read for Stream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-        mut to: ReadBufCursor<'_>,
+        mut cursor: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         let mut buffer = [0; 8 << 10];
-        let capacity = buffer.len().min(to.remaining());
-        let mut read = ReadBuf::new(&mut buffer[..capacity]);
-        ready!(Pin::new(&mut self.0).poll_read(cx, &mut read))?;
-        to.put_slice(read.filled());
+        let capacity = buffer.len().min(cursor.remaining());
+        let mut read_buf = ReadBuf::new(&mut buffer[..capacity]);
+        ready!(Pin::new(&mut self.0).poll_read(cx, &mut read_buf))?;
+        cursor.put_slice(read_buf.filled());
         Poll::Ready(Ok(()))
     }
 }
@@ -321,24 +321,24 @@ mod tests {
     /// Starts a server on free ports for the rest of the test. Returns both addresses, the fingerprint, and a channel
     /// of the clients that rejected the certificate.
     fn start_server() -> (SocketAddr, SocketAddr, Fingerprint, Receiver<IpAddr>) {
-        let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [plain, tls] = [0, 1].map(|index: usize| ports[index].local_addr().unwrap());
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [http_address, https_address] = [0, 1].map(|index: usize| listeners[index].local_addr().unwrap());
         let identity = Identity::generate("192.0.2.1").unwrap();
         let identity: Identity = serde_json::from_str(&serde_json::to_string(&identity).unwrap()).unwrap();
         let fingerprint = identity.fingerprint().unwrap();
-        let handler: RequestHandler = Arc::new(|call| {
+        let handler: RequestHandler = Arc::new(|request| {
             Response::text(
                 200,
-                format!("{} {} {} {}", call.method, call.path, call.body.len(), call.is_tls),
+                format!("{} {} {} {}", request.method, request.path, request.body.len(), request.is_tls),
             )
         });
-        let [one, two] = ports;
+        let [http_listener, https_listener] = listeners;
         let (sender, rejections) = std::sync::mpsc::channel();
         let on_rejection: RejectionHandler = Arc::new(move |peer| sender.send(peer).unwrap());
         std::thread::spawn(move || {
-            serve(one, two, &identity, &handler, &on_rejection, Duration::from_secs(60), || ())
+            serve(http_listener, https_listener, &identity, &handler, &on_rejection, Duration::from_secs(60), || ())
         });
-        (plain, tls, fingerprint, rejections)
+        (http_address, https_address, fingerprint, rejections)
     }
 
     fn send_raw(address: SocketAddr, request: &[u8]) -> String {
@@ -359,15 +359,15 @@ mod tests {
 
     #[test]
     fn a_request_is_served_with_and_without_tls() {
-        let (plain, tls, pin, _) = start_server();
-        let output = send_raw(plain, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
+        let (http_address, https_address, pin, _) = start_server();
+        let output = send_raw(http_address, b"POST /a/b?c=d HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc");
         assert!(
             output.starts_with("HTTP/1.1 200 OK\r\n") && output.ends_with("\r\n\r\nPOST /a/b 3 false\n"),
             "{output}"
         );
         let request = Request { method: "GET", path: "/x".into(), ..Request::default() };
         let exchange = Exchange {
-            address: tls,
+            address: https_address,
             purpose: Purpose::Request { pin, request },
             timeout: Duration::from_secs(30),
         };
@@ -377,42 +377,42 @@ mod tests {
 
     #[test]
     fn a_client_that_rejects_the_certificate_is_reported() {
-        let (_, tls, _, rejections) = start_server();
-        let silent = TcpStream::connect(tls).unwrap();
-        drop(silent);
+        let (_, https_address, _, rejections) = start_server();
+        let idle_connection = TcpStream::connect(https_address).unwrap();
+        drop(idle_connection);
         let exchange = Exchange {
-            address: tls,
+            address: https_address,
             purpose: Purpose::Request { pin: Fingerprint([7; 32]), request: Request::default() },
             timeout: Duration::from_secs(30),
         };
         assert!(crate::https::client::exchange(&exchange).is_err());
-        assert_eq!(rejections.recv_timeout(Duration::from_secs(30)), Ok(tls.ip()));
+        assert_eq!(rejections.recv_timeout(Duration::from_secs(30)), Ok(https_address.ip()));
     }
 
     #[test]
     fn malformed_and_oversized_requests_are_rejected_immediately() {
-        let (plain, ..) = start_server();
-        let long = format!("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", BODY_LIMIT + 1);
-        let whole = [long.as_bytes(), &vec![b'x'; BODY_LIMIT + 1]].concat();
+        let (http_address, ..) = start_server();
+        let header = format!("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", BODY_LIMIT + 1);
+        let oversized = [header.as_bytes(), &vec![b'x'; BODY_LIMIT + 1]].concat();
         for (request, status) in [
-            (whole.as_slice(), "413"),
+            (oversized.as_slice(), "413"),
             (b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n", "413"),
             (b"POST / HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 9999999\r\n\r\n", "413"),
             (b"\x16\x03\x01\x02\x00\x01\x00\r\n\r\n", "400"),
             (b"GET / HTTP/1.1\r\nContent-Length: x\r\n\r\n", "400"),
             (&[b"GET /".as_slice(), &[b'a'; 70_000], b" HTTP/1.1\r\n\r\n"].concat(), "4"),
         ] {
-            let reply = send_raw(plain, request);
+            let reply = send_raw(http_address, request);
             assert!(reply.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {reply}");
         }
     }
 
     #[test]
     fn idle_connections_do_not_block_other_clients() {
-        let (plain, tls, ..) = start_server();
-        let silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(plain).unwrap()).collect();
-        let _also = TcpStream::connect(tls).unwrap();
-        assert!(send_raw(plain, b"GET / HTTP/1.0\r\n\r\n").contains("200 OK"));
-        drop(silent);
+        let (http_address, https_address, ..) = start_server();
+        let idle_connections: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(http_address).unwrap()).collect();
+        let _idle_tls_connection = TcpStream::connect(https_address).unwrap();
+        assert!(send_raw(http_address, b"GET / HTTP/1.0\r\n\r\n").contains("200 OK"));
+        drop(idle_connections);
     }
 }

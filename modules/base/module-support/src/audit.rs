@@ -62,7 +62,7 @@ impl AuditPolicy {
     }
 }
 
-/// Appends an entry for an event that does not depend on being audited. A write failure is only a warning.
+/// Appends an entry for an event that proceeds whether or not it can be audited. A write failure is only a warning.
 pub fn record_or_warn(node: &Node, entry: Entry, warnings: &mut Vec<String>) {
     warnings.extend(write(node, entry).err());
 }
@@ -70,7 +70,7 @@ pub fn record_or_warn(node: &Node, entry: Entry, warnings: &mut Vec<String>) {
 /// Appends an entry after adding the node name and the caller's identity. The error is a message for the administrator.
 fn write(node: &Node, entry: Entry) -> Result<(), String> {
     let node_name = names::own_name(node).unwrap_or_default();
-    let entry = Entry { node: node_name, who: Origin::of(node), ..entry };
+    let entry = Entry { node: node_name, caller: Origin::detect(node), ..entry };
     append(node, entry).map_err(|error| not_audited_message(&error))
 }
 
@@ -98,18 +98,18 @@ mod tests {
     #[test]
     fn a_failure_to_write_an_entry_is_an_error_or_a_warning() {
         let fake = node_with_unwritable_log();
-        let record = |audit: AuditPolicy, result: anyhow::Result<u8>| {
+        let record = |policy: AuditPolicy, result: anyhow::Result<u8>| {
             let mut warnings = Vec::new();
-            let result = audit.record_result(&fake.node(), Entry::default(), result, &mut warnings);
+            let result = policy.record_result(&fake.node(), Entry::default(), result, &mut warnings);
             (result.map_err(|error| error.to_string()), warnings)
         };
         let (result, warnings) = record(AuditPolicy::Required, Ok(7));
         assert!(result.unwrap_err().starts_with("not audited") && warnings.is_empty());
         let (result, warnings) = record(AuditPolicy::BestEffort, Ok(7));
         assert!(result == Ok(7) && warnings.concat().starts_with("not audited"), "{warnings:?}");
-        for audit in [AuditPolicy::Required, AuditPolicy::BestEffort] {
-            let (result, warnings) = record(audit, Err(anyhow::anyhow!("the disk failed")));
-            assert_eq!((result, warnings.len()), (Err("the disk failed".to_owned()), 1), "{audit:?}");
+        for policy in [AuditPolicy::Required, AuditPolicy::BestEffort] {
+            let (result, warnings) = record(policy, Err(anyhow::anyhow!("the disk failed")));
+            assert_eq!((result, warnings.len()), (Err("the disk failed".to_owned()), 1), "{policy:?}");
         }
     }
 

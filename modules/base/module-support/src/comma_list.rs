@@ -9,9 +9,9 @@ pub fn split(elements: &[String]) -> Vec<String> {
 /// Like [`split`], but first passes each value through `resolve`.
 pub fn split_with<'a>(elements: &'a [String], resolve: impl Fn(&'a str) -> &'a str) -> Vec<String> {
     let mut values: Vec<String> = Vec::new();
-    let all = elements.iter().flat_map(|text| text.split(',')).map(str::trim);
-    for value in all.filter(|value| !value.is_empty()).map(resolve) {
-        if !values.iter().any(|known| known == value) {
+    let trimmed = elements.iter().flat_map(|text| text.split(',')).map(str::trim);
+    for value in trimmed.filter(|value| !value.is_empty()).map(resolve) {
+        if !values.iter().any(|existing| existing == value) {
             values.push(value.to_owned());
         }
     }

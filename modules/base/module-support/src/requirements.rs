@@ -10,9 +10,9 @@ use tools::packages::{self, SUPPORTED_MAJORS};
 pub type Run<A> = fn(&Node, A, bool) -> Result<Outcome, Failure>;
 
 /// Runs a module that requires Proxmox VE on this host.
-pub fn on_proxmox<A: Options>(call: &Invocation, run: Run<A>) -> Result<Outcome, Failure> {
+pub fn on_proxmox<A: Options>(invocation: &Invocation, run: Run<A>) -> Result<Outcome, Failure> {
     let node = Node::real();
-    with_proxmox(&node, || run(&node, call.args()?, call.check_mode))
+    with_proxmox(&node, || run(&node, invocation.args()?, invocation.check_mode))
 }
 
 /// Runs `work` if Proxmox VE is installed on this node, and adds a warning if its version is unsupported.
@@ -56,9 +56,9 @@ mod tests {
     fn missing_proxmox_ve_is_refused_and_an_unsupported_version_warns() {
         let refused = run_with_package("deinstall ok config-files", "9.1.9");
         assert!(refused["msg"].to_string().contains("needs Proxmox VE 7 to 9") && refused["failed"] == true);
-        let other = run_with_package("install ok installed", "10.0.1");
+        let unsupported = run_with_package("install ok installed", "10.0.1");
         assert_eq!(
-            other["warnings"],
+            unsupported["warnings"],
             json!(["this module needs Proxmox VE 7 to 9, but this host has version 10.0.1"])
         );
     }

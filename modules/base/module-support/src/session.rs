@@ -50,7 +50,7 @@ impl<'a> Session<'a> {
         kind: &str,
         target: impl FnOnce(&str) -> String,
     ) -> Result<Self, Failure> {
-        let mut session = Self::for_following(node, timeout);
+        let mut session = Self::follow_only(node, timeout);
         let timeout = session.timeout;
         session.attempt = (!is_check).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
         let previous = names::ensure_root(node)
@@ -71,7 +71,7 @@ impl<'a> Session<'a> {
     }
 
     /// Creates a session that only follows an operation. It recovers nothing and gathers no facts.
-    pub fn for_following(node: &'a Node, timeout: u64) -> Self {
+    pub fn follow_only(node: &'a Node, timeout: u64) -> Self {
         let timeout = Duration::from_secs(timeout);
         Self {
             node,
@@ -113,17 +113,17 @@ impl<'a> Session<'a> {
     }
 
     /// Runs an operation within the remaining time.
-    pub fn perform(&mut self, work: impl operation::Operation) -> Result<Value, Failure> {
-        self.hand_over()?;
+    pub fn perform(&mut self, operation: impl operation::Operation) -> Result<Value, Failure> {
+        self.prepare_operation()?;
         let remaining = self.deadline.remaining(self.node).max(Duration::from_secs(1));
-        let report = operation::perform(self.node, work, remaining).map_err(|error| self.failure(error))?;
+        let report = operation::perform(self.node, operation, remaining).map_err(|error| self.failure(error))?;
         Ok(self.merge_report(report))
     }
 
     /// Starts an operation with the full timeout, and returns its ID.
-    pub fn start(&mut self, work: impl operation::Operation) -> Result<String, Failure> {
-        self.hand_over()?;
-        operation::begin(self.node, work, self.timeout).map_err(|error| self.failure(error))
+    pub fn start(&mut self, operation: impl operation::Operation) -> Result<String, Failure> {
+        self.prepare_operation()?;
+        operation::begin(self.node, operation, self.timeout).map_err(|error| self.failure(error))
     }
 
     /// Returns the result of an operation if it finishes within `timeout`, or otherwise its current step.
@@ -135,7 +135,7 @@ impl<'a> Session<'a> {
     }
 
     /// Checks that the audit log is writable. From here on, the operation writes its own audit entry.
-    fn hand_over(&mut self) -> Result<(), Failure> {
+    fn prepare_operation(&mut self) -> Result<(), Failure> {
         self.audit.ensure_writable(self.node).map_err(|error| self.failure(error))?;
         self.attempt = None;
         Ok(())
@@ -158,10 +158,10 @@ impl<'a> Session<'a> {
     }
 
     /// Builds a failure that lists all problems and the steps so far.
-    pub fn refusal(&mut self, what: &str, problems: &[String]) -> Failure {
+    pub fn refusal(&mut self, summary: &str, problems: &[String]) -> Failure {
         let text = match problems {
-            [only] => format!("{what}: {only}"),
-            _ => format!("{what}:\n- {}", problems.join("\n- ")),
+            [problem] => format!("{summary}: {problem}"),
+            _ => format!("{summary}:\n- {}", problems.join("\n- ")),
         };
         self.audit_refusal(anyhow::anyhow!(text)).with("faults", problems)
     }

@@ -18,7 +18,7 @@ pub fn ensure_member(node: &Node, cluster_name: &str) -> anyhow::Result<()> {
     names::ensure_root(node)?;
     let conf = observe::shared_conf(node)?;
     match conf.as_ref().and_then(|conf| conf.cluster_name()) {
-        Some(own) => ensure!(own == cluster_name, "this node is in cluster {own:?}, not in {cluster_name:?}"),
+        Some(actual_name) => ensure!(actual_name == cluster_name, "this node is in cluster {actual_name:?}, not in {cluster_name:?}"),
         None => anyhow::bail!("this node is not in a cluster: run sddc.pve.site first"),
     }
     ensure!(
@@ -50,30 +50,31 @@ impl SettingsUpdate<'_> {
         steps: &mut Steps,
         plan: impl Fn() -> anyhow::Result<Vec<Change>>,
     ) -> anyhow::Result<Vec<String>> {
-        let lines: Vec<String> = plan()?.into_iter().map(|change| change.description).collect();
-        if !lines.is_empty() && !self.is_check {
+        let descriptions: Vec<String> = plan()?.into_iter().map(|change| change.description).collect();
+        if !descriptions.is_empty() && !self.is_check {
             self.audit.ensure_writable(node)?;
             let deadline = Deadline::after(node, Duration::from_secs(self.timeout));
-            let result = steps.attempt(node, "change what differs", || pvesh::apply(node, deadline, plan));
+            let result = steps.attempt(node, "apply the changes", || pvesh::apply(node, deadline, plan));
             let entry = Entry {
                 cluster: self.cluster_name.to_owned(),
                 operation: self.operation.to_owned(),
-                subjects: lines.clone(),
+                subjects: descriptions.clone(),
                 duration: steps.elapsed(node),
                 ..Entry::default()
             };
             self.audit.record_result(node, entry, result, &mut steps.warnings)?;
         }
-        Ok(lines)
+        Ok(descriptions)
     }
 
-    /// Builds the outcome from the descriptions of the changes. `unchanged` is the message to use if there are none.
-    pub fn outcome(&self, lines: &[String], unchanged: &str) -> Outcome {
-        let msg = match (lines.is_empty(), self.is_check) {
-            (true, _) => unchanged.to_owned(),
-            (_, true) => format!("it would {}", lines.join("; ")),
-            (_, false) => format!("done: {}", lines.join("; ")),
+    /// Builds the outcome from the descriptions of the changes. `unchanged_msg` is the message to use if there are
+    /// none.
+    pub fn outcome(&self, descriptions: &[String], unchanged_msg: &str) -> Outcome {
+        let msg = match (descriptions.is_empty(), self.is_check) {
+            (true, _) => unchanged_msg.to_owned(),
+            (_, true) => format!("a real run would {}", descriptions.join("; ")),
+            (_, false) => format!("done: {}", descriptions.join("; ")),
         };
-        Outcome::new(!lines.is_empty(), msg).with("did", lines)
+        Outcome::new(!descriptions.is_empty(), msg).with("did", descriptions)
     }
 }

@@ -25,8 +25,8 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
         return Finding::skipped("there is no other node to compare with");
     }
     let offsets = node.parallel_map(queried, PEER_COUNT, |(name, address)| Some((*name, offset(node, *address)?)));
-    let known: Vec<(&str, f64)> = offsets.into_iter().flatten().collect();
-    let Some((name, largest)) = known.iter().copied().max_by(|one, other| one.1.abs().total_cmp(&other.1.abs()))
+    let measured: Vec<(&str, f64)> = offsets.into_iter().flatten().collect();
+    let Some((name, largest)) = measured.iter().copied().max_by(|a, b| a.1.abs().total_cmp(&b.1.abs()))
     else {
         return Finding::skipped("none of the other nodes' APIs returned the time");
     };
@@ -39,24 +39,24 @@ pub fn compare(node: &Node, peers: &[(&str, IpAddr)]) -> anyhow::Result<Finding>
     if largest.abs() >= 1.0 {
         return Finding::warned(finding, hint);
     }
-    Finding::passed(format!("the clock is within one second of {} other nodes", known.len()))
+    Finding::passed(format!("the clock is within one second of {} other nodes", measured.len()))
 }
 
 /// Returns how far this clock is ahead of a peer's, in seconds. The magnitude is a lower bound, because the peer's date
 /// has a resolution of one second.
 fn offset(node: &Node, address: IpAddr) -> Option<f64> {
     let exchange = Exchange { address: SocketAddr::new(address, PORT), purpose: Purpose::Date, timeout: TIMEOUT };
-    let clock = || node.now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
+    let clock = || node.now().duration_since(UNIX_EPOCH).map_or(0.0, |elapsed| elapsed.as_secs_f64());
     let before = clock();
     let date_header = node.https(&exchange).ok()?.date?;
     let after = clock();
     let date = parse_http_date(&date_header)? as f64;
     // The peer's clock was in [date, date + 1) at some moment between the two local readings.
-    let (ahead, behind) = (before - (date + 1.0), date - after);
-    Some(if ahead > 0.0 {
-        ahead
-    } else if behind > 0.0 {
-        -behind
+    let (min_lead, min_lag) = (before - (date + 1.0), date - after);
+    Some(if min_lead > 0.0 {
+        min_lead
+    } else if min_lag > 0.0 {
+        -min_lag
     } else {
         0.0
     })

@@ -1,5 +1,5 @@
 //! Observes a node and waits for conditions such as quorum, pmxcfs, membership and the API certificate. An operation
-//! succeeds only if the expected state is observed here, never because of an exit code.
+//! counts as successful only when the expected state is observed here, never on the basis of an exit code.
 
 pub mod clocks;
 pub mod gather;
@@ -65,21 +65,21 @@ fn parse_conf(text: Option<String>) -> anyhow::Result<Option<CorosyncConf>> {
 /// Returns the content of `storage.cfg`, adding the `local` storage if it is missing. Proxmox VE provides that storage
 /// even if the file does not list it (PVE/Storage/Plugin.pm, `parse_config`).
 pub fn storage_list(node: &Node) -> anyhow::Result<String> {
-    let list = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-    let has_local = formats::storages::is_defined(&list, "local");
-    Ok(if has_local { list } else { format!("dir: local\n\tpath /var/lib/vz\n\n{list}") })
+    let config = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+    let has_local = formats::storages::is_defined(&config, "local");
+    Ok(if has_local { config } else { format!("dir: local\n\tpath /var/lib/vz\n\n{config}") })
 }
 
-/// Waits until corosync and pmxcfs on this node are in the cluster and quorate, and all `others` are online.
+/// Waits until corosync and pmxcfs on this node are in the cluster and quorate, and all `peers` are online.
 pub fn wait_until_quorate(
     node: &Node,
     cluster: &str,
-    others: &[String],
+    peers: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<ClusterView> {
-    let what = format!("this node to be a quorate member of {cluster:?}");
-    deadline.wait(node, &what, PMXCFS_POLL_INTERVAL, || {
-        let reported = poll_pmxcfs(node, cluster, others)?;
+    let description = format!("this node to be a quorate member of {cluster:?}");
+    deadline.wait(node, &description, PMXCFS_POLL_INTERVAL, || {
+        let reported = poll_pmxcfs(node, cluster, peers)?;
         // pmxcfs gets its state from corosync, so query corosync only to confirm success or to explain a timeout.
         if matches!(reported, Progress::Pending(_)) && !deadline.is_expired(node) {
             return Ok(reported);
@@ -91,7 +91,7 @@ pub fn wait_until_quorate(
     })
 }
 
-fn poll_pmxcfs(node: &Node, cluster: &str, others: &[String]) -> anyhow::Result<Progress<ClusterView>> {
+fn poll_pmxcfs(node: &Node, cluster: &str, peers: &[String]) -> anyhow::Result<Progress<ClusterView>> {
     let Some(members) = pmxcfs::members_if_mounted(node)? else {
         return Ok(Progress::Pending("pmxcfs is not mounted".to_owned()));
     };
@@ -100,7 +100,7 @@ fn poll_pmxcfs(node: &Node, cluster: &str, others: &[String]) -> anyhow::Result<
     };
     let online = members.online();
     let missing: Vec<&str> =
-        others.iter().map(String::as_str).filter(|name| !online.iter().any(|on| on == name)).collect();
+        peers.iter().map(String::as_str).filter(|name| !online.iter().any(|online_name| online_name == name)).collect();
     if reported.quorate != 1 || !missing.is_empty() {
         return Ok(Progress::Pending(format!(
             "pmxcfs reports quorate: {}, offline nodes: {}",
@@ -166,9 +166,9 @@ fn is_eio(error: &anyhow::Error) -> bool {
 
 /// Returns the fingerprint of the certificate that this node's API should serve.
 pub fn own_certificate(node: &Node) -> anyhow::Result<Option<Fingerprint>> {
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     for name in ["pveproxy-ssl.pem", "pve-ssl.pem"] {
-        if let Some(pem) = node.read(&format!("/etc/pve/nodes/{own}/{name}"))? {
+        if let Some(pem) = node.read(&format!("/etc/pve/nodes/{own_name}/{name}"))? {
             return Ok(Some(certificate::fingerprint_of_pem(&pem)?.parse()?));
         }
     }
@@ -209,8 +209,8 @@ pub fn wait_for_api(node: &Node, address: IpAddr, deadline: Deadline) -> anyhow:
     if api.is_access_denied {
         return Ok(api);
     }
-    let what = format!("the API on {address} to serve certificate {expected}");
-    deadline.wait(node, &what, API_POLL_INTERVAL, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
+    let description = format!("the API on {address} to serve certificate {expected}");
+    deadline.wait(node, &description, API_POLL_INTERVAL, || match api::served_certificate(node, address, TOOL_TIMEOUT) {
         Ok(served) if served == expected => Ok(Progress::Done(api)),
         Ok(served) => Ok(Progress::Pending(format!("the API serves {served}"))),
         Err(error) => Ok(Progress::Pending(error.to_string())),
@@ -223,11 +223,11 @@ pub fn guests(node: &Node, name: &str) -> anyhow::Result<Vec<u32>> {
     Ok(guests.into_iter().map(|guest| guest.vmid).collect())
 }
 
-/// Returns the names of current and former cluster nodes: those that still have a node directory, or whose host keys
-/// the members know.
+/// Returns the names of current and former cluster nodes: those that still have a node directory or an entry in the
+/// cluster's known_hosts file.
 pub fn known_node_names(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let known = node.pmxcfs().read("/etc/pve/priv/known_hosts")?.unwrap_or_default();
-    let hosts = known.lines().filter_map(|line| line.split_whitespace().next());
+    let known_hosts = node.pmxcfs().read("/etc/pve/priv/known_hosts")?.unwrap_or_default();
+    let hosts = known_hosts.lines().filter_map(|line| line.split_whitespace().next());
     let mut names: BTreeSet<String> = hosts.flat_map(|hosts| hosts.split(',')).map(str::to_owned).collect();
     names.extend(node.pmxcfs().list("/etc/pve/nodes")?);
     Ok(names)
@@ -256,8 +256,8 @@ mod tests {
     fn corosync_is_queried_only_at_the_deadline_while_pmxcfs_has_no_quorum() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
-        let waited = wait_until_quorate(&node, "oracle", &[], Deadline::after(&node, Duration::from_secs(5)));
-        assert!(waited.unwrap_err().to_string().contains("corosync does not respond"));
+        let result = wait_until_quorate(&node, "oracle", &[], Deadline::after(&node, Duration::from_secs(5)));
+        assert!(result.unwrap_err().to_string().contains("corosync does not respond"));
         assert_eq!(fake.calls(), ["corosync-quorumtool -s"]);
     }
 }

@@ -59,12 +59,13 @@ impl MembershipState {
     /// Queries the state from corosync and pmxcfs on this node.
     pub fn query(node: &Node, conf: &CorosyncConf) -> anyhow::Result<Self> {
         let status = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default();
-        // If two nodes share an ID, a node can only be sure about itself which of the two is online.
-        let own = names::own_name(node)?;
+        // If two nodes share an ID, the ID does not show which of them is online. In that case only this node itself is
+        // counted as online.
+        let own_name = names::own_name(node)?;
         let mut state = Self { is_quorate: status.quorum.quorate, ..Self::from_conf(conf) };
-        for listed in &state.nodes {
-            let name = &listed.name;
-            if status.quorum.members.contains(&listed.nodeid) && (*name == own || !conf.has_duplicate_id(name)) {
+        for configured in &state.nodes {
+            let name = &configured.name;
+            if status.quorum.members.contains(&configured.nodeid) && (*name == own_name || !conf.has_duplicate_id(name)) {
                 state.online.insert(name.clone());
             } else if !node.exists(&certificate_path(name)) {
                 state.pending.insert(name.clone());
@@ -76,7 +77,7 @@ impl MembershipState {
     /// Returns the state after the named nodes have joined. Names that are not in the node list are ignored.
     pub fn after_joining(&self, names: &[String]) -> Self {
         let mut joined = self.clone();
-        for name in names.iter().filter(|name| self.nodes.iter().any(|listed| listed.name == **name)) {
+        for name in names.iter().filter(|name| self.nodes.iter().any(|configured| configured.name == **name)) {
             joined.pending.remove(name);
             joined.online.insert(name.clone());
         }
@@ -102,24 +103,24 @@ impl MembershipState {
 
     /// Whether the online nodes keep quorum if the named one goes offline.
     pub fn is_quorate_without(&self, name: &str) -> bool {
-        let before = self.online_nodes();
-        let remaining: Vec<&ConfNode> = before.iter().copied().filter(|node| node.name != name).collect();
-        self.options.is_quorate(&self.nodes, &before, &remaining)
+        let online = self.online_nodes();
+        let remaining: Vec<&ConfNode> = online.iter().copied().filter(|node| node.name != name).collect();
+        self.options.is_quorate(&self.nodes, &online, &remaining)
     }
 
     /// Whether quorum is lost if these nodes go offline, as happens when their joins are rolled back.
     pub fn quorum_depends_on(&self, names: &[&str]) -> bool {
-        let before = self.online_nodes();
+        let online = self.online_nodes();
         let remaining: Vec<&ConfNode> =
-            before.iter().copied().filter(|node| !names.contains(&node.name.as_str())).collect();
-        self.is_quorate && remaining.len() < before.len() && !self.options.is_quorate(&self.nodes, &before, &remaining)
+            online.iter().copied().filter(|node| !names.contains(&node.name.as_str())).collect();
+        self.is_quorate && remaining.len() < online.len() && !self.options.is_quorate(&self.nodes, &online, &remaining)
     }
 
     /// Whether the online nodes can establish quorum when the cluster had none before.
     pub fn can_establish_quorum(&self) -> bool {
-        let up = self.online_nodes();
-        self.options.is_quorate(&self.nodes, &up, &up)
-            && (!self.options.wait_for_all || up.len() == self.nodes.len())
+        let online = self.online_nodes();
+        self.options.is_quorate(&self.nodes, &online, &online)
+            && (!self.options.wait_for_all || online.len() == self.nodes.len())
     }
 
     /// Whether this is a single-node cluster. Such a cluster loses quorum from its first admission until a new node is
@@ -130,9 +131,9 @@ impl MembershipState {
 
     /// Returns how many votes can be admitted before their nodes come online, without the online nodes losing quorum.
     ///
-    /// A majority is required even if `two_node` or a tie breaker would allow less, because the next failure would hit
-    /// a cluster whose quorum depends on them. A single-node cluster can admit two votes, since either of them restores
-    /// quorum when it comes online.
+    /// A majority is required even if `two_node` or a tie breaker would allow less, because otherwise the next failure
+    /// would hit a cluster whose quorum depends on those options. A single-node cluster can admit two votes, since
+    /// either new node restores quorum when it comes online.
     pub fn admissible_votes(&self) -> i64 {
         if self.is_single_node() { self.majority_margin().max(2) } else { self.majority_margin() }
     }

@@ -28,10 +28,10 @@ pub struct CertificateState {
     pub problem: Option<Finding>,
 }
 
-/// Checks the certificate of the node named `own`, and returns the result as a finding.
-pub fn check(node: &Node, own: &str, timeout: Duration) -> anyhow::Result<Finding> {
+/// Checks the certificate of the node named `own_name`, and returns the result as a finding.
+pub fn check(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Finding> {
     let hint = "run pvecm updatecerts --force, then systemctl reload-or-restart pveproxy pvedaemon";
-    let state = inspect(node, own, EXPIRY_WARNING_DAYS, timeout)?;
+    let state = inspect(node, own_name, EXPIRY_WARNING_DAYS, timeout)?;
     match state.problem {
         None => Finding::passed(format!("valid until {}", state.expires)),
         Some(problem) if problem.id == EXPIRING => Finding::warned(problem.finding, hint),
@@ -39,65 +39,66 @@ pub fn check(node: &Node, own: &str, timeout: Duration) -> anyhow::Result<Findin
     }
 }
 
-/// Inspects the certificate of the node named `own`. It counts as expiring if it expires within `soon_days` days.
-pub fn inspect(node: &Node, own: &str, soon_days: u32, timeout: Duration) -> anyhow::Result<CertificateState> {
-    let path = format!("/etc/pve/nodes/{own}/pve-ssl.pem");
-    if let Some(expires) = expiry_if_clearly_valid(node, own, &path, soon_days)? {
+/// Inspects the certificate of the node named `own_name`. The certificate counts as expiring if it expires within
+/// `warning_days` days.
+pub fn inspect(node: &Node, own_name: &str, warning_days: u32, timeout: Duration) -> anyhow::Result<CertificateState> {
+    let path = format!("/etc/pve/nodes/{own_name}/pve-ssl.pem");
+    if let Some(expires) = expiry_if_clearly_valid(node, own_name, &path, warning_days)? {
         return Ok(CertificateState { expires, problem: None });
     }
     let mut expires = String::new();
-    let problem = find_problem(node, own, &path, &mut expires, soon_days, timeout)?;
+    let problem = find_problem(node, own_name, &path, &mut expires, warning_days, timeout)?;
     Ok(CertificateState { expires, problem })
 }
 
 /// Returns the expiry date if the certificate is clearly valid. This saves running four programs on a healthy node.
-fn expiry_if_clearly_valid(node: &Node, own: &str, path: &str, soon_days: u32) -> anyhow::Result<Option<String>> {
-    let key = node.read(&format!("/etc/pve/nodes/{own}/pve-ssl.key"))?.map(zeroize::Zeroizing::new);
+fn expiry_if_clearly_valid(node: &Node, own_name: &str, path: &str, warning_days: u32) -> anyhow::Result<Option<String>> {
+    let key = node.read(&format!("/etc/pve/nodes/{own_name}/pve-ssl.key"))?.map(zeroize::Zeroizing::new);
     let (Some(pem), Some(key), Some(ca)) = (node.read(path)?, key, node.read(CA_CERTIFICATE)?) else {
         return Ok(None);
     };
-    let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
-    let until = now + u64::from(soon_days) * 86400;
-    Ok(certificate_validation::expiry_if_valid(&pem, &key, &ca, own, now, until))
+    let now_secs = node.now().duration_since(UNIX_EPOCH)?.as_secs();
+    let valid_until = now_secs + u64::from(warning_days) * 86400;
+    Ok(certificate_validation::expiry_if_valid(&pem, &key, &ca, own_name, now_secs, valid_until))
 }
 
 fn find_problem(
     node: &Node,
-    own: &str,
+    own_name: &str,
     path: &str,
     expires: &mut String,
-    soon_days: u32,
+    warning_days: u32,
     timeout: Duration,
 ) -> anyhow::Result<Option<Finding>> {
     let invalid = |text: String| Ok(Some(Finding::error(INVALID, text)));
     let run_openssl = |args: &[&str], input: &str| openssl(node, args, input, timeout);
     // Check the key first, because a certificate recreated with an unusable key would be invalid too.
-    let public = match node.read(&format!("/etc/pve/nodes/{own}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
+    let public_key = match node.read(&format!("/etc/pve/nodes/{own_name}/pve-ssl.key"))?.map(zeroize::Zeroizing::new) {
         None => None,
         Some(key) => {
-            let public = run_openssl(&["pkey", "-pubout"], &key)?;
-            if !public.is_success() {
-                let text = "openssl can't read the certificate's key, pve-ssl.key".to_owned();
+            let public_key = run_openssl(&["pkey", "-pubout"], &key)?;
+            if !public_key.is_success() {
+                let text = "openssl cannot read the certificate's key, pve-ssl.key".to_owned();
                 return Ok(Some(Finding::error(BAD_KEY, text)));
             }
-            Some(public.stdout)
+            Some(public_key.stdout)
         }
     };
     let Some(pem) = node.read(path)? else {
         return invalid(format!("{path} is missing"));
     };
-    let output = run_openssl(&["x509", "-noout", "-enddate", "-checkhost", own, "-pubkey"], &pem)?;
-    let Some(until) = output.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
-        return invalid(format!("openssl can't read {path}: {}", output.tail().replace('\n', " | ")));
+    let output = run_openssl(&["x509", "-noout", "-enddate", "-checkhost", own_name, "-pubkey"], &pem)?;
+    let Some(valid_until) = output.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
+        return invalid(format!("openssl cannot read {path}: {}", output.tail().replace('\n', " | ")));
     };
-    until.clone_into(expires);
-    let soon = (u64::from(soon_days) * 86400).to_string();
-    let expires_soon = !run_openssl(&["x509", "-noout", "-checkend", &soon], &pem)?.is_success();
+    valid_until.clone_into(expires);
+    let warning_secs = (u64::from(warning_days) * 86400).to_string();
+    let expires_soon = !run_openssl(&["x509", "-noout", "-checkend", &warning_secs], &pem)?.is_success();
     if expires_soon && !run_openssl(&["x509", "-noout", "-checkend", "0"], &pem)?.is_success() {
         return invalid(format!("the certificate expired on {expires}"));
     }
     if output.stdout.contains("does NOT match") {
-        return invalid(format!("the certificate is not issued for {own:?}"));
+        return invalid(format!("the certificate is not issued for {own_name:?}"));
     }
     let ca = node.path(CA_CERTIFICATE);
     let verified = run_openssl(&["verify", "-CAfile", &ca.to_string_lossy()], &pem)?;
@@ -105,10 +106,10 @@ fn find_problem(
         let message = verified.stderr.lines().find(|line| line.contains("error")).unwrap_or("").trim();
         return invalid(format!("the certificate is not signed by this cluster's CA: {message}"));
     }
-    let Some(public) = public else {
+    let Some(public_key) = public_key else {
         return invalid("the certificate's key, pve-ssl.key, is missing".to_owned());
     };
-    if !output.stdout.contains(public.trim()) {
+    if !output.stdout.contains(public_key.trim()) {
         return invalid("the certificate does not match the key pve-ssl.key".to_owned());
     }
     if expires_soon {
@@ -131,12 +132,12 @@ pub fn ca_problem(node: &Node, days: u32, timeout: Duration) -> anyhow::Result<O
     // (PVE/Cluster/Setup.pm, `gen_pve_ssl_cert`).
     let seconds = (u64::from(days + 3).max(14) * 86400).to_string();
     let output = openssl(node, &["x509", "-noout", "-enddate", "-checkend", &seconds], &pem, timeout)?;
-    let Some(until) = output.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
-        return Ok(Some(format!("openssl can't read {CA_CERTIFICATE}")));
+    let Some(valid_until) = output.stdout.lines().find_map(|line| line.strip_prefix("notAfter=")) else {
+        return Ok(Some(format!("openssl cannot read {CA_CERTIFICATE}")));
     };
     Ok((!output.is_success()).then(|| {
         format!(
-            "the cluster CA, {CA_CERTIFICATE}, expires on {until}, and Proxmox VE does not issue certificates that \
+            "the cluster CA, {CA_CERTIFICATE}, expires on {valid_until}, and Proxmox VE does not issue certificates that \
              outlive it"
         )
     }))

@@ -1,4 +1,5 @@
-//! The status of the replication jobs of this node's guests. It is known only on the node that owns the guest.
+//! The status of the replication jobs of this node's guests. A job's status is available only on the node that owns the
+//! guest.
 
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -28,10 +29,10 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Whether a run of this job may just have caused a migration of its guest to fail.
+    /// Whether a current or recent run of this job may have caused a migration of its guest to fail.
     pub fn may_have_blocked_migration(&self, node: &Node) -> bool {
         let State { last_try, duration, .. } = self.state;
-        self.is_running || (duration >= LOCK_WAIT_SECS && last_try as f64 + duration + HA_REPORT_SECS >= now(node) as f64)
+        self.is_running || (duration >= LOCK_WAIT_SECS && last_try as f64 + duration + HA_REPORT_SECS >= unix_time(node) as f64)
     }
 }
 
@@ -41,13 +42,13 @@ pub fn jobs(node: &Node) -> anyhow::Result<Vec<Job>> {
 }
 
 /// Returns the enabled jobs of the guests on this node, with their status.
-pub fn local(node: &Node, own: &str) -> anyhow::Result<Vec<Replica>> {
+pub fn local(node: &Node, own_name: &str) -> anyhow::Result<Vec<Replica>> {
     let mut jobs = jobs(node)?;
     if jobs.is_empty() {
         return Ok(Vec::new());
     }
-    let guests = crate::guests(node, own)?;
-    jobs.retain(|job| job.is_enabled && job.target != own && guests.contains(&job.vmid));
+    let guests = crate::guests(node, own_name)?;
+    jobs.retain(|job| job.is_enabled && job.target != own_name && guests.contains(&job.vmid));
     let states = States::parse(&node.read(STATES)?.unwrap_or_default())
         .with_context(|| format!("cannot read {STATES}"))?;
     let replica = |job| {
@@ -62,7 +63,7 @@ pub fn local(node: &Node, own: &str) -> anyhow::Result<Vec<Replica>> {
 /// Returns the problem of each job whose replica is unreliable, by job ID. A job that has only just failed to reach its
 /// target is not included.
 pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<String, String>> {
-    let mut found = BTreeMap::new();
+    let mut problems = BTreeMap::new();
     let mut by_schedule: BTreeMap<&str, Vec<&Replica>> = BTreeMap::new();
     for replica @ Replica { job, state, is_running } in replicas {
         let text = match state {
@@ -71,28 +72,28 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
             State { fail_count: 1.., .. } if !state.was_target_briefly_unreachable() => {
                 format!("is failing, and its replica dates from {} ({})", format_utc(state.last_sync), state.error.trim())
             }
-            State { fail_count: 0, .. } if !is_running && state.last_sync + START_DELAY_SECS <= now(node) => {
+            State { fail_count: 0, .. } if !is_running && state.last_sync + START_DELAY_SECS <= unix_time(node) => {
                 by_schedule.entry(&job.schedule).or_default().push(replica);
                 continue;
             }
             _ => continue,
         };
-        found.insert(job.id.clone(), text);
+        problems.insert(job.id.clone(), text);
     }
     for (schedule, replicas) in by_schedule {
         let last_syncs: Vec<u64> = replicas.iter().map(|replica| replica.state.last_sync).collect();
         // One missed run is tolerated.
         for (replica, due) in replicas.iter().zip(calendar::nth_event_after(node, schedule, 2, &last_syncs)?) {
-            if due.is_some_and(|due| due + START_DELAY_SECS <= now(node)) {
+            if due.is_some_and(|due| due + START_DELAY_SECS <= unix_time(node)) {
                 let text = format!("has not run since {}", format_utc(replica.state.last_sync));
-                found.insert(replica.job.id.clone(), text);
+                problems.insert(replica.job.id.clone(), text);
             }
         }
     }
-    Ok(found)
+    Ok(problems)
 }
 
-fn now(node: &Node) -> u64 {
+fn unix_time(node: &Node) -> u64 {
     node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
@@ -109,7 +110,7 @@ mod tests {
         fake.machine().put_guest(101, "qemu", "pve2", "");
         fake.write(JOBS, "local: 100-0\n\ttarget pve2\n\nlocal: 101-0\n\ttarget pve3\n");
         let node = fake.node();
-        let (recently, long_ago) = (now(&node) - 900, now(&node) - 7200);
+        let (recently, long_ago) = (unix_time(&node) - 900, unix_time(&node) - 7200);
         let failed = |error: &str, count: u8| {
             format!(r#""last_sync":{recently},"fail_count":{count},"error":"{error}""#)
         };
@@ -122,9 +123,9 @@ mod tests {
             (String::new(), Some("has not created a replica yet")),
         ] {
             fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}}}}}}"#));
-            let found = stale(&node, &local(&node, "pve1").unwrap()).unwrap();
-            assert_eq!(found.len(), usize::from(text.is_some()), "{state}: {found:?}");
-            assert!(text.is_none_or(|text| found["100-0"].contains(text)), "{found:?}");
+            let problems = stale(&node, &local(&node, "pve1").unwrap()).unwrap();
+            assert_eq!(problems.len(), usize::from(text.is_some()), "{state}: {problems:?}");
+            assert!(text.is_none_or(|text| problems["100-0"].contains(text)), "{problems:?}");
         }
     }
 }

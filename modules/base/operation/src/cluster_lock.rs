@@ -12,8 +12,8 @@ use crate::{Journal, Run, State};
 const DIR: &str = "/etc/pve/priv/lock";
 /// The journal mark that records which lock an operation holds, and the timestamps that it has set on the lock.
 pub const MARK: &str = "cluster_lock";
-/// [`MARK`] and the corresponding mark for [`COROSYNC_CONF_LOCK`], which is acquired while one of our own locks is
-/// held.
+/// [`MARK`] and the corresponding mark for [`COROSYNC_CONF_LOCK`], which is acquired while one of this collection's
+/// locks is held.
 pub const MARKS: [&str; 2] = [MARK, "cluster_lock_of_pve"];
 
 /// The lock under which Proxmox VE's tools change corosync.conf (PVE/API2/ClusterConfig.pm, `config_change_lock`).
@@ -35,8 +35,8 @@ impl<'a> ClusterLock<'a> {
         let path = format!("{DIR}/{name}");
         // pmxcfs creates priv/lock only on first use.
         node.create_private_dir(DIR)?;
-        let what = format!("the cluster's lock {path:?}");
-        deadline.wait(node, &what, Duration::from_millis(500), || {
+        let description = format!("the cluster's lock {path:?}");
+        deadline.wait(node, &description, Duration::from_millis(500), || {
             match fs::create_dir(node.path(&path)) {
                 Ok(()) => Ok(Progress::Done(())),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -44,7 +44,7 @@ impl<'a> ClusterLock<'a> {
                 }
                 Err(error) if is_eio(&error) => write_failure(error, &path),
                 Err(error) => Err(error).with_context(|| {
-                    format!("cannot take {what}: /etc/pve is not writable on this node, for example because it has no \
+                    format!("cannot take {description}: /etc/pve is not writable on this node, for example because it has no \
                          quorum")
                 }),
             }
@@ -118,8 +118,8 @@ fn held_lock_path(node: &Node, mark: &str) -> Option<String> {
 }
 
 fn timestamp(node: &Node, path: &str) -> Option<u64> {
-    let changed = fs::metadata(node.path(path)).ok()?.modified().ok()?;
-    Some(changed.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    let modified = fs::metadata(node.path(path)).ok()?.modified().ok()?;
+    Some(modified.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 impl Drop for ClusterLock<'_> {
@@ -167,12 +167,12 @@ mod tests {
     fn a_lock_is_exclusive_and_released_on_drop() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
-        let soon = Deadline::after(&node, Duration::from_secs(2));
-        let held = ClusterLock::acquire(&node, "sddc-pve", soon).unwrap();
-        held.renew();
-        let error = ClusterLock::acquire(&node, "sddc-pve", soon).err().unwrap().to_string();
+        let deadline = Deadline::after(&node, Duration::from_secs(2));
+        let lock = ClusterLock::acquire(&node, "sddc-pve", deadline).unwrap();
+        lock.renew();
+        let error = ClusterLock::acquire(&node, "sddc-pve", deadline).err().unwrap().to_string();
         assert!(error.contains("another operation holds the cluster lock"), "{error}");
-        drop(held);
+        drop(lock);
         ClusterLock::acquire(&node, "sddc-pve", Deadline::after(&node, Duration::from_secs(2))).unwrap();
     }
 
@@ -190,8 +190,8 @@ mod tests {
     fn a_lock_is_released_only_if_it_matches_the_mark() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
-        let soon = Deadline::after(&node, Duration::from_secs(2));
-        std::mem::forget(ClusterLock::acquire(&node, "sddc-pve", soon).unwrap());
+        let deadline = Deadline::after(&node, Duration::from_secs(2));
+        std::mem::forget(ClusterLock::acquire(&node, "sddc-pve", deadline).unwrap());
         let path = format!("{DIR}/sddc-pve");
         let acquired_at = timestamp(&node, &path).unwrap();
         // The first mark predates a takeover by another process. The second names a lock that does not exist.
@@ -206,8 +206,8 @@ mod tests {
     fn the_next_operation_releases_a_lock_left_by_a_finished_one() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let node = fake.node();
-        let soon = Deadline::after(&node, Duration::from_secs(2));
-        std::mem::forget(ClusterLock::acquire(&node, "sddc-pve", soon).unwrap());
+        let deadline = Deadline::after(&node, Duration::from_secs(2));
+        std::mem::forget(ClusterLock::acquire(&node, "sddc-pve", deadline).unwrap());
         let mark = format!("sddc-pve {}", timestamp(&node, &format!("{DIR}/sddc-pve")).unwrap());
         assert!(is_held(&node, &mark));
         let mut journal = Journal { id: "1-remove".into(), state: State::Running, ..Journal::default() };

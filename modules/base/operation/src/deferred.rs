@@ -1,6 +1,6 @@
-//! Work that a node performs automatically if the process that scheduled it dies. A systemd unit is started by a timer,
-//! and at every boot. The unit runs the `pve` binary with a dedicated subcommand until that succeeds. The work itself
-//! is defined by the code that schedules it.
+//! Tasks that a node performs automatically if the process that scheduled them dies. Each is a systemd service that is
+//! started by a timer and at every boot. The service runs the `pve` binary with a dedicated subcommand, and retries
+//! until it succeeds. The task itself is defined by the code that schedules it.
 
 use std::time::Duration;
 
@@ -30,9 +30,9 @@ pub struct Deferred {
 }
 
 impl Deferred {
-    /// Returns the path of the unit file. `kind` is `service` or `timer`.
-    pub fn path(&self, kind: &str) -> String {
-        format!("{DIR}/{}.{kind}", self.unit)
+    /// Returns the path of the unit file. `suffix` is `service` or `timer`.
+    pub fn path(&self, suffix: &str) -> String {
+        format!("{DIR}/{}.{suffix}", self.unit)
     }
 
     /// Whether the task is still scheduled.
@@ -52,7 +52,7 @@ impl Deferred {
             self.timer_description
         );
         node.write(&self.path("timer"), timer.as_bytes(), FileMode::Public)?;
-        let [service, timer] = self.names();
+        let [service, timer] = self.unit_names();
         // Enable both in one call, because each call makes systemd reload all units (systemctl(1)).
         services::systemctl(node, &["enable", &service, &timer], TIMEOUT)?;
         // A previously scheduled instance may be running or about to retry.
@@ -77,8 +77,8 @@ impl Deferred {
         node.write(&self.path("service"), service.as_bytes(), FileMode::Public).map(drop)
     }
 
-    fn names(&self) -> [String; 2] {
-        ["service", "timer"].map(|kind| format!("{}.{kind}", self.unit))
+    fn unit_names(&self) -> [String; 2] {
+        ["service", "timer"].map(|suffix| format!("{}.{suffix}", self.unit))
     }
 
     /// Stops the service if it is running.
@@ -99,7 +99,7 @@ impl Deferred {
         if !self.is_scheduled(node) {
             return Ok(());
         }
-        let [service, timer] = self.names();
+        let [service, timer] = self.unit_names();
         // Stop the timer, but only disable the service. If the timer triggered this call, the service is this very
         // process.
         let _ = services::systemctl(node, &["disable", "--no-reload", "--now", &timer], TIMEOUT);

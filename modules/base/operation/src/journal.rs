@@ -39,7 +39,7 @@ pub struct Journal {
     /// The node or cluster that the operation affects. The same request always yields the same text.
     pub target: String,
     /// The version of the program that runs the operation.
-    pub program: String,
+    #[serde(rename = "program")] pub program_version: String,
     /// The start time, as a Unix timestamp.
     pub started: u64,
     /// The time at which the operation times out, as a Unix timestamp.
@@ -111,8 +111,8 @@ impl Journal {
         node.write(&path(&self.id), &text, FileMode::Private).map(|_| ())
     }
 
-    /// Saves the final state as a mark, while the journal still says "running". Waiting callers must not see the final
-    /// state until it is in the audit log.
+    /// Saves the final state as a mark, while the journal's state is still `running`. Waiting callers must not see the
+    /// final state until it is in the audit log.
     pub(super) fn save_conclusion(&mut self, node: &Node) -> anyhow::Result<()> {
         let final_state = std::mem::replace(&mut self.state, State::Running);
         self.marks.insert(CONCLUDED_MARK.to_owned(), final_state.as_str().to_owned());
@@ -155,7 +155,7 @@ impl Journal {
 
     /// Whether the rollback failed and has not been retried yet.
     pub(super) fn is_rollback_incomplete(&self) -> bool {
-        self.marks.get(ROLLBACK_MARK).is_some_and(|tried| tried == ROLLBACK_FAILED_ONCE)
+        self.marks.get(ROLLBACK_MARK).is_some_and(|value| value == ROLLBACK_FAILED_ONCE)
     }
 
     /// Returns what the operation left on other nodes, and how to clean it up.

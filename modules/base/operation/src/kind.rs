@@ -18,8 +18,8 @@ pub trait Operation: DeserializeOwned + Serialize {
     /// Whether an interrupted operation is resumed instead of rolled back.
     const RESUMES_AFTER_CRASH: bool = false;
 
-    /// Whether the operation may wait for operations on other nodes in addition to its own timeout. See
-    /// [`Run::wait_for_other_nodes`].
+    /// Whether the operation may wait for operations on other nodes. That time does not count towards its own timeout.
+    /// See [`Run::wait_for_other_nodes`].
     const MAY_WAIT: bool = false;
 
     /// Describes what the operation affects. The same request must always yield the same text.
@@ -68,7 +68,7 @@ pub struct Kind {
     name: &'static str,
     pub(crate) resumes_after_crash: bool,
     pub(crate) ensure_recoverable: fn(&Node, &Journal, &str, &str) -> anyhow::Result<()>,
-    pub(crate) run_assigned: fn(&Node, Journal) -> anyhow::Result<()>,
+    pub(crate) run_request: fn(&Node, Journal) -> anyhow::Result<()>,
     pub(crate) recover: fn(Run<'_>, &Origin) -> anyhow::Result<()>,
 }
 
@@ -89,7 +89,7 @@ impl Kind {
             name: T::KIND,
             resumes_after_crash: T::RESUMES_AFTER_CRASH,
             ensure_recoverable: T::ensure_recoverable,
-            run_assigned: unit::run_assigned::<T>,
+            run_request: unit::run_request::<T>,
             recover: |run, origin| run.recover::<T>(origin),
         }
     }

@@ -70,13 +70,13 @@ impl Failed {
         let step =
             self.journal.steps.iter().find(|step| step.status == "failed" && error.contains(&step.detail));
         let step = step.or_else(|| self.journal.steps.iter().rev().find(|step| step.status == "failed"));
-        let what = step.map_or(&self.journal.kind, |step| &step.name);
+        let context = step.map_or(&self.journal.kind, |step| &step.name);
         let node_state = match (self.journal.state, self.journal.remote_leftovers()) {
             (State::RolledBack, None) => "; all changes were rolled back, and this node is in its previous state",
             (State::RolledBack, Some(_)) => "; this node is in its previous state",
             _ => "",
         };
-        format!("{what}: {error}{node_state}")
+        format!("{context}: {error}{node_state}")
     }
 }
 
@@ -106,9 +106,9 @@ pub enum PreviousOperation {
     Unfinished(String),
 }
 
-/// Handles an unfinished operation, if there is one. It waits for a running operation of the same kind and target,
-/// fails if a different one is running, and finishes or rolls back one whose process has died. With `is_check`, it only
-/// reports what it would do.
+/// Handles an unfinished operation, if there is one. This function waits for a running operation of the same kind and
+/// target, fails if a different operation is running, and finishes or rolls back an operation whose process has died.
+/// With `is_check`, it only reports what it would do.
 pub fn recover_previous(
     node: &Node,
     kind: &str,
@@ -148,9 +148,9 @@ pub fn recover_previous(
     let Some(mut journal) = unfinished(node)?.filter(|current| current.id == journal.id) else {
         return recover_previous(node, kind, target, timeout, is_check);
     };
-    let earlier = Kind::by_name(&journal.kind);
+    let previous_kind = Kind::by_name(&journal.kind);
     if !journal.is_rollback_incomplete() {
-        (earlier.ensure_recoverable)(node, &journal, kind, target)?;
+        (previous_kind.ensure_recoverable)(node, &journal, kind, target)?;
     }
     // Mark a partially rolled-back operation as running too, so that the wait below covers it.
     journal.state = State::Running;
@@ -160,11 +160,11 @@ pub fn recover_previous(
     let original_timeout = Duration::from_secs(journal.deadline.saturating_sub(journal.started));
     // Such a long timeout means that the operation was interrupted while its deadline was suspended.
     let original_timeout = if original_timeout >= run::MAX_WORK_DURATION { timeout } else { original_timeout };
-    let limit = if earlier.resumes_after_crash { ROLLBACK_TIMEOUT.max(original_timeout) } else { ROLLBACK_TIMEOUT };
-    unit::start_recovery(node, &journal, &Origin::of(node), limit)?;
+    let recovery_timeout = if previous_kind.resumes_after_crash { ROLLBACK_TIMEOUT.max(original_timeout) } else { ROLLBACK_TIMEOUT };
+    unit::start_recovery(node, &journal, &Origin::detect(node), recovery_timeout)?;
     drop(lock);
     // Allow time for finishing the operation, and then for a rollback if that fails.
-    match wait_for_completion(node, &journal.id, limit + ROLLBACK_TIMEOUT) {
+    match wait_for_completion(node, &journal.id, recovery_timeout + ROLLBACK_TIMEOUT) {
         Ok(report) => {
             Ok(PreviousOperation::Finished(report, format!("{title} was interrupted: it was finished first")))
         }
@@ -185,16 +185,16 @@ pub fn recover_previous(
 }
 
 /// Runs an operation to completion, detached from this process if the host supports that.
-pub fn perform<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::Result<Report> {
-    wait_for_completion(node, &begin(node, work, timeout)?, timeout + ROLLBACK_TIMEOUT)
+pub fn perform<T: Operation>(node: &Node, operation: T, timeout: Duration) -> anyhow::Result<Report> {
+    wait_for_completion(node, &begin(node, operation, timeout)?, timeout + ROLLBACK_TIMEOUT)
 }
 
 /// Starts an operation and returns its ID.
-pub fn begin<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::Result<String> {
+pub fn begin<T: Operation>(node: &Node, operation: T, timeout: Duration) -> anyhow::Result<String> {
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
     let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
-    if let Some(other) = unfinished(node)? {
-        bail!("{} started at the same time: run again, which will wait for it if it is the same operation", other.title());
+    if let Some(concurrent) = unfinished(node)? {
+        bail!("{} started at the same time: try again; if it is the same operation, the next run will wait for it", concurrent.title());
     }
     T::stop_conflicting(node)?;
     let started = journal::unix_seconds(node);
@@ -202,17 +202,17 @@ pub fn begin<T: Operation>(node: &Node, work: T, timeout: Duration) -> anyhow::R
     let journal = Journal {
         version: 1,
         id: format!("{started}-{millis:03}-{}-{}", T::KIND, std::process::id()),
-        number: Journal::all(node)?.last().map_or(0, |last| last.number) + 1,
+        number: Journal::all(node)?.last().map_or(0, |latest| latest.number) + 1,
         kind: T::KIND.to_owned(),
-        target: work.target(),
-        program: env!("CARGO_PKG_VERSION").to_owned(),
+        target: operation.target(),
+        program_version: env!("CARGO_PKG_VERSION").to_owned(),
         started,
         deadline: started + timeout.as_secs(),
         state: State::Running,
         ..Journal::default()
     };
     journal.save(node)?;
-    unit::start(node, &journal, work, &Origin::of(node), timeout)?;
+    unit::start(node, &journal, operation, &Origin::detect(node), timeout)?;
     drop(lock);
     Ok(journal.id)
 }
@@ -223,10 +223,10 @@ pub fn follow(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Progre
     while journal.state == State::Running {
         let operation_timeout =
             Duration::from_secs(journal.deadline.saturating_sub(journal::unix_seconds(node))) + ROLLBACK_TIMEOUT;
-        let is_late = journal::unix_seconds(node) > journal.deadline + ROLLBACK_TIMEOUT.as_secs();
+        let is_overdue = journal::unix_seconds(node) > journal.deadline + ROLLBACK_TIMEOUT.as_secs();
         journal = match wait_for_update(node, &journal, operation_timeout.min(deadline.remaining(node))) {
-            Err(error) if deadline.is_expired(node) && !is_late => {
-                return error.downcast::<Expired>().map(|expired| Progress::Pending(expired.last));
+            Err(error) if deadline.is_expired(node) && !is_overdue => {
+                return error.downcast::<Expired>().map(|expired| Progress::Pending(expired.last_state));
             }
             update => update?,
         };
@@ -260,11 +260,11 @@ fn wait_for_completion(node: &Node, id: &str, timeout: Duration) -> anyhow::Resu
 }
 
 /// Waits until an operation finishes or changes its deadline.
-fn wait_for_update(node: &Node, known: &Journal, timeout: Duration) -> anyhow::Result<Journal> {
-    let (id, mut polls) = (&known.id, 0);
+fn wait_for_update(node: &Node, previous: &Journal, timeout: Duration) -> anyhow::Result<Journal> {
+    let (id, mut polls) = (&previous.id, 0);
     Deadline::after(node, timeout).wait(node, &format!("operation {id} to finish"), POLL_INTERVAL, || {
         let journal = Journal::load_existing(node, id)?;
-        if journal.state != State::Running || journal.deadline != known.deadline {
+        if journal.state != State::Running || journal.deadline != previous.deadline {
             return Ok(Progress::Done(journal));
         }
         // If the unit is gone while the journal still says "running", the operation was killed. It may also have just
@@ -278,13 +278,13 @@ fn wait_for_update(node: &Node, known: &Journal, timeout: Duration) -> anyhow::R
                 "{} stopped unexpectedly: it was killed, or could not record its progress{}; run again to finish it \
                  or roll it back; its journal is {}/{id}.json",
                 journal.title(),
-                run::unit_log_tail(node, unit::NAME, "2").map(|last| format!(" (last output: {last})")).unwrap_or_default(),
+                run::unit_log_tail(node, unit::NAME, "2").map(|last_step| format!(" (last output: {last_step})")).unwrap_or_default(),
                 journal::DIR
             );
             return Ok(Progress::Done(journal));
         }
-        let last = journal.steps.last().map_or("not started yet", |step| step.name.as_str());
-        Ok(Progress::Pending(format!("step {last:?}")))
+        let last_step = journal.steps.last().map_or("not started yet", |step| step.name.as_str());
+        Ok(Progress::Pending(format!("step {last_step:?}")))
     })
 }
 

@@ -13,7 +13,7 @@ use super::{RemoteRollback, Operation};
 use crate::audit::{self, Entry, Origin};
 use crate::cluster_lock;
 
-const TERMINATING: &str = "it was stopped (SIGTERM)";
+const SIGTERM_MESSAGE: &str = "it was stopped (SIGTERM)";
 /// Maximum total time that an operation may wait for other operations.
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(3600);
 /// Upper limit for work that may continue as long as it makes progress. It protects against hangs.
@@ -44,12 +44,12 @@ impl<'a> Run<'a> {
         name: &str,
         work: impl FnOnce(&mut Self) -> anyhow::Result<(T, String)>,
     ) -> anyhow::Result<T> {
-        let begun = self.begin_step(name)?;
+        let step_start = self.begin_step(name)?;
         match work(self) {
-            Ok((value, detail)) => self.end_step(&begun, "ok", detail).map(|()| value),
+            Ok((value, detail)) => self.end_step(&step_start, "ok", detail).map(|()| value),
             Err(error) => {
                 // Report the step's error, not a journal write error with the same cause.
-                let _ = self.end_step(&begun, "failed", format!("{error:#}"));
+                let _ = self.end_step(&step_start, "failed", format!("{error:#}"));
                 Err(error)
             }
         }
@@ -64,16 +64,16 @@ impl<'a> Run<'a> {
 
     fn begin_step(&mut self, name: &str) -> anyhow::Result<(usize, Duration)> {
         ensure!(!self.node.is_terminating(), "step {name:?} was not started");
-        let begun = (self.journal.steps.len(), self.node.monotonic());
+        let step_start = (self.journal.steps.len(), self.node.monotonic());
         let step = Step { name: name.to_owned(), status: "running".to_owned(), ..Step::default() };
         self.journal.steps.push(step);
         self.save_journal()?;
-        Ok(begun)
+        Ok(step_start)
     }
 
-    fn end_step(&mut self, begun: &(usize, Duration), status: &str, detail: String) -> anyhow::Result<()> {
-        let elapsed = self.node.monotonic().saturating_sub(begun.1).as_secs_f64();
-        let step = &mut self.journal.steps[begun.0];
+    fn end_step(&mut self, step_start: &(usize, Duration), status: &str, detail: String) -> anyhow::Result<()> {
+        let elapsed = self.node.monotonic().saturating_sub(step_start.1).as_secs_f64();
+        let step = &mut self.journal.steps[step_start.0];
         step.elapsed = (elapsed * 1000.0).round() / 1000.0;
         status.clone_into(&mut step.status);
         step.detail = detail;
@@ -81,25 +81,25 @@ impl<'a> Run<'a> {
     }
 
     /// Waits for the operations on other nodes that `poll` reports. The wait does not count towards this operation's
-    /// timeout. Each of those operations may take as long as this one has left, plus a third for a rollback. Only for
-    /// kinds that set [`super::Operation::MAY_WAIT`].
+    /// timeout. Each of those operations is allowed this operation's remaining time, plus a third of it for a rollback.
+    /// Use this only in operations that set [`super::Operation::MAY_WAIT`].
     pub fn wait_for_other_nodes<T>(
         &mut self,
         mut poll: impl FnMut(&mut Self) -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
         let node = self.node;
         let (own_timeout, wait_deadline) = (self.deadline.remaining(node), Deadline::after(node, MAX_WAIT));
-        let (mut ahead, mut has_waited) = (String::new(), false);
-        let waited = wait_deadline.wait(node, "this node's turn", WAIT_POLL_INTERVAL, || {
+        let (mut blocker, mut has_waited) = (String::new(), false);
+        let value = wait_deadline.wait(node, "this node's turn", WAIT_POLL_INTERVAL, || {
             let progress = poll(self)?;
             match &progress {
-                Progress::Pending(now) if *now != ahead => {
-                    (ahead, has_waited) = (now.clone(), true);
+                Progress::Pending(current) if *current != blocker => {
+                    (blocker, has_waited) = (current.clone(), true);
                     self.reset_deadline(own_timeout + own_timeout / 3)?;
                 }
                 Progress::Pending(_) => ensure!(
                     !self.deadline.is_expired(node),
-                    "gave up waiting for this node's turn: {ahead}. Run this again when that has finished"
+                    "gave up waiting for this node's turn: {blocker}. Run this again when that has finished"
                 ),
                 Progress::Done(_) => {}
             }
@@ -108,11 +108,11 @@ impl<'a> Run<'a> {
         if has_waited {
             self.reset_deadline(own_timeout)?;
         }
-        Ok(waited)
+        Ok(value)
     }
 
     /// Runs work that has its own time limit and does not count towards the operation's timeout. `work` receives the
-    /// operation's remaining time. Only for kinds that set [`super::Operation::RESUMES_AFTER_CRASH`].
+    /// operation's remaining time. Use this only in operations that set [`super::Operation::RESUMES_AFTER_CRASH`].
     pub fn with_deadline_suspended<T>(
         &mut self,
         work: impl FnOnce(&mut Self, Duration) -> anyhow::Result<T>,
@@ -172,15 +172,15 @@ impl<'a> Run<'a> {
         self.journal.marks.get(name).map(String::as_str)
     }
 
-    /// Runs the work, rolls it back if it fails, then closes the journal and writes the audit entry.
-    pub(super) fn execute<T: Operation>(mut self, work: T, origin: &Origin) -> anyhow::Result<()> {
-        let began = self.node.monotonic();
-        let entry = work.audit_entry();
-        let remote_rollback = work.remote_rollback();
-        match work.run(&mut self) {
+    /// Runs the operation, rolls it back if it fails, then closes the journal and writes the audit entry.
+    pub(super) fn execute<T: Operation>(mut self, operation: T, origin: &Origin) -> anyhow::Result<()> {
+        let started = self.node.monotonic();
+        let entry = operation.audit_entry();
+        let remote_rollback = operation.remote_rollback();
+        match operation.run(&mut self) {
             Ok(result) => self.conclude(State::Succeeded, result, None),
             Err(error) if self.node.is_terminating() => {
-                let error = error.context(TERMINATING);
+                let error = error.context(SIGTERM_MESSAGE);
                 if T::RESUMES_AFTER_CRASH || is_shutting_down(self.node) {
                     return Err(error);
                 }
@@ -188,16 +188,16 @@ impl<'a> Run<'a> {
             }
             Err(error) => self.fail::<T>(&error, remote_rollback)?,
         }
-        self.close(entry, origin, began)
+        self.close(entry, origin, started)
     }
 
     /// Finishes or rolls back an operation whose process has died.
     pub(super) fn recover<T: Operation>(mut self, origin: &Origin) -> anyhow::Result<()> {
-        let began = self.node.monotonic();
+        let started = self.node.monotonic();
         let entry = Entry { subjects: vec![self.journal.target.clone()], ..Entry::default() };
         if let Some(state) = self.journal.concluded() {
             self.journal.state = state;
-            return self.close(entry, origin, began);
+            return self.close(entry, origin, started);
         }
         if let Some(step) = self.journal.steps.last_mut().filter(|step| step.status == "running") {
             "failed".clone_into(&mut step.status);
@@ -213,15 +213,15 @@ impl<'a> Run<'a> {
         match finished {
             Ok(Some(result)) => self.conclude(State::Succeeded, result, None),
             // SIGTERM ended the waits early, so their results are meaningless. The next run will retry the recovery.
-            Ok(None) if self.node.is_terminating() => return Err(anyhow::anyhow!(TERMINATING)),
-            Err(error) if self.node.is_terminating() => return Err(error.context(TERMINATING)),
+            Ok(None) if self.node.is_terminating() => return Err(anyhow::anyhow!(SIGTERM_MESSAGE)),
+            Err(error) if self.node.is_terminating() => return Err(error.context(SIGTERM_MESSAGE)),
             Ok(None) => self.fail::<T>(&anyhow::anyhow!("its process was killed before it finished"), None)?,
             Err(error) => {
                 let text = "its process was killed, and the operation could not be finished afterwards";
                 self.fail::<T>(&error.context(text), None)?;
             }
         }
-        self.close(entry, origin, began)
+        self.close(entry, origin, started)
     }
 
     /// Rolls back a failed operation. An error means that a rollback is not possible at the moment, and the journal
@@ -257,8 +257,8 @@ impl<'a> Run<'a> {
                 let snapshot_dir = format!("{}/{}", crate::snapshot::DIR, self.journal.id);
                 let text = format!("{text}. The rollback failed too: {rollback:#}. The original files are in {snapshot_dir}");
                 // The next run retries the rollback once. There are no further attempts.
-                let tried = if self.journal.is_rollback_incomplete() { "failed again" } else { journal::ROLLBACK_FAILED_ONCE };
-                self.journal.marks.insert(ROLLBACK_MARK.to_owned(), tried.to_owned());
+                let mark_value = if self.journal.is_rollback_incomplete() { "failed again" } else { journal::ROLLBACK_FAILED_ONCE };
+                self.journal.marks.insert(ROLLBACK_MARK.to_owned(), mark_value.to_owned());
                 self.conclude(State::Failed, Value::Null, Some(text));
             }
         }
@@ -287,16 +287,16 @@ impl<'a> Run<'a> {
     /// Records the result. The audit log is written first, because waiting callers continue as soon as the journal
     /// shows the final state. If the process is interrupted in between, recovery closes the operation again with the
     /// same state.
-    fn close(mut self, entry: Entry, origin: &Origin, began: Duration) -> anyhow::Result<()> {
+    fn close(mut self, entry: Entry, origin: &Origin, started: Duration) -> anyhow::Result<()> {
         if let Err(error) = self.journal.save_conclusion(self.node) {
             self.warn(format!("the result could not be saved in the operation's journal: {error:#}"));
         }
         let entry = Entry {
             node: tools::names::own_name(self.node).unwrap_or_default(),
             operation: self.journal.kind.clone(),
-            who: origin.clone(),
+            caller: origin.clone(),
             result: self.journal.state.as_str().to_owned(),
-            duration: self.node.monotonic().saturating_sub(began).as_secs_f64(),
+            duration: self.node.monotonic().saturating_sub(started).as_secs_f64(),
             id: Some(self.journal.id.clone()),
             ..entry
         };
@@ -312,13 +312,13 @@ impl<'a> Run<'a> {
 fn is_corosync_timeout(error: &anyhow::Error) -> bool {
     let awaited =
         error.chain().find_map(|cause| match (cause.downcast_ref::<Expired>(), cause.downcast_ref()) {
-            (Some(expired), _) => Some(expired.what.to_lowercase()),
+            (Some(expired), _) => Some(expired.description.to_lowercase()),
             (_, Some(RunError::TimedOut { line, .. })) => Some(line.clone()),
             _ => None,
         });
     awaited.is_some_and(|awaited| {
-        let has = |words: &[&str]| words.iter().any(|word| awaited.contains(word));
-        has(&["corosync", "quor", "votes", "pvecm add", "pvecm create"]) && !has(&["ceph", "monitor"])
+        let mentions_any = |keywords: &[&str]| keywords.iter().any(|keyword| awaited.contains(keyword));
+        mentions_any(&["corosync", "quor", "votes", "pvecm add", "pvecm create"]) && !mentions_any(&["ceph", "monitor"])
     })
 }
 
@@ -346,12 +346,12 @@ mod tests {
 
     #[test]
     fn only_a_corosync_timeout_includes_the_corosync_log() {
-        let waited = |what: &str| {
+        let is_corosync_wait = |description: &str| {
             let expired =
-                Expired { what: what.to_owned(), last: "no quorum".to_owned(), waited: Duration::ZERO };
+                Expired { description: description.to_owned(), last_state: "no quorum".to_owned(), waited: Duration::ZERO };
             is_corosync_timeout(&anyhow::Error::new(expired).context("a step"))
         };
-        assert!(waited("this node to have quorum"));
-        assert!(!waited("guest 100 to stop") && !waited("the monitor of pve1 to be in quorum"));
+        assert!(is_corosync_wait("this node to have quorum"));
+        assert!(!is_corosync_wait("guest 100 to stop") && !is_corosync_wait("the monitor of pve1 to be in quorum"));
     }
 }

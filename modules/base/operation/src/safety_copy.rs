@@ -13,7 +13,7 @@ const SUFFIX: &str = ".gz";
 const PARTIAL: &str = ".partial";
 
 /// Saves a copy of `directory` in `destination`, named after the operation, and returns its path. An existing copy is
-/// kept, because little may be left to copy after a crash.
+/// kept, because after a crash the directory may already be partly removed.
 pub fn create(run: &Run<'_>, destination: &str, directory: &str) -> anyhow::Result<String> {
     let node = run.node;
     let path = path(run, destination);
@@ -80,8 +80,8 @@ mod tests {
         for second in 10..25 {
             fake.write(&format!("/var/backup/config-17000000{second}.sql.gz"), "x");
         }
-        for other in ["/var/backup/README", "/var/backup/another.gz", "/var/backup/config-1.sql.gz.partial"] {
-            fake.write(other, "x");
+        for unrelated in ["/var/backup/README", "/var/backup/another.gz", "/var/backup/config-1.sql.gz.partial"] {
+            fake.write(unrelated, "x");
         }
         prune(&node, "/var/backup", "config-", SUFFIX).unwrap();
         let remaining = node.list("/var/backup").unwrap();

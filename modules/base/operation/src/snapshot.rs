@@ -139,12 +139,12 @@ impl<'a> Snapshot<'a> {
     }
 
     fn restore_tree(&self, root: &str) -> anyhow::Result<()> {
-        let below = format!("{root}/");
+        let prefix = format!("{root}/");
         let entries: Vec<&Entry> = self
             .manifest
             .entries
             .iter()
-            .filter(|entry| entry.path == root || entry.path.starts_with(&below))
+            .filter(|entry| entry.path == root || entry.path.starts_with(&prefix))
             .collect();
         self.remove_new_entries(root, &entries)?;
         for entry in entries {
@@ -156,8 +156,8 @@ impl<'a> Snapshot<'a> {
     fn remove_new_entries(&self, path: &str, entries: &[&Entry]) -> anyhow::Result<()> {
         let target = self.node.path(path);
         let Ok(meta) = fs::symlink_metadata(&target) else { return Ok(()) };
-        let known = entries.iter().find(|entry| entry.path == path);
-        let is_same_kind = known.is_some_and(|entry| match &entry.content {
+        let saved = entries.iter().find(|entry| entry.path == path);
+        let is_same_kind = saved.is_some_and(|entry| match &entry.content {
             Content::Directory => meta.is_dir(),
             Content::File(_) => meta.is_file(),
             Content::Link(_) => meta.is_symlink(),
@@ -178,10 +178,10 @@ impl<'a> Snapshot<'a> {
         let target = self.node.path(&entry.path);
         match &entry.content {
             Content::Directory => fs::create_dir_all(&target)?,
-            Content::Link(to) => {
-                if fs::read_link(&target).ok().as_ref() != Some(to) {
+            Content::Link(link_target) => {
+                if fs::read_link(&target).ok().as_ref() != Some(link_target) {
                     let _ = fs::remove_file(&target);
-                    symlink(to, &target)?;
+                    symlink(link_target, &target)?;
                 }
             }
             Content::File(name) => {

@@ -25,7 +25,7 @@ pub const INSTALLER: &str = "pve-provision";
 
 /// The request that is passed to the unit.
 #[derive(Deserialize, Serialize)]
-struct Assignment<T> {
+struct UnitRequest<T> {
     /// The operation to run, or `None` to recover the operation in the journal.
     work: Option<T>,
     origin: Origin,
@@ -37,14 +37,14 @@ struct Assignment<T> {
 pub(super) fn start<T: Operation>(
     node: &Node,
     journal: &Journal,
-    work: T,
+    operation: T,
     origin: &Origin,
     timeout: Duration,
 ) -> anyhow::Result<()> {
     let extra_time = if T::MAY_WAIT { super::run::MAX_WAIT } else { Duration::ZERO };
     match node.current_exe() {
-        Some(_) => start_unit(node, journal, Some(work), origin, timeout, extra_time),
-        None => Run::new(node, journal.clone(), timeout).execute(work, origin),
+        Some(_) => start_unit(node, journal, Some(operation), origin, timeout, extra_time),
+        None => Run::new(node, journal.clone(), timeout).execute(operation, origin),
     }
 }
 
@@ -64,19 +64,19 @@ pub(super) fn start_recovery(
 fn start_unit(
     node: &Node,
     journal: &Journal,
-    work: Option<impl Serialize>,
+    operation: Option<impl Serialize>,
     origin: &Origin,
     timeout: Duration,
     extra_time: Duration,
 ) -> anyhow::Result<()> {
     let program = install(node)?;
-    let assignment = Assignment { work, origin: origin.clone(), timeout: timeout.as_secs() };
-    let text = Zeroizing::new(serde_json::to_vec(&assignment).context("cannot serialise the operation")?);
+    let request = UnitRequest { work: operation, origin: origin.clone(), timeout: timeout.as_secs() };
+    let text = Zeroizing::new(serde_json::to_vec(&request).context("cannot serialise the operation")?);
     node.create_private_dir(RUNTIME_DIR)?;
-    node.write(&assignment_path(&journal.id), &text, FileMode::Private)?;
-    let is_long = Kind::by_name(&journal.kind).resumes_after_crash;
-    let extra_time = if is_long { super::run::MAX_WORK_DURATION } else { extra_time };
-    let limit = (extra_time + timeout + ROLLBACK_TIMEOUT + Duration::from_secs(30)).as_secs();
+    node.write(&request_path(&journal.id), &text, FileMode::Private)?;
+    let is_resumable = Kind::by_name(&journal.kind).resumes_after_crash;
+    let extra_time = if is_resumable { super::run::MAX_WORK_DURATION } else { extra_time };
+    let max_runtime_secs = (extra_time + timeout + ROLLBACK_TIMEOUT + Duration::from_secs(30)).as_secs();
     let args = [
         format!("--unit={NAME}"),
         format!("--description=sddc.pve: {}", journal.title()),
@@ -84,7 +84,7 @@ fn start_unit(
         "--quiet".to_owned(),
         "--service-type=exec".to_owned(),
         // This is only a safety net, since the operation enforces its own deadline.
-        format!("--property=RuntimeMaxSec={limit}"),
+        format!("--property=RuntimeMaxSec={max_runtime_secs}"),
         // Send SIGTERM only to the main process, which lets its children finish and then rolls back.
         "--property=KillMode=mixed".to_owned(),
         format!("--property=TimeoutStopSec={}", ROLLBACK_TIMEOUT.as_secs() + 30),
@@ -99,7 +99,7 @@ fn start_unit(
     let started = wait_until_unloaded(node, NAME, Deadline::after(node, Duration::from_secs(30)))
         .and_then(|()| node.run_ok(&Cmd::new("systemd-run", args, Duration::from_secs(30))));
     if let Err(error) = started {
-        node.remove(&assignment_path(&journal.id))?;
+        node.remove(&request_path(&journal.id))?;
         close_if_not_started(node, journal.clone(), &error)?;
         return Err(error.context("cannot start the operation as a transient systemd unit"));
     }
@@ -132,15 +132,15 @@ pub fn wait_until_unloaded(node: &Node, name: &str, deadline: Deadline) -> anyho
 /// the journal was closed, even if the operation failed.
 pub fn run_unit(node: &Node, id: &str) -> anyhow::Result<()> {
     let journal = Journal::load(node, id)?.with_context(|| format!("operation {id:?} has no journal"))?;
-    (Kind::by_name(&journal.kind).run_assigned)(node, journal)
+    (Kind::by_name(&journal.kind).run_request)(node, journal)
 }
 
-pub(super) fn run_assigned<T: Operation>(node: &Node, journal: Journal) -> anyhow::Result<()> {
-    match read_assignment::<T>(node, &journal.id) {
-        Ok(Assignment { work, origin, timeout }) => {
+pub(super) fn run_request<T: Operation>(node: &Node, journal: Journal) -> anyhow::Result<()> {
+    match read_request::<T>(node, &journal.id) {
+        Ok(UnitRequest { work: operation, origin, timeout }) => {
             let run = Run::new(node, journal, Duration::from_secs(timeout));
-            match work {
-                Some(work) => run.execute(work, &origin),
+            match operation {
+                Some(operation) => run.execute(operation, &origin),
                 None => run.recover::<T>(&origin),
             }
         }
@@ -152,8 +152,8 @@ pub(super) fn run_assigned<T: Operation>(node: &Node, journal: Journal) -> anyho
 }
 
 /// Reads the unit's request and deletes its file before the work starts.
-fn read_assignment<T: Operation>(node: &Node, id: &str) -> anyhow::Result<Assignment<T>> {
-    let path = assignment_path(id);
+fn read_request<T: Operation>(node: &Node, id: &str) -> anyhow::Result<UnitRequest<T>> {
+    let path = request_path(id);
     let text = node.read_bytes(&path)?.map(Zeroizing::new);
     node.remove(&path)?;
     let text = text.with_context(|| format!("there is no request for operation {id:?} in {RUNTIME_DIR:?}"))?;
@@ -237,7 +237,7 @@ fn preserve_legacy_installer(node: &Node) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn assignment_path(id: &str) -> String {
+fn request_path(id: &str) -> String {
     format!("{RUNTIME_DIR}/{id}.assignment")
 }
 
@@ -256,7 +256,7 @@ mod tests {
             (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
         });
         let (node, journal) = (fake.node(), Journal { id: "1-maintenance".into(), ..Journal::default() });
-        start_unit(&node, &journal, None::<()>, &Origin::of(&node), Duration::ZERO, Duration::ZERO).unwrap();
+        start_unit(&node, &journal, None::<()>, &Origin::detect(&node), Duration::ZERO, Duration::ZERO).unwrap();
         let calls = fake.calls();
         assert!(calls.iter().any(|line| line.contains(" --property=UMask=0022 ")), "{calls:?}");
     }

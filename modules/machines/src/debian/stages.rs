@@ -52,7 +52,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, self.name.iter().cloned().collect())
+        Entry::for_cluster(&self.cluster_name, self.name.iter().cloned().collect())
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

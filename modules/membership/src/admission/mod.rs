@@ -87,7 +87,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, self.names())
+        Entry::for_cluster(&self.cluster_name, self.names())
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

@@ -378,7 +378,7 @@ fn append_audit_entry(
         method: Some(method.to_owned()),
         credential,
         subjects: vec![subject.to_owned()],
-        who: Origin::of(node),
+        caller: Origin::detect(node),
         result: "succeeded".to_owned(),
         ..Entry::default()
     };

@@ -186,7 +186,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        let entry = Entry::about(&self.cluster_name, vec![self.node.clone()]);
+        let entry = Entry::for_cluster(&self.cluster_name, vec![self.node.clone()]);
         Entry { method: Some(self.method().to_owned()), credential: self.credential(), ..entry }
     }
 

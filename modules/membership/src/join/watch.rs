@@ -29,7 +29,7 @@ pub(super) fn while_running<T>(
             Ok(value) => Ok(Progress::Done(value)),
             Err(Err(error)) => Err(error),
             Err(Ok(_)) if ended_run(node).is_some() => Err(exited(node)),
-            Err(Ok(expired)) => Ok(Progress::Pending(expired.last)),
+            Err(Ok(expired)) => Ok(Progress::Pending(expired.last_state)),
         }
     })
 }

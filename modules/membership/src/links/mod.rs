@@ -70,7 +70,7 @@ impl Operation for Request {
 
     fn audit_entry(&self) -> Entry {
         let nodes = self.wanted.values().take(1).flat_map(|link| link.addresses.keys().cloned());
-        Entry::about(&self.cluster_name, nodes.collect())
+        Entry::for_cluster(&self.cluster_name, nodes.collect())
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

@@ -138,7 +138,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, vec![self.target()])
+        Entry::for_cluster(&self.cluster_name, vec![self.target()])
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

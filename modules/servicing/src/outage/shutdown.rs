@@ -65,7 +65,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, Vec::new())
+        Entry::for_cluster(&self.cluster_name, Vec::new())
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
@@ -129,9 +129,9 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut(Str
     let entry = Entry {
         operation: Request::KIND.to_owned(),
         result: "begun".to_owned(),
-        ..Entry::about(&cluster, Vec::new())
+        ..Entry::for_cluster(&cluster, Vec::new())
     };
-    let entry = Entry { node: shutdown.own.clone(), who: operation::audit::Origin::of(node), ..entry };
+    let entry = Entry { node: shutdown.own.clone(), caller: operation::audit::Origin::detect(node), ..entry };
     shutdown.notes.extend(
         operation::audit::append(node, entry).err().map(|error| operation::audit::not_audited_message(&error)),
     );

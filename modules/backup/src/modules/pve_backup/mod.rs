@@ -50,7 +50,7 @@ fn back_up(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyho
     let entry = Entry {
         operation: "backup".to_owned(),
         duration: steps.elapsed(node),
-        ..Entry::about(cluster, Vec::new())
+        ..Entry::for_cluster(cluster, Vec::new())
     };
     args.audit.record_result(node, entry, Ok(()), &mut steps.warnings)?;
     let name = format!("{cluster}-{}.tar.gz.age", archive.manifest.created.replace(['-', ':'], ""));

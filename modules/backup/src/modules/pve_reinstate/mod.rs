@@ -207,7 +207,7 @@ fn revoke(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow
         let entry = Entry {
             operation: "revoke_keys".to_owned(),
             duration: steps.elapsed(node),
-            ..Entry::about(&args.cluster_name, names.clone())
+            ..Entry::for_cluster(&args.cluster_name, names.clone())
         };
         args.audit.record_result(node, entry, done, &mut steps.warnings)?;
     }

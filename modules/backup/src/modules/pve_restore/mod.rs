@@ -133,7 +133,7 @@ fn restore_items(
         let entry = Entry {
             operation: Request::KIND.to_owned(),
             duration: steps.elapsed(node),
-            ..Entry::about(&args.cluster_name, items.to_vec())
+            ..Entry::for_cluster(&args.cluster_name, items.to_vec())
         };
         if let Some(copies) = args.audit.record_result(node, entry, written, &mut steps.warnings)? {
             msg += &format!("; copies of the replaced files are in {copies} on {}", names::own_name(node)?);

@@ -37,8 +37,8 @@ impl fmt::Debug for Fingerprint {
 /// The error for text that is not a SHA-256 fingerprint.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "fingerprint {0:?} is not SHA-256 of a certificate (64 hexadecimal digits): run \"pvenode cert info\" on the \
-     peer and use the fingerprint of pveproxy-ssl.pem or, if there is none, of pve-ssl.pem"
+    "fingerprint {0:?} is not a SHA-256 certificate fingerprint (64 hexadecimal digits): run \"pvenode cert info\" \
+     on the peer and use the fingerprint of pveproxy-ssl.pem or, if there is none, of pve-ssl.pem"
 )]
 pub struct InvalidFingerprint(String);
 
@@ -54,7 +54,7 @@ impl FromStr for Fingerprint {
         let end = labels.iter().filter_map(|label| Some(upper.rfind(label)? + label.len())).max();
         let value = match end {
             // Skip the separator: `=`, `: ` or ` is `.
-            Some(end) => upper[end..].trim_start_matches(|letter: char| !letter.is_ascii_hexdigit()),
+            Some(end) => upper[end..].trim_start_matches(|character: char| !character.is_ascii_hexdigit()),
             None => &upper,
         };
         let digits = pasted_text::keep_characters(value, "");
@@ -151,12 +151,12 @@ pub enum HttpsError {
         reason: String,
     },
     /// The server presented a certificate other than the pinned one, so nothing was sent.
-    #[error("{address} presented certificate {shown} instead of the expected {pinned}, so nothing was sent to it")]
+    #[error("{address} presented certificate {presented} instead of the expected {pinned}, so nothing was sent to it")]
     CertificateMismatch {
         /// The address of the server.
         address: SocketAddr,
         /// The fingerprint of the presented certificate.
-        shown: Fingerprint,
+        presented: Fingerprint,
         /// The expected fingerprint.
         pinned: Fingerprint,
     },
@@ -168,7 +168,7 @@ pub enum HttpsError {
         /// The TLS or I/O error.
         reason: String,
     },
-    /// The response is not HTTP of the expected size and kind.
+    /// The response is not valid HTTP, or has an unexpected size or encoding.
     #[error("{address} sent an invalid HTTP response: {reason}")]
     Protocol {
         /// The address of the server.
@@ -188,21 +188,21 @@ impl Request {
         let ticket = self.ticket.as_ref().map_or("", |ticket| ticket.expose_secret());
         // Allocate the full size up front, because a growing buffer leaves copies of the secret in memory.
         let mut bytes = zeroize::Zeroizing::new(Vec::with_capacity(body.len() + ticket.len() + 1024));
-        let mut line =
+        let mut append =
             |parts: &[&str]| parts.iter().for_each(|part| bytes.extend_from_slice(part.as_bytes()));
-        line(&[self.method, " ", &self.path, " HTTP/1.1\r\nHost: ", &host.to_string(), "\r\n"]);
-        line(&["Connection: close\r\nAccept: application/json\r\n"]);
+        append(&[self.method, " ", &self.path, " HTTP/1.1\r\nHost: ", &host.to_string(), "\r\n"]);
+        append(&["Connection: close\r\nAccept: application/json\r\n"]);
         if self.ticket.is_some() {
-            line(&["Cookie: PVEAuthCookie=", ticket, "\r\n"]);
+            append(&["Cookie: PVEAuthCookie=", ticket, "\r\n"]);
         }
         if let Some(csrf) = &self.csrf {
-            line(&["CSRFPreventionToken: ", csrf.expose_secret(), "\r\n"]);
+            append(&["CSRFPreventionToken: ", csrf.expose_secret(), "\r\n"]);
         }
         if self.form.is_some() {
             let length = body.len().to_string();
-            line(&["Content-Type: application/x-www-form-urlencoded\r\nContent-Length: ", &length, "\r\n"]);
+            append(&["Content-Type: application/x-www-form-urlencoded\r\nContent-Length: ", &length, "\r\n"]);
         }
-        line(&["\r\n", body]);
+        append(&["\r\n", body]);
         bytes
     }
 }
@@ -215,8 +215,8 @@ pub fn parse_response(bytes: &[u8]) -> anyhow::Result<Option<((u16, String), Str
         return Ok(None);
     };
     let header = |name: &str| {
-        let found = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-        found.and_then(|header| std::str::from_utf8(header.value).ok()).map(str::trim)
+        let entry = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+        entry.and_then(|header| std::str::from_utf8(header.value).ok()).map(str::trim)
     };
     anyhow::ensure!(header("transfer-encoding").is_none(), "the response uses an unexpected transfer encoding");
     let length: usize = match header("content-length") {
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn fingerprints_parse_from_all_common_formats_and_print_as_in_pve() {
-        for shown in [
+        for input in [
             PVE1.to_owned(),
             PVE1.to_lowercase(),
             PVE1.replace(':', ""),
@@ -274,12 +274,12 @@ mod tests {
             format!("X509 SHA256 key fingerprint is {PVE1}."),
             format!("fingerprint: {PVE1}"),
         ] {
-            assert_eq!(shown.parse::<Fingerprint>().unwrap().to_string(), PVE1, "{shown}");
+            assert_eq!(input.parse::<Fingerprint>().unwrap().to_string(), PVE1, "{input}");
         }
         let sha1 = "SHA1 Fingerprint=67:0D:DF:10:37:28:49:33:E1:AF:19:BF:0C:7B:F1:0E:36:3F:3F:21";
         let ssh = "SHA256:lWpekyxIzfale8QCsv4BqT2yZawT/FuReula3kJXTvA";
-        let two = format!("{PVE1} {PVE1}");
-        for invalid in ["", "67:0D", &PVE1[3..], &PVE1[1..], &PVE1.replace("67", "6G"), sha1, ssh, &two] {
+        let duplicated = format!("{PVE1} {PVE1}");
+        for invalid in ["", "67:0D", &PVE1[3..], &PVE1[1..], &PVE1.replace("67", "6G"), sha1, ssh, &duplicated] {
             assert!(invalid.parse::<Fingerprint>().is_err(), "{invalid}");
         }
     }

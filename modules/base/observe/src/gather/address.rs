@@ -1,4 +1,4 @@
-//! Determines at which of its addresses other hosts reach a node, using only local information.
+//! Determines which of a node's addresses other hosts use to reach it, based only on local information.
 
 use std::net::IpAddr;
 
@@ -15,21 +15,21 @@ use operation::audit;
 /// 3. An address of the interface with the default route.
 /// 4. The first address.
 pub(super) fn primary(node: &Node, facts: &NodeFacts) -> anyhow::Result<Option<String>> {
-    let is_own = |address: &&str| {
-        is_usable(address) && facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
+    let is_usable_local_address = |address: &&str| {
+        is_usable(address) && facts.addresses.iter().any(|entry| addresses_equal(&entry.address, address))
     };
-    if let Some(resolved) = facts.name_addresses.iter().map(String::as_str).find(is_own) {
+    if let Some(resolved) = facts.name_addresses.iter().map(String::as_str).find(is_usable_local_address) {
         return Ok(Some(resolved.to_owned()));
     }
     let connection = audit::ssh_connection(node).unwrap_or_default();
-    if let Some(local) = connection.split(' ').nth(2).filter(is_own) {
+    if let Some(local) = connection.split(' ').nth(2).filter(is_usable_local_address) {
         return Ok(Some(local.to_owned()));
     }
     let routes = node.read("/proc/net/route")?.unwrap_or_default();
-    let gateway = default_interface(&routes);
-    let usable = || facts.addresses.iter().filter(|own| is_usable(&own.address));
-    let chosen = usable().find(|own| Some(own.interface.as_str()) == gateway).or_else(|| usable().next());
-    Ok(chosen.map(|own| own.address.clone()))
+    let gateway_interface = default_interface(&routes);
+    let usable = || facts.addresses.iter().filter(|entry| is_usable(&entry.address));
+    let chosen = usable().find(|entry| Some(entry.interface.as_str()) == gateway_interface).or_else(|| usable().next());
+    Ok(chosen.map(|entry| entry.address.clone()))
 }
 
 /// Returns the interface of the default route. /proc/net/route lists destinations in hexadecimal (proc(5)).
@@ -72,14 +72,14 @@ mod tests {
             address("10.89.0.11", "vmbr1"),
             address("10.88.0.11", "vmbr0"),
         ];
-        let found = || gather(&fake.node(), Duration::from_secs(1)).address;
-        assert_eq!(found().as_deref(), Some("10.88.0.11"));
+        let primary_address = || gather(&fake.node(), Duration::from_secs(1)).address;
+        assert_eq!(primary_address().as_deref(), Some("10.88.0.11"));
         fake.machine().names.insert("pve1".to_owned(), vec!["127.0.1.1".to_owned()]);
-        assert_eq!(found().as_deref(), Some("10.89.0.11"));
+        assert_eq!(primary_address().as_deref(), Some("10.89.0.11"));
         fake.write(
             "/proc/net/route",
             "Iface\tDestination\tGateway\nvmbr1\t0000590A\t00000000\nvmbr0\t00000000\t0100580A\n",
         );
-        assert_eq!(found().as_deref(), Some("10.88.0.11"));
+        assert_eq!(primary_address().as_deref(), Some("10.88.0.11"));
     }
 }

@@ -41,8 +41,8 @@ pub(super) fn processor(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
         lines.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
     };
     let (Some(vendor), Some(flags)) = (value("vendor_id"), value("flags")) else { return Ok(None) };
-    let is_used = |flag: &&str| INSTRUCTION_SETS.contains(flag) || flag.starts_with("avx512");
-    Ok(Some([vendor].into_iter().chain(flags.split_whitespace().filter(is_used)).map(str::to_owned).collect()))
+    let is_instruction_set = |flag: &&str| INSTRUCTION_SETS.contains(flag) || flag.starts_with("avx512");
+    Ok(Some([vendor].into_iter().chain(flags.split_whitespace().filter(is_instruction_set)).map(str::to_owned).collect()))
 }
 
 /// Returns the number of CPUs known to the kernel.
@@ -55,14 +55,14 @@ pub(super) fn cpus(node: &Node) -> anyhow::Result<Option<u32>> {
 
 /// Returns the ID ranges that /etc/subuid and /etc/subgid delegate to root (subuid(5)).
 pub(super) fn id_ranges(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
-    let mut found = None;
+    let mut all_ranges = None;
     for (kind, path) in [('u', "/etc/subuid"), ('g', "/etc/subgid")] {
         let Some(text) = node.read(path)? else { continue };
         let root_ranges = text.lines().filter_map(|line| line.strip_prefix("root:").or(line.strip_prefix("0:")));
         let ranges = root_ranges.map(|range| format!("{kind}:{}", range.trim()));
-        found.get_or_insert_with(Vec::new).extend(ranges);
+        all_ranges.get_or_insert_with(Vec::new).extend(ranges);
     }
-    Ok(found)
+    Ok(all_ranges)
 }
 
 /// Returns the available memory in MiB: the kernel's estimate (proc(5), `MemAvailable`) plus the reclaimable part of
@@ -93,7 +93,7 @@ pub(super) fn huge_pages(node: &Node) -> anyhow::Result<u64> {
     const DIR: &str = "/sys/kernel/mm/hugepages";
     let mut free = 0;
     for name in node.list(DIR)? {
-        let size: Option<u64> = name.trim_matches(|letter: char| !letter.is_ascii_digit()).parse().ok();
+        let size: Option<u64> = name.trim_matches(|character: char| !character.is_ascii_digit()).parse().ok();
         let count = node.read(&format!("{DIR}/{name}/free_hugepages"))?.unwrap_or_default();
         free += size.zip(count.trim().parse::<u64>().ok()).map_or(0, |(kib, count)| (kib * count) >> 10);
     }
@@ -104,13 +104,13 @@ pub(super) fn huge_pages(node: &Node) -> anyhow::Result<u64> {
 /// for a guest's NIC (PVE/Network.pm, `read_bridge_mtu`).
 pub(super) fn interfaces(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
     let is_guest_interface = |name: &String| {
-        let number = GUEST_INTERFACE_PREFIXES.iter().find_map(|kind| name.strip_prefix(kind));
-        number.is_some_and(|rest| rest.starts_with(|letter: char| letter.is_ascii_digit()))
+        let number = GUEST_INTERFACE_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
+        number.is_some_and(|rest| rest.starts_with(|character: char| character.is_ascii_digit()))
     };
-    let mut found = node.list("/sys/class/net")?;
-    found.retain(|name| !is_guest_interface(name));
-    found.sort();
-    Ok((!found.is_empty()).then_some(found))
+    let mut names = node.list("/sys/class/net")?;
+    names.retain(|name| !is_guest_interface(name));
+    names.sort();
+    Ok((!names.is_empty()).then_some(names))
 }
 
 /// Lists the snippets that guests can use as hook scripts. It runs `find`, which can time out, because a directory may
@@ -133,10 +133,10 @@ pub(super) fn hook_scripts(
         paths.chain(["-maxdepth", "1", "-mindepth", "1", "-not", "-type", "d", "-print"]).collect();
     // Ignore the exit code: `find` fails if a directory is missing, but still lists the others.
     let output = node.run(&Cmd::new("find", args, timeout))?;
-    let mut found: Vec<String> = Vec::new();
+    let mut scripts: Vec<String> = Vec::new();
     for (id, directory) in &directories {
         let files = output.stdout.lines().filter_map(|line| line.strip_prefix(directory)?.strip_prefix('/'));
-        found.extend(files.map(|file| format!("{id}:snippets/{file}")));
+        scripts.extend(files.map(|file| format!("{id}:snippets/{file}")));
     }
-    Ok(Some(found))
+    Ok(Some(scripts))
 }

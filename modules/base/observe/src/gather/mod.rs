@@ -90,8 +90,8 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
     facts.authkey_bytes = or_record_problem(file_size(node, AUTHKEY), problems);
     if facts.pmxcfs.mounted && facts.cluster.is_none() && !node.exists(SHARED_CONF) {
         // On a standalone node, guests stored under a former node name belong to this node.
-        let former = or_record_problem(leftovers::former_names(node, &facts.node), problems);
-        facts.guests.extend(former.into_values().flatten());
+        let former_guests = or_record_problem(leftovers::former_names(node, &facts.node), problems);
+        facts.guests.extend(former_guests.into_values().flatten());
     }
     if facts.pmxcfs.mounted {
         facts.ha = or_mark_unknown("ha", ha::read(node, &facts.node), &mut facts.unknown, problems);
@@ -113,8 +113,8 @@ pub fn add_latencies(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
     let measured = or_record_problem(cmapctl::latencies(node, timeout), &mut facts.problems);
     for link in &mut facts.links {
         for peer in link.peers.iter_mut().filter(|peer| peer.connected) {
-            let matches_peer = |path: &&cmapctl::Latency| (path.nodeid, path.link) == (peer.nodeid, link.number);
-            peer.latency = measured.iter().find(matches_peer).map(|path| path.microseconds);
+            let matches_peer = |latency: &&cmapctl::Latency| (latency.nodeid, latency.link) == (peer.nodeid, link.number);
+            peer.latency = measured.iter().find(matches_peer).map(|latency| latency.microseconds);
         }
     }
 }
@@ -177,7 +177,7 @@ fn or_mark_unknown<T: Default>(
 /// Returns the size of a file without reading it, since its content is secret.
 fn file_size(node: &Node, path: &str) -> anyhow::Result<Option<u64>> {
     match std::fs::metadata(node.path(path)) {
-        Ok(found) => Ok(Some(found.len())),
+        Ok(metadata) => Ok(Some(metadata.len())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(anyhow::anyhow!("cannot access {path:?}: {error}")),
     }
@@ -194,26 +194,26 @@ fn read_pmxcfs(node: &Node, facts: &mut NodeFacts, problems: &mut Vec<String>) {
     let mounted = members.as_ref().map_or_else(|_| node.is_pmxcfs_mounted(), Option::is_some);
     let members = or_record_problem(members, problems).unwrap_or_default();
     let address =
-        members.nodelist.get(&facts.node).and_then(|own| own.ip.clone()).filter(|ip| !ip.is_empty());
+        members.nodelist.get(&facts.node).and_then(|member| member.ip.clone()).filter(|ip| !ip.is_empty());
     // Ignore errors, because a mount whose daemon has died cannot be listed.
-    let in_the_way = if mounted { Vec::new() } else { node.list("/etc/pve").unwrap_or_default() };
+    let blocking_files = if mounted { Vec::new() } else { node.list("/etc/pve").unwrap_or_default() };
     facts.pmxcfs =
-        Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, in_the_way };
+        Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, in_the_way: blocking_files };
     if mounted {
         let mut guests = or_mark_unknown("guests", pmxcfs::guests(node), &mut facts.unknown, problems);
         facts.guests = guests.remove(&facts.node).unwrap_or_default();
     }
 
-    let own = format!("/etc/pve/nodes/{}", facts.node);
+    let node_dir = format!("/etc/pve/nodes/{}", facts.node);
     // pveproxy prefers a custom certificate if the administrator has installed one (PVE/Service/pveproxy.pm).
     for (dir, file) in
-        [(own.as_str(), "pveproxy-ssl.pem"), (&own, "pve-ssl.pem"), ("/etc/pve", "pve-root-ca.pem")]
+        [(node_dir.as_str(), "pveproxy-ssl.pem"), (&node_dir, "pve-ssl.pem"), ("/etc/pve", "pve-root-ca.pem")]
     {
         facts.certificates.extend(or_record_problem(read_certificate(node, dir, file), problems));
     }
     let fingerprint = |file: &str| {
-        let found = facts.certificates.iter().find(|certificate| certificate.file == file)?;
-        Some(found.fingerprint.clone())
+        let entry = facts.certificates.iter().find(|certificate| certificate.file == file)?;
+        Some(entry.fingerprint.clone())
     };
     facts.fingerprint = fingerprint("pveproxy-ssl.pem").or_else(|| fingerprint("pve-ssl.pem"));
     facts.ca_fingerprint = fingerprint("pve-root-ca.pem");
@@ -224,8 +224,8 @@ fn read_certificate(node: &Node, dir: &str, file: &str) -> anyhow::Result<Option
     let path = format!("{dir}/{file}");
     let Some(pem) = node.read(&path)? else { return Ok(None) };
     let der = certificate::first_der_in_pem(&pem).with_context(|| format!("cannot read {path:?}"))?;
-    let (fingerprint, ends) = (certificate::fingerprint_of_der(&der), certificate::expiry_of_der(&der));
-    Ok(Some(Certificate { file: file.to_owned(), fingerprint, ends }))
+    let (fingerprint, expires) = (certificate::fingerprint_of_der(&der), certificate::expiry_of_der(&der));
+    Ok(Some(Certificate { file: file.to_owned(), fingerprint, ends: expires }))
 }
 
 fn unfinished_operation(node: &Node) -> anyhow::Result<Option<UnfinishedOperation>> {
@@ -261,18 +261,18 @@ fn cluster_config(
     let hosts = node.read("/etc/hosts").ok().flatten().unwrap_or_default();
     let address = |name: &str| {
         let announced = members.nodelist.get(name).and_then(|member| member.ip.clone());
-        let mut known = announced.into_iter().chain(hosts_file::addresses(&hosts, name));
-        known.find(|address| address.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback()))
+        let mut candidates = announced.into_iter().chain(hosts_file::addresses(&hosts, name));
+        candidates.find(|address| address.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback()))
     };
-    let nodes = conf.nodes().into_iter().map(|listed| ClusterNode {
-        online: quorum.map(|quorum| quorum.members.contains(&listed.nodeid)),
-        config_version: versions.get(&listed.nodeid).copied(),
-        has_certificate: node.exists(&member_certificate(&listed.name)),
-        address: address(&listed.name),
-        name: listed.name,
-        nodeid: listed.nodeid,
-        votes: listed.votes,
-        links: listed.links,
+    let nodes = conf.nodes().into_iter().map(|configured| ClusterNode {
+        online: quorum.map(|quorum| quorum.members.contains(&configured.nodeid)),
+        config_version: versions.get(&configured.nodeid).copied(),
+        has_certificate: node.exists(&member_certificate(&configured.name)),
+        address: address(&configured.name),
+        name: configured.name,
+        nodeid: configured.nodeid,
+        votes: configured.votes,
+        links: configured.links,
     });
     ClusterConfig {
         name: conf.cluster_name().unwrap_or_default().to_owned(),
@@ -293,21 +293,21 @@ fn cluster_config(
 
 /// Completes the links that corosync reports with data from the configuration. On a single node corosync reports only
 /// link 0, and old versions do not list peers.
-fn complete_links(status: LinkStatus, own: &str, conf: Option<&CorosyncConf>) -> Vec<Link> {
+fn complete_links(status: LinkStatus, own_name: &str, conf: Option<&CorosyncConf>) -> Vec<Link> {
     let mut links = status.links;
     let Some(conf) = conf else { return links };
-    for (number, address) in conf.node(own).map(|node| node.links).unwrap_or_default() {
+    for (number, address) in conf.node(own_name).map(|node| node.links).unwrap_or_default() {
         if !links.iter().any(|link| link.number == number) {
             links.push(Link { number, address, peers: Vec::new() });
         }
     }
     links.sort_by_key(|link| link.number);
     for link in links.iter_mut().filter(|link| link.peers.is_empty()) {
-        let verdict = status.link_states.iter().find(|(number, _)| *number == link.number);
-        if let Some((_, connected)) = verdict {
+        let link_state = status.link_states.iter().find(|(number, _)| *number == link.number);
+        if let Some((_, connected)) = link_state {
             let status_text = if *connected { "connected" } else { "disconnected" };
-            let others = conf.nodes().into_iter().filter(|node| node.name != own);
-            link.peers = others
+            let peers = conf.nodes().into_iter().filter(|node| node.name != own_name);
+            link.peers = peers
                 .map(|node| LinkPeer {
                     nodeid: node.nodeid,
                     connected: *connected,
@@ -324,7 +324,7 @@ fn cluster_state(facts: &NodeFacts) -> ClusterState {
     // If corosync could not be queried, rely on pmxcfs, which gets its quorum state from corosync.
     let is_unknown = facts.unknown.contains_key("quorum");
     let is_quorate = is_unknown || facts.quorum.as_ref().is_some_and(|quorum| quorum.quorate);
-    let is_separated = facts.remnants.iter().any(|remnant| remnant.id == "pmxcfs-corosync-conf");
+    let is_separated = facts.remnants.iter().any(|leftover| leftover.id == "pmxcfs-corosync-conf");
     match &facts.cluster {
         _ if facts.version.is_none() => ClusterState::NotInstalled,
         Some(_) if is_separated => ClusterState::Remnants,

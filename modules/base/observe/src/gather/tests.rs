@@ -11,8 +11,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Creates a fake node whose tools and status files return the output recorded on a real node for `case`.
 fn golden_node(name: &str, case: &str, conf: &str, members: Option<&str>) -> Fake {
     let fake = Fake::member(name, "10.88.0.11", &golden::file_in(conf));
-    for (tool, leaf) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
-        let case = format!("{case}/{leaf}");
+    for (tool, file_name) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
+        let case = format!("{case}/{file_name}");
         fake.answer(tool, golden::exit(&case), &golden::stdout(&case));
     }
     if let Some(members) = members {
@@ -33,8 +33,8 @@ fn peers(facts: &NodeFacts) -> Vec<(u8, u32, bool)> {
 #[test]
 fn a_standalone_node_has_no_cluster_and_no_problem() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    for (tool, leaf) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
-        fake.answer(tool, 1, &golden::stdout(&format!("01-standalone/{leaf}")));
+    for (tool, file_name) in [("corosync-quorumtool -s", "quorumtool-s"), ("corosync-cfgtool -s", "cfgtool-s")] {
+        fake.answer(tool, 1, &golden::stdout(&format!("01-standalone/{file_name}")));
     }
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.problems, Vec::<String>::new());
@@ -96,7 +96,7 @@ fn all_members_of_a_three_node_cluster_are_online() {
 #[test]
 fn a_two_node_cluster_is_reported_from_the_second_node() {
     let fake = Fake::member("pve2", "10.88.0.12", &two_nodes());
-    let text = |leaf: &str| golden::stdout(&format!("09-two-nodes/{leaf}"));
+    let text = |file_name: &str| golden::stdout(&format!("09-two-nodes/{file_name}"));
     fake.answer("corosync-quorumtool -s", 0, &text("quorumtool-s"));
     fake.answer("corosync-cfgtool -s", 0, &text("cfgtool-s"));
     let facts = gather(&fake.node(), TIMEOUT);
@@ -158,19 +158,19 @@ fn leftovers_of_a_separated_node_are_reported() {
     }
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.state, ClusterState::Remnants);
-    let found: Vec<_> = facts.remnants.iter().map(|r| (r.id.as_str(), r.detail.as_str())).collect();
-    assert_eq!(found, [("foreign-nodes", "files of another node"); 4]);
+    let leftovers: Vec<_> = facts.remnants.iter().map(|r| (r.id.as_str(), r.detail.as_str())).collect();
+    assert_eq!(leftovers, [("foreign-nodes", "files of another node"); 4]);
     let paths: Vec<_> = facts.remnants.iter().map(|leftover| leftover.path.as_str()).collect();
     assert_eq!(paths, ["pve1", "pve2", "pve8", "pve9"].map(|name| format!("/etc/pve/nodes/{name}")));
 }
 
-const GUEST_OF_PVE: &str = r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
+const VMLIST_WITH_FORMER_NAME: &str = r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
 
 #[test]
 fn guests_under_a_former_node_name_belong_to_this_node() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
-    fake.write("/etc/pve/.vmlist", GUEST_OF_PVE);
+    fake.write("/etc/pve/.vmlist", VMLIST_WITH_FORMER_NAME);
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.guests, [Guest { vmid: 100, kind: "qemu".into() }]);
     let [leftover] = &facts.remnants[..] else { panic!("{:?}", facts.remnants) };
@@ -186,7 +186,7 @@ fn guests_under_a_former_node_name_belong_to_this_node() {
 fn guests_of_another_machine_do_not_belong_to_this_node() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
-    fake.write("/etc/pve/.vmlist", GUEST_OF_PVE);
+    fake.write("/etc/pve/.vmlist", VMLIST_WITH_FORMER_NAME);
     fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAown root@pve1\n");
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAother root@pve\n");
     assert_eq!(gather(&fake.node(), TIMEOUT).guests.len(), 1, "a different root key alone must not identify another machine");
@@ -201,7 +201,7 @@ fn leftovers_of_an_unfinished_join_are_reported() {
     fake.write("/etc/corosync/corosync.conf", two_nodes());
     fake.write("/etc/corosync/authkey", [1; 256]);
     let facts = gather(&fake.node(), TIMEOUT);
-    let ids: Vec<_> = facts.remnants.iter().map(|remnant| remnant.id.as_str()).collect();
+    let ids: Vec<_> = facts.remnants.iter().map(|leftover| leftover.id.as_str()).collect();
     assert_eq!((facts.state, ids), (ClusterState::Remnants, vec!["corosync-conf", "authkey"]));
 }
 
@@ -220,7 +220,7 @@ fn a_member_without_pmxcfs_is_a_member_without_quorum_not_a_standalone_node() {
 }
 
 #[test]
-fn a_removed_node_reports_that_it_is_not_listed() {
+fn a_removed_node_reports_that_it_is_not_in_the_node_list() {
     let fake = Fake::member("pve3", "10.88.0.13", &two_nodes());
     let ids: Vec<String> = gather(&fake.node(), TIMEOUT).remnants.into_iter().map(|r| r.id).collect();
     assert_eq!(ids, ["not-listed"]);
@@ -340,13 +340,13 @@ fn a_quorum_device_is_reported_with_its_host_and_votes() {
     let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.machine().install_qdevice();
     fake.write("/etc/corosync/qdevice/net/nssdb/Cluster Cert", "");
-    let read = |fake: &Fake| {
+    let qdevice_facts = |fake: &Fake| {
         let cluster = gather(&fake.node(), Duration::from_secs(1)).cluster.unwrap();
         (cluster.qdevice, cluster.qdevice_host, cluster.qdevice_votes)
     };
-    assert_eq!(read(&fake), (true, Some("10.88.0.30".to_owned()), None));
+    assert_eq!(qdevice_facts(&fake), (true, Some("10.88.0.30".to_owned()), None));
     fake.machine().start("corosync-qdevice.service");
-    assert_eq!(read(&fake), (true, Some("10.88.0.30".to_owned()), Some(1)));
+    assert_eq!(qdevice_facts(&fake), (true, Some("10.88.0.30".to_owned()), Some(1)));
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub fn read(node: &Node) -> anyhow::Result<AuditLog> {
             let entry: Option<Value> = serde_json::from_str(line).ok();
             match (entry.as_ref().and_then(previous_hash), &expected) {
                 (None, _) => log.findings.push(format!("{location} is not a valid entry")),
-                (Some(first), None) => log.is_complete = first == INITIAL_HASH,
+                (Some(recorded_hash), None) => log.is_complete = recorded_hash == INITIAL_HASH,
                 (Some(recorded), Some(hash)) if recorded != hash => log.findings.push(format!(
                     "{location} does not follow the previous line: one of the two was modified, or lines between them \
                      were removed"
@@ -59,7 +59,8 @@ pub fn read(node: &Node) -> anyhow::Result<AuditLog> {
     if missing > 0 {
         log
             .findings
-            .push(format!("the journal has {missing} entries that are missing from the log files: lines were removed"));
+            .push(format!("the journal has entries that are missing from the log files ({missing} in total): lines were \
+                 removed"));
     }
     log.ok = log.findings.is_empty();
     Ok(log)
@@ -77,7 +78,7 @@ pub(super) fn last_rotated_line(node: &Node) -> anyhow::Result<Option<String>> {
 /// the lowest number.
 fn files(node: &Node) -> anyhow::Result<Vec<(String, bool)>> {
     let base = LOG.rsplit('/').next().unwrap_or(LOG);
-    let mut found: Vec<(u32, String, bool)> = Vec::new();
+    let mut log_files: Vec<(u32, String, bool)> = Vec::new();
     for name in node.list(DIR)? {
         let Some(rest) = name.strip_prefix(base) else { continue };
         let (number, is_compressed) = match rest.strip_suffix(".gz") {
@@ -86,10 +87,10 @@ fn files(node: &Node) -> anyhow::Result<Vec<(String, bool)>> {
         };
         let number =
             if number.is_empty() { Some(0) } else { number.strip_prefix('.').and_then(|n| n.parse().ok()) };
-        found.extend(number.map(|number| (number, format!("{DIR}/{name}"), is_compressed)));
+        log_files.extend(number.map(|number| (number, format!("{DIR}/{name}"), is_compressed)));
     }
-    found.sort_by_key(|(number, ..)| std::cmp::Reverse(*number));
-    Ok(found.into_iter().map(|(_, name, is_compressed)| (name, is_compressed)).collect())
+    log_files.sort_by_key(|(number, ..)| std::cmp::Reverse(*number));
+    Ok(log_files.into_iter().map(|(_, name, is_compressed)| (name, is_compressed)).collect())
 }
 
 fn content(node: &Node, name: &str, is_compressed: bool) -> anyhow::Result<String> {
@@ -103,24 +104,24 @@ fn content(node: &Node, name: &str, is_compressed: bool) -> anyhow::Result<Strin
 /// all of them. Otherwise older ones may have been rotated out, so counting starts at the first entry that the log
 /// contains or, if it contains none, at the newest entry.
 fn count_missing(log: &AuditLog, journal: &[Value]) -> usize {
-    let first = match log.is_complete {
+    let start = match log.is_complete {
         true => 0,
         false => {
-            let known = journal.iter().position(|entry| log.entries.contains(entry));
-            known.unwrap_or(journal.len().saturating_sub(1))
+            let first_logged = journal.iter().position(|entry| log.entries.contains(entry));
+            first_logged.unwrap_or(journal.len().saturating_sub(1))
         }
     };
-    journal[first..].iter().filter(|entry| !log.entries.contains(entry)).count()
+    journal[start..].iter().filter(|entry| !log.entries.contains(entry)).count()
 }
 
-/// Returns the newest audit entries in the systemd journal, oldest first. Only those logged by root count, because any
-/// user can log under any tag. The list is empty if there is no journal or it no longer has them. Entries that could
-/// not be written to a file have no hash and are skipped.
+/// Returns the newest audit entries in the systemd journal, oldest first. Only entries logged by root count, because
+/// any user can log under any tag. The list is empty if there is no journal or if its entries have expired. Entries
+/// that could not be written to a file have no hash and are skipped.
 fn journal_entries(node: &Node) -> Vec<Value> {
     let args = ["_UID=0", "-t", "sddc-pve", "-n", "500", "-o", "cat", "--no-pager", "-q"];
-    let printed =
+    let stdout =
         node.run(&Cmd::new("journalctl", args, TIMEOUT)).map(|output| output.stdout).unwrap_or_default();
-    let entries = printed.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let entries = stdout.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     entries.filter(|entry| previous_hash(entry).is_some()).collect()
 }
 
@@ -149,8 +150,8 @@ mod tests {
         }
     }
 
-    fn rotate(fake: &Fake, to: &str) {
-        std::fs::rename(fake.path(LOG), fake.path(to)).unwrap();
+    fn rotate(fake: &Fake, destination: &str) {
+        std::fs::rename(fake.path(LOG), fake.path(destination)).unwrap();
     }
 
     #[test]
@@ -198,18 +199,18 @@ mod tests {
         );
         let removed = findings(&|lines| vec![lines[0].to_owned(), lines[2].to_owned()]);
         assert!(removed[0].contains("line 2 does not follow"), "{removed:?}");
-        let cut = findings(&|lines| to_owned(lines[..2].to_vec()));
-        assert_eq!(cut, ["the journal has 1 entries that are missing from the log files: lines were removed"]);
+        let shortened = findings(&|lines| to_owned(lines[..2].to_vec()));
+        assert_eq!(shortened, ["the journal has entries that are missing from the log files (1 in total): lines were removed"]);
         // A removal is also detected after further lines were appended that chain correctly to the remaining ones.
         let forged = findings(&|lines| {
-            let first = lines[0].to_owned();
+            let first_line = lines[0].to_owned();
             let mut later: Value = serde_json::from_str(lines[2]).unwrap();
-            later["previous"] = Value::from(hash(&first));
-            vec![first, later.to_string()]
+            later["previous"] = Value::from(hash(&first_line));
+            vec![first_line, later.to_string()]
         });
         assert!(forged[0].contains("lines were removed"), "{forged:?}");
         let emptied = findings(&|_| Vec::new());
-        assert_eq!(emptied, ["the journal has 1 entries that are missing from the log files: lines were removed"]);
+        assert_eq!(emptied, ["the journal has entries that are missing from the log files (1 in total): lines were removed"]);
         let truncated = findings(&|lines| vec![lines[0].to_owned(), lines[1][..20].to_owned()]);
         assert!(truncated[0].contains("line 2 is not a valid entry"), "{truncated:?}");
     }

@@ -21,7 +21,7 @@ pub const LOG: &str = "/var/log/pve-cluster-audit.jsonl";
 const LOCK: &str = "/run/sddc-pve/audit.lock";
 /// The path and content of a test file that shows whether the disk accepts writes. It is larger than any log line.
 const PROBE: (&str, [u8; 8192]) = ("/var/log/.pve-cluster-audit.probe", [b' '; 8192]);
-/// The placeholder that the very first line has instead of the previous line's hash.
+/// The value that the very first line contains in place of the previous line's hash.
 const INITIAL_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// The audit record of one finished operation.
@@ -40,7 +40,7 @@ pub struct Entry {
     /// The nodes that the operation affected.
     pub subjects: Vec<String>,
     /// The caller who requested the operation.
-    pub who: Origin,
+    #[serde(rename = "who")] pub caller: Origin,
     /// `succeeded`, `failed`, `rolled_back` or `refused`.
     pub result: String,
     /// The duration, in seconds.
@@ -51,7 +51,7 @@ pub struct Entry {
 
 impl Entry {
     /// Creates an entry for the given cluster and subjects.
-    pub fn about(cluster: &str, subjects: Vec<String>) -> Self {
+    pub fn for_cluster(cluster: &str, subjects: Vec<String>) -> Self {
         Self { cluster: cluster.to_owned(), subjects, ..Self::default() }
     }
 }
@@ -59,7 +59,7 @@ impl Entry {
 /// The identity of the caller who requested an operation, as far as this process can determine it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 pub struct Origin {
-    /// The user as whom the program runs.
+    /// The user that the program runs as.
     pub user: Option<String>,
     /// The user who invoked sudo.
     pub sudo_user: Option<String>,
@@ -77,7 +77,7 @@ struct Line {
 
 impl Origin {
     /// Determines the caller from the environment of this process.
-    pub fn of(node: &Node) -> Self {
+    pub fn detect(node: &Node) -> Self {
         Self {
             user: node.env_var("USER").or_else(|| node.env_var("LOGNAME")),
             sudo_user: node.env_var("SUDO_USER"),
@@ -89,14 +89,14 @@ impl Origin {
 /// Returns the SSH connection that started this process, as reported by sshd (ssh(1), SSH_CONNECTION): the client's
 /// address and port, followed by the server's.
 pub fn ssh_connection(node: &Node) -> Option<String> {
-    let own = node.env_var("SSH_CONNECTION").or_else(|| node.env_var("SSH_CLIENT"));
-    own.or_else(|| ssh_connection_of_parents(node))
+    let from_env = node.env_var("SSH_CONNECTION").or_else(|| node.env_var("SSH_CLIENT"));
+    from_env.or_else(|| ssh_connection_of_parents(node))
 }
 
 /// Looks for `SSH_CONNECTION` in the ancestor processes. sudo removes it from the environment, but the process that
 /// sshd started still has it. The outermost ancestor is used, because its value is the hardest for the caller to alter.
 fn ssh_connection_of_parents(node: &Node) -> Option<String> {
-    let mut found = None;
+    let mut outermost = None;
     let mut process = "self".to_owned();
     while let Ok(Some(status)) = node.read(&format!("/proc/{process}/status")) {
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")).map_or("0", str::trim);
@@ -106,9 +106,9 @@ fn ssh_connection_of_parents(node: &Node) -> Option<String> {
         parent.clone_into(&mut process);
         let environment = node.read(&format!("/proc/{process}/environ")).ok().flatten().unwrap_or_default();
         let connection = environment.split('\0').find_map(|variable| variable.strip_prefix("SSH_CONNECTION="));
-        found = connection.map(str::to_owned).or(found);
+        outermost = connection.map(str::to_owned).or(outermost);
     }
-    found
+    outermost
 }
 
 /// Returns the message for a change that was made but could not be appended to the audit log.
@@ -154,12 +154,12 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
 /// Appends a line completely or not at all. It starts on a new line even if a power failure truncated the previous one.
 fn append_line(file: &mut std::fs::File, line: &str) -> std::io::Result<()> {
     let length = file.seek(SeekFrom::End(0))?;
-    let mut last = [b'\n'];
+    let mut last_byte = [b'\n'];
     if length > 0 {
         file.seek(SeekFrom::End(-1))?;
-        file.read_exact(&mut last)?;
+        file.read_exact(&mut last_byte)?;
     }
-    let text = if last == [b'\n'] { line.to_owned() } else { format!("\n{line}") };
+    let text = if last_byte == [b'\n'] { line.to_owned() } else { format!("\n{line}") };
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
     if written.is_err() {
         file.set_len(length)?;
@@ -242,7 +242,7 @@ mod tests {
             fake.write(&format!("/proc/{process}/status"), format!("Name:\tx\nPPid:\t{parent}\n"));
             fake.write(&format!("/proc/{process}/environ"), environment);
         }
-        let origin = Origin::of(&fake.node());
+        let origin = Origin::detect(&fake.node());
         assert_eq!(origin.controller.as_deref(), Some("10.88.0.1"));
     }
 

@@ -66,7 +66,7 @@ fn unmarked_route_is_user_defined_unless_the_first_release_wrote_it() {
             operation: "network".to_owned(),
             result: "succeeded".to_owned(),
             method,
-            ..Entry::about("oracle", vec!["vmbr0".to_owned()])
+            ..Entry::for_cluster("oracle", vec!["vmbr0".to_owned()])
         };
         operation::audit::append(&fake.node(), entry).unwrap();
         let listed = json!({"name": "vmbr0", "routes": [{"to": "10.9.0.0/16", "via": "10.88.0.2"}]});

@@ -84,7 +84,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, vec![self.name.clone()])
+        Entry::for_cluster(&self.cluster_name, vec![self.name.clone()])
     }
 
     fn run(mut self, run: &mut Run<'_>) -> anyhow::Result<Value> {

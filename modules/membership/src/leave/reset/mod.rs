@@ -97,7 +97,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, vec![self.node.clone()])
+        Entry::for_cluster(&self.cluster_name, vec![self.node.clone()])
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

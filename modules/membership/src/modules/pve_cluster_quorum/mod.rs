@@ -52,7 +52,7 @@ fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -
     let entry = Entry {
         operation: "give_up_members".to_owned(),
         duration: steps.elapsed(node),
-        ..Entry::about(cluster, gone.clone())
+        ..Entry::for_cluster(cluster, gone.clone())
     };
     let is_quorate = args.audit.record_result(node, entry, applied, &mut steps.warnings)?;
     // The members have already been removed, so a failure to list their guests is only a warning.

@@ -38,7 +38,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         }
     };
     if let Some(id) = args.resume.as_ref().and_then(|resume| resume.operation.as_ref()) {
-        return follow(Session::for_following(node, args.timeout), &args, &own_name, &action, id);
+        return follow(Session::follow_only(node, args.timeout), &args, &own_name, &action, id);
     }
     let target = |own_name: &str| maintenance::target(own_name, &action);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
@@ -175,12 +175,12 @@ fn wait_for_tasks(
     });
     match wait_result.map_err(anyhow::Error::downcast::<Expired>) {
         Ok(()) => Ok(None),
-        Err(Ok(Expired { last, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
+        Err(Ok(Expired { last_state: last, .. })) if interim_interval(args) < remaining => Ok(Some(interim(
             session,
             &format!("{own_name} is waiting for {last}"),
             Resume { until: Some(until), operation: None },
         ))),
-        Err(Ok(Expired { last, .. })) => {
+        Err(Ok(Expired { last_state: last, .. })) => {
             let message = format!(
                 "[{TASKS_RUNNING}] {last} did not finish within {} s. Run again later, or increase \
                  pve_maintenance_timeout. To continue anyway, set pve_maintenance_ignore={TASKS_RUNNING}",

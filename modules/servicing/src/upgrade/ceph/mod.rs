@@ -179,7 +179,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        Entry::about(&self.cluster_name, vec![self.own.clone()])
+        Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {

@@ -43,8 +43,8 @@ pub fn exchange(exchange: &Exchange) -> Result<Reply, HttpsError> {
             let response = peer.send_request(&mut stream, request)?;
             match parse_response(&response) {
                 Ok(Some((status, body))) => Ok(Reply { certificate, status: Some(status), date: None, body }),
-                Ok(None) => Err(peer.protocol(format!("the connection was closed after {} bytes", response.len()))),
-                Err(error) => Err(peer.protocol(format!("{error:#}"))),
+                Ok(None) => Err(peer.protocol_error(format!("the connection was closed after {} bytes", response.len()))),
+                Err(error) => Err(peer.protocol_error(format!("{error:#}"))),
             }
         }
     }
@@ -65,29 +65,29 @@ impl Peer {
         let verifier = Arc::new(PinVerifier {
             algorithms: provider.signature_verification_algorithms,
             pin,
-            shown: OnceLock::new(),
+            presented: OnceLock::new(),
         });
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| self.tls(error.to_string()))?
+            .map_err(|error| self.tls_error(error.to_string()))?
             .dangerous()
             .with_custom_certificate_verifier(verifier.clone())
             .with_no_client_auth();
         let mut connection =
             ClientConnection::new(Arc::new(config), ServerName::IpAddress(self.address.ip().into()))
-                .map_err(|error| self.tls(error.to_string()))?;
+                .map_err(|error| self.tls_error(error.to_string()))?;
         let socket = time_remaining(self.deadline)
             .and_then(|remaining| TcpStream::connect_timeout(&self.address, remaining))
-            .map_err(|error| HttpsError::Unreachable { address: self.address, reason: reason(&error) })?;
+            .map_err(|error| HttpsError::Unreachable { address: self.address, reason: describe_io_error(&error) })?;
         let mut socket = DeadlineSocket { socket, deadline: self.deadline };
         let handshake = connection.complete_io(&mut socket);
-        match (verifier.shown.get().copied(), pin, handshake) {
-            (Some(shown), Some(pinned), _) if shown != pinned => {
-                Err(HttpsError::CertificateMismatch { address: self.address, shown, pinned })
+        match (verifier.presented.get().copied(), pin, handshake) {
+            (Some(presented), Some(pinned), _) if presented != pinned => {
+                Err(HttpsError::CertificateMismatch { address: self.address, presented, pinned })
             }
-            (_, _, Err(error)) => Err(self.tls(reason(&error))),
-            (None, ..) => Err(self.tls("the server presented no certificate".to_owned())),
-            (Some(shown), ..) => Ok((StreamOwned::new(connection, socket), shown)),
+            (_, _, Err(error)) => Err(self.tls_error(describe_io_error(&error))),
+            (None, ..) => Err(self.tls_error("the server presented no certificate".to_owned())),
+            (Some(presented), ..) => Ok((StreamOwned::new(connection, socket), presented)),
         }
     }
 
@@ -95,30 +95,30 @@ impl Peer {
     /// rustls buffers earlier writes in memory that is never zeroed (`CommonState::send_plain`).
     fn send_request(&self, stream: &mut Stream, request: &Request) -> Result<Vec<u8>, HttpsError> {
         let mut response = Vec::new();
-        let sent = stream.write_all(&request.to_bytes(&self.address));
-        let read = sent.and_then(|()| stream.take(MAX_RESPONSE_SIZE + 1).read_to_end(&mut response));
-        match read {
+        let write_result = stream.write_all(&request.to_bytes(&self.address));
+        let read_result = write_result.and_then(|()| stream.take(MAX_RESPONSE_SIZE + 1).read_to_end(&mut response));
+        match read_result {
             // Some peers close the connection without a TLS notification. The content length shows whether the response
             // is complete.
-            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(self.tls(reason(&error))),
-            _ if response.is_empty() => Err(self.tls("the connection was closed without a response".to_owned())),
+            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(self.tls_error(describe_io_error(&error))),
+            _ if response.is_empty() => Err(self.tls_error("the connection was closed without a response".to_owned())),
             _ if response.len() as u64 > MAX_RESPONSE_SIZE => {
-                Err(self.protocol(format!("the response is larger than {MAX_RESPONSE_SIZE} bytes")))
+                Err(self.protocol_error(format!("the response is larger than {MAX_RESPONSE_SIZE} bytes")))
             }
             _ => Ok(response),
         }
     }
 
-    fn tls(&self, reason: String) -> HttpsError {
+    fn tls_error(&self, reason: String) -> HttpsError {
         HttpsError::Tls { address: self.address, reason }
     }
 
-    fn protocol(&self, reason: String) -> HttpsError {
+    fn protocol_error(&self, reason: String) -> HttpsError {
         HttpsError::Protocol { address: self.address, reason }
     }
 }
 
-fn reason(error: &io::Error) -> String {
+fn describe_io_error(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::TimedOut => "no response within the timeout".to_owned(),
         ErrorKind::UnexpectedEof => "the connection was closed during the handshake".to_owned(),
@@ -170,7 +170,7 @@ impl Write for DeadlineSocket {
 struct PinVerifier {
     algorithms: WebPkiSupportedAlgorithms,
     pin: Option<Fingerprint>,
-    shown: OnceLock<Fingerprint>,
+    presented: OnceLock<Fingerprint>,
 }
 
 impl PinVerifier {
@@ -188,8 +188,8 @@ impl ServerCertVerifier for PinVerifier {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let shown = *self.shown.get_or_init(|| Fingerprint(Sha256::digest(certificate).into()));
-        if self.pin.is_some_and(|pin| pin != shown) {
+        let presented = *self.presented.get_or_init(|| Fingerprint(Sha256::digest(certificate).into()));
+        if self.pin.is_some_and(|pin| pin != presented) {
             return Err(rustls::CertificateError::ApplicationVerificationFailure.into());
         }
         Ok(ServerCertVerified::assertion())

@@ -74,9 +74,9 @@ impl Server {
     /// Returns the data received on all previous connections. It opens one more connection, which is served only after
     /// those have finished.
     fn received(&self) -> String {
-        let mut last = TcpStream::connect(self.address).unwrap();
-        last.shutdown(Shutdown::Write).unwrap();
-        let _ = last.read(&mut [0; 64]);
+        let mut connection = TcpStream::connect(self.address).unwrap();
+        connection.shutdown(Shutdown::Write).unwrap();
+        let _ = connection.read(&mut [0; 64]);
         self.received.lock().unwrap().clone()
     }
 }
@@ -86,8 +86,8 @@ impl Server {
 struct P521Key(p521::ecdsa::SigningKey);
 
 impl std::fmt::Debug for P521Key {
-    fn fmt(&self, form: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        form.write_str("P521Key")
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("P521Key")
     }
 }
 
@@ -146,8 +146,8 @@ fn pin(Identity(certificate, _): Identity) -> Fingerprint {
 }
 
 fn post(address: SocketAddr, pin: Fingerprint) -> Result<Reply, HttpsError> {
-    let form = Some("password=secret".into());
-    let request = Request { method: "POST", path: "/x".to_owned(), form, ..Request::default() };
+    let f = Some("password=secret".into());
+    let request = Request { method: "POST", path: "/x".to_owned(), form: f, ..Request::default() };
     exchange(&Exchange { address, purpose: Purpose::Request { pin, request }, timeout: Duration::from_secs(60) })
 }
 
@@ -168,7 +168,7 @@ fn a_server_with_the_pinned_certificate_receives_the_request() {
 fn nothing_is_sent_to_a_server_with_a_different_certificate() {
     let server = Server::start(RSA, RESPONSE);
     let error = post(server.address, Fingerprint([0xAA; 32])).unwrap_err();
-    assert!(matches!(error, HttpsError::CertificateMismatch { shown, .. } if shown == pin(RSA)), "{error}");
+    assert!(matches!(error, HttpsError::CertificateMismatch { presented, .. } if presented == pin(RSA)), "{error}");
     assert_eq!(server.received(), "");
 }
 
@@ -217,7 +217,7 @@ fn a_peer_that_does_not_respond_times_out() {
 /// Either every byte arrives in time but the whole message does not, or the handshake starts and then stalls.
 #[test]
 fn a_slow_peer_times_out() {
-    for pause in [20, 600_000] {
+    for pause_ms in [20, 600_000] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         std::thread::spawn(move || {
@@ -225,7 +225,7 @@ fn a_slow_peer_times_out() {
             // The header of a long handshake message.
             socket.write_all(&[22, 3, 3, 0x3f, 0xff, 2, 0, 0x3f, 0xfb]).unwrap();
             while socket.write_all(&[0]).is_ok() {
-                std::thread::sleep(Duration::from_millis(pause));
+                std::thread::sleep(Duration::from_millis(pause_ms));
             }
         });
         let started = Instant::now();
@@ -253,8 +253,8 @@ fn the_date_is_fetched_from_any_peer_without_sending_credentials() {
 fn a_peer_that_does_not_listen_is_unreachable() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     // Keep the port reserved with a socket that does not listen.
-    let taken = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let address = taken.local_addr().unwrap();
+    let reserved = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let address = reserved.local_addr().unwrap();
     let probe = Exchange { address, purpose: Purpose::Certificate, timeout: Duration::from_secs(60) };
     let error = exchange(&probe).unwrap_err();
     assert_eq!(error.to_string(), format!("cannot connect to {address}: Connection refused"));
