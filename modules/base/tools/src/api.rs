@@ -21,8 +21,8 @@ pub const PORT: u16 = 8006;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a read is retried on a member that has responded before.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Number of attempts per request. A member may fail a request while another node joins it, so only a repeated failure
-/// is final.
+/// Number of attempts per request. A member may fail a request while another node is joining the cluster, so only a
+/// repeated failure is final.
 const MAX_ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -104,21 +104,21 @@ impl<'a> Peer<'a> {
         if code == 401 {
             bail!(
                 "{address} rejected the {credential_kind} of root@pam ({reason}), so nothing was changed: correct the {credential_kind}, \
-                 or use method brokered, which requires none and works even if root@pam is disabled"
+                 or use method=brokered, which needs no credential and works even if root@pam is disabled"
             );
         }
         let data = response_data(&reply, "/access/ticket", address)?;
-        if data.get("NeedTFA").is_some_and(|need| need != 0 && need != false) {
+        if data.get("NeedTFA").is_some_and(|flag| flag != 0 && flag != false) {
             bail!(
-                "root@pam at {address} requires a second factor, so a {credential_kind} is not enough to join: use method \
-                 ticket or brokered, which require no password"
+                "root@pam at {address} requires a second factor, so a {credential_kind} is not enough to join: use \
+                 method=ticket or method=brokered, which need no password"
             );
         }
         let ticket = data.get("ticket").and_then(Value::as_str).unwrap_or_default();
         if ticket.is_empty() || ticket.contains("!tfa!") {
             bail!(
-                "{address} did not issue a full ticket for root@pam, because a second factor is required: use method \
-                 ticket or brokered"
+                "{address} did not issue a full ticket for root@pam, because a second factor is required: use \
+                 method=ticket or method=brokered"
             );
         }
         // The token is sent in an HTTP header, so it must contain only printable characters.
@@ -126,11 +126,11 @@ impl<'a> Peer<'a> {
             .filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic()));
         // A ticket has the form `PVE:root@pam:TIME::SIGNATURE`, with the time in hexadecimal (PVE/Ticket.pm,
         // `assemble_rsa_ticket`).
-        let issued = ticket.split(':').nth(2).and_then(|time| u64::from_str_radix(time, 16).ok());
-        let own_time = || node.now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let logged_in = (issued.map_or_else(own_time, Duration::from_secs), node.monotonic());
+        let issued_at = ticket.split(':').nth(2).and_then(|time| u64::from_str_radix(time, 16).ok());
+        let local_time = || node.now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let login_time = (issued_at.map_or_else(local_time, Duration::from_secs), node.monotonic());
         let (ticket, csrf) = (percent_encode(ticket).into(), csrf.unwrap_or_default().into());
-        Ok(Self { node, address, pin, ticket, csrf, login_time: logged_in })
+        Ok(Self { node, address, pin, ticket, csrf, login_time })
     }
 
     /// The member's IP address.
@@ -174,8 +174,8 @@ impl<'a> Peer<'a> {
         // This endpoint reports the nodes' certificates, and fails while one is missing (PVE/API2/ClusterConfig.pm,
         // `join_info`).
         let path = "/cluster/config/join";
-        let refusal = match online.len() < nodes.len() {
-            true => response_data(&self.read(path)?, path, self.address).err(),
+        let join_info_error = match online.len() < nodes.len() {
+            true => response_data(&self.get_reply(path)?, path, self.address).err(),
             false => None,
         };
         let device = self.get("/cluster/config/qdevice")?;
@@ -187,8 +187,8 @@ impl<'a> Peer<'a> {
             config_version: number(cluster, "version").unwrap_or(0),
             nodes: nodes.iter().map(conf_node).collect(),
             online,
-            has_pending_node: refusal.is_some(),
-            node_without_certificate: refusal.and_then(|refusal| parse_node_without_certificate(&refusal.to_string())),
+            has_pending_node: join_info_error.is_some(),
+            node_without_certificate: join_info_error.and_then(|join_info_error| parse_node_without_certificate(&join_info_error.to_string())),
             has_qdevice: device.as_object().is_some_and(|device| !device.is_empty()),
             is_ha_active,
             // The locks are read last, so that a join that changed any of the values above still holds its lock.
@@ -207,17 +207,17 @@ impl<'a> Peer<'a> {
     /// Creates the user group that represents a join lock. Fails if the group already exists.
     pub fn add_join_lock(&self, lock: &JoinLock) -> anyhow::Result<()> {
         let form = format!("groupid={}&comment={}", lock.group(), percent_encode(&lock.comment()));
-        self.change("POST", "/access/groups", Some(form))
+        self.send_change("POST", "/access/groups", Some(form))
     }
 
     /// Deletes the user group that represents a join lock.
     pub fn remove_join_lock(&self, lock: &JoinLock) -> anyhow::Result<()> {
-        self.change("DELETE", &format!("/access/groups/{}", lock.group()), None)
+        self.send_change("DELETE", &format!("/access/groups/{}", lock.group()), None)
     }
 
     /// Removes a node from corosync.conf, like `pvecm delnode`.
     pub fn remove_node(&self, name: &str) -> anyhow::Result<()> {
-        self.change("DELETE", &format!("/cluster/config/nodes/{}", percent_encode(name)), None)
+        self.send_change("DELETE", &format!("/cluster/config/nodes/{}", percent_encode(name)), None)
     }
 
     fn is_ha_active(&self) -> anyhow::Result<bool> {
@@ -225,13 +225,13 @@ impl<'a> Peer<'a> {
     }
 
     fn get(&self, path: &str) -> anyhow::Result<Value> {
-        let reply = retry(self.node, || self.read(path), |reply| reply.as_ref().is_ok_and(is_server_error))?;
+        let reply = retry(self.node, || self.get_reply(path), |reply| reply.as_ref().is_ok_and(is_server_error))?;
         response_data(&reply, path, self.address)
     }
 
     /// Sends a GET request and retries it on connection errors. A member may drop connections while its cluster is
     /// changing.
-    fn read(&self, path: &str) -> anyhow::Result<Reply> {
+    fn get_reply(&self, path: &str) -> anyhow::Result<Reply> {
         let deadline = Deadline::after(self.node, RETRY_TIMEOUT);
         let reply =
             deadline.wait(self.node, "the peer to respond", RETRY_INTERVAL, || match self.send("GET", path, None) {
@@ -244,7 +244,7 @@ impl<'a> Peer<'a> {
         reply.map_err(|error| anyhow::anyhow!("{error:#}"))
     }
 
-    fn change(&self, method: &'static str, path: &str, form: Option<String>) -> anyhow::Result<()> {
+    fn send_change(&self, method: &'static str, path: &str, form: Option<String>) -> anyhow::Result<()> {
         let reply = self.send(method, path, form).map_err(|error| with_remedy(error, self.address))?;
         response_data(&reply, path, self.address).map(drop)
     }
@@ -257,20 +257,20 @@ impl<'a> Peer<'a> {
             csrf: (method != "GET").then(|| self.csrf.clone()),
             form: form.map(SecretString::from),
         };
-        let ask = Purpose::Request { pin: self.pin, request };
-        self.node.https(&Exchange { address: self.address, purpose: ask, timeout: REQUEST_TIMEOUT })
+        let purpose = Purpose::Request { pin: self.pin, request };
+        self.node.https(&Exchange { address: self.address, purpose, timeout: REQUEST_TIMEOUT })
     }
 }
 
 /// Calls `attempt` up to [`MAX_ATTEMPTS`] times, for as long as its result may be transient.
-fn retry<T>(node: &Node, mut attempt: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
+fn retry<T>(node: &Node, mut purpose: impl FnMut() -> T, is_transient: impl Fn(&T) -> bool) -> T {
     for _ in 1..MAX_ATTEMPTS {
-        match attempt() {
+        match purpose() {
             result if is_transient(&result) => node.sleep(RETRY_INTERVAL),
             result => return result,
         }
     }
-    attempt()
+    purpose()
 }
 
 fn is_server_error(reply: &Reply) -> bool {
@@ -278,8 +278,8 @@ fn is_server_error(reply: &Reply) -> bool {
 }
 
 /// Extracts the node name from the error `'/etc/pve/nodes/NODE/pve-ssl.pem' does not exist!`.
-fn parse_node_without_certificate(refusal: &str) -> Option<String> {
-    let (_, rest) = refusal.split_once("/etc/pve/nodes/")?;
+fn parse_node_without_certificate(message: &str) -> Option<String> {
+    let (_, rest) = message.split_once("/etc/pve/nodes/")?;
     Some(rest.split_once("/pve-ssl.pem")?.0.to_owned())
 }
 
@@ -399,8 +399,8 @@ mod tests {
     fn node_in_maintenance_without_resources_holds_no_watchdog() {
         let lrm = json!({"type": "lrm", "node": "pve1",
                          "status": "pve1 (maintenance mode, watchdog active, Thu Dec 17 18:55:05 2026)"});
-        let elsewhere = json!({"type": "service", "node": "pve2", "crm_state": "started"});
-        assert!(!is_armed(&[lrm, elsewhere]));
+        let remote_service = json!({"type": "service", "node": "pve2", "crm_state": "started"});
+        assert!(!is_armed(&[lrm, remote_service]));
         // The HA manager's own watchdog does not fence the node.
         assert!(!is_armed(&[
             json!({"type": "fencing", "node": "pve1", "status": "armed (CRM watchdog active)"})

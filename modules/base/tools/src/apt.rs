@@ -17,18 +17,18 @@ pub const ENTERPRISE_HOST: &str = "enterprise.proxmox.com";
 
 /// Returns the paths of all files from which apt reads sources.
 pub fn source_files(node: &Node) -> anyhow::Result<Vec<String>> {
-    let listed = node.list(SOURCES_DIR)?.into_iter().filter(|name| apt_sources::is_source_file_name(name));
-    Ok([SOURCES_LIST.to_owned()].into_iter().chain(listed.map(|name| format!("{SOURCES_DIR}/{name}"))).collect())
+    let file_names = node.list(SOURCES_DIR)?.into_iter().filter(|name| apt_sources::is_source_file_name(name));
+    Ok([SOURCES_LIST.to_owned()].into_iter().chain(file_names.map(|name| format!("{SOURCES_DIR}/{name}"))).collect())
 }
 
 /// Returns all enabled package sources.
 pub fn sources(node: &Node) -> anyhow::Result<Vec<Source>> {
-    let mut found = Vec::new();
+    let mut enabled_sources = Vec::new();
     for path in source_files(node)? {
         let text = node.read(&path)?.unwrap_or_default();
-        found.extend(apt_sources::parse(&path, &text).into_iter().filter(|source| source.is_enabled));
+        enabled_sources.extend(apt_sources::parse(&path, &text).into_iter().filter(|source| source.is_enabled));
     }
-    Ok(found)
+    Ok(enabled_sources)
 }
 
 /// Whether this node has access to the enterprise repositories. Proxmox VE stores the subscription key and its status
@@ -40,8 +40,8 @@ pub fn has_subscription(node: &Node) -> anyhow::Result<bool> {
         return Ok(true);
     }
     const AUTH_DIR: &str = "/etc/apt/auth.conf.d";
-    let listed = node.list(AUTH_DIR)?.into_iter().map(|name| format!("{AUTH_DIR}/{name}"));
-    for path in ["/etc/apt/auth.conf".to_owned()].into_iter().chain(listed) {
+    let auth_files = node.list(AUTH_DIR)?.into_iter().map(|name| format!("{AUTH_DIR}/{name}"));
+    for path in ["/etc/apt/auth.conf".to_owned()].into_iter().chain(auth_files) {
         if node.read(&path)?.is_some_and(|text| text.contains(ENTERPRISE_HOST)) {
             return Ok(true);
         }
@@ -139,7 +139,7 @@ fn run_with_fix_broken(node: &Node, command: &[&str], timeout: Duration) -> anyh
 fn failure_cause(output: &Output) -> String {
     let lines: Vec<&str> = output.stdout.lines().chain(output.stderr.lines()).map(str::trim).collect();
     match lines.iter().position(|line| line.starts_with("dpkg: error")) {
-        Some(at) => lines[at.saturating_sub(2)..lines.len().min(at + 2)].join(" | "),
+        Some(index) => lines[index.saturating_sub(2)..lines.len().min(index + 2)].join(" | "),
         None => errors(&output.stderr).unwrap_or_else(|| output.tail().replace('\n', " | ")),
     }
 }
@@ -156,30 +156,30 @@ pub fn origins(node: &Node, timeout: Duration) -> anyhow::Result<Vec<(String, St
 /// Parses simulation lines such as `Inst pve-manager [9.1.9] (9.1.10 Proxmox:9/stable [amd64])` and `Remv proxmox-ve
 /// [9.1.0]`.
 pub(super) fn parse(text: &str) -> Vec<Change> {
-    let change = |line: &str| {
+    let parse_line = |line: &str| {
         let (verb, rest) = line.split_once(' ')?;
         let name = rest.split_whitespace().next()?.to_owned();
         let rest = &rest[name.len()..];
-        let within = |open: &str, close: char| {
+        let enclosed = |open: &str, close: char| {
             let (_, rest) = rest.split_once(open)?;
             rest.split([close, ' ']).next().map(str::to_owned)
         };
         // The architecture is also in square brackets, but follows the new version.
-        let from = if rest.starts_with(" [") { within("[", ']') } else { None };
+        let from = if rest.starts_with(" [") { enclosed("[", ']') } else { None };
         match verb {
-            "Inst" => Some(Change { name, from, to: within("(", ')') }),
+            "Inst" => Some(Change { name, from, to: enclosed("(", ')') }),
             "Remv" => Some(Change { name, from, to: None }),
             _ => None,
         }
     };
-    text.lines().filter_map(change).collect()
+    text.lines().filter_map(parse_line).collect()
 }
 
 /// Parses the names of the packages that are kept back. apt lists them below a heading, indented by two spaces.
 fn kept_back(text: &str) -> Vec<String> {
-    let below =
+    let lines_after_heading =
         text.lines().skip_while(|line| *line != "The following packages have been kept back:").skip(1);
-    let names = below.take_while(|line| line.starts_with("  ")).flat_map(str::split_whitespace);
+    let names = lines_after_heading.take_while(|line| line.starts_with("  ")).flat_map(str::split_whitespace);
     names.map(str::to_owned).collect()
 }
 

@@ -19,8 +19,8 @@ impl<'a> DryRun<'a> {
     /// Creates an environment without any sources.
     pub fn begin(node: &'a Node) -> anyhow::Result<Self> {
         node.remove_tree(DIR).with_context(|| format!("cannot remove {DIR:?}"))?;
-        for part in ["sources", "lists/partial", "keys"] {
-            node.create_public_dir(&format!("{DIR}/{part}"))?;
+        for subdirectory in ["sources", "lists/partial", "keys"] {
+            node.create_public_dir(&format!("{DIR}/{subdirectory}"))?;
         }
         Ok(Self { node })
     }
@@ -64,7 +64,7 @@ impl<'a> DryRun<'a> {
 
 impl Drop for DryRun<'_> {
     fn drop(&mut self) {
-        // A failure only leaves a cache behind, and the next dry run reports it.
+        // If the removal fails, only a cache is left behind, and the next dry run reports the error.
         self.node.remove_tree(DIR).ok();
     }
 }

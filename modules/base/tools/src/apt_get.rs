@@ -17,9 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 pub fn run(node: &Node, args: &[&str], timeout: Duration) -> anyhow::Result<Output> {
     let deadline = Deadline::after(node, timeout);
     let attempt = || {
-        retry_while_locked(node, deadline.remaining(node), |left| {
+        retry_while_locked(node, deadline.remaining(node), |remaining| {
             let args = NONINTERACTIVE_ENV.iter().chain(&["apt-get", "--quiet"]).chain(args).copied();
-            Ok(node.run(&Cmd::new("env", args, left))?)
+            Ok(node.run(&Cmd::new("env", args, remaining))?)
         })
     };
     let output = attempt()?;
@@ -33,8 +33,8 @@ pub fn run(node: &Node, args: &[&str], timeout: Duration) -> anyhow::Result<Outp
 /// Finishes an interrupted installation with `dpkg --configure -a`.
 pub fn configure_pending(node: &Node, timeout: Duration) -> anyhow::Result<()> {
     let args = ["dpkg", "--force-confdef", "--force-confold", "--configure", "-a"];
-    let output = retry_while_locked(node, timeout, |left| {
-        Ok(node.run(&Cmd::new("env", NONINTERACTIVE_ENV.iter().chain(&args).copied(), left))?)
+    let output = retry_while_locked(node, timeout, |remaining| {
+        Ok(node.run(&Cmd::new("env", NONINTERACTIVE_ENV.iter().chain(&args).copied(), remaining))?)
     })?;
     anyhow::ensure!(
         output.is_success(),
@@ -51,7 +51,7 @@ pub fn remove(node: &Node, names: &[String], timeout: Duration) -> anyhow::Resul
         return Ok(());
     }
     let args = NONINTERACTIVE_ENV.into_iter().chain(["dpkg", "--remove", "--"]).chain(names.iter().map(String::as_str));
-    let output = retry_while_locked(node, timeout, |left| Ok(node.run(&Cmd::new("env", args.clone(), left))?))?;
+    let output = retry_while_locked(node, timeout, |remaining| Ok(node.run(&Cmd::new("env", args.clone(), remaining))?))?;
     anyhow::ensure!(output.is_success(), "cannot remove the packages: {}", output.tail().replace('\n', " | "));
     Ok(())
 }
@@ -64,8 +64,8 @@ pub fn retry_while_locked(
     mut run: impl FnMut(Duration) -> anyhow::Result<Output>,
 ) -> anyhow::Result<Output> {
     let deadline = Deadline::after(node, timeout.max(Duration::from_secs(1)));
-    let what = "another program to release apt's locks";
-    deadline.within(node, LOCK_TIMEOUT).wait(node, what, POLL_INTERVAL, || {
+    let description = "another program to release apt's locks";
+    deadline.within(node, LOCK_TIMEOUT).wait(node, description, POLL_INTERVAL, || {
         let output = run(deadline.remaining(node).max(Duration::from_secs(1)))?;
         Ok(match lock_holder(node, &output)? {
             Some(holder) => Progress::Pending(holder),
@@ -84,9 +84,9 @@ fn lock_holder(node: &Node, output: &Output) -> anyhow::Result<Option<String>> {
     let Some(line) = output.stderr.lines().find(is_lock_error).filter(|_| !output.is_success()) else {
         return Ok(None);
     };
-    let after = [" process ", " pid "].iter().filter_map(|word| line.rsplit_once(word)).map(|(_, rest)| rest);
-    let number = |rest: &str| rest.split(|letter: char| !letter.is_ascii_digit()).next()?.parse::<u32>().ok();
-    let Some(pid) = after.filter_map(number).next() else { return Ok(Some(line.trim().to_owned())) };
+    let suffixes = [" process ", " pid "].iter().filter_map(|marker| line.rsplit_once(marker)).map(|(_, rest)| rest);
+    let leading_number = |rest: &str| rest.split(|character: char| !character.is_ascii_digit()).next()?.parse::<u32>().ok();
+    let Some(pid) = suffixes.filter_map(leading_number).next() else { return Ok(Some(line.trim().to_owned())) };
     let name = node.read(&format!("/proc/{pid}/comm"))?.unwrap_or_default();
     Ok(Some(format!("{} (process {pid}) holds the locks", if name.is_empty() { "a program" } else { name.trim() })))
 }
@@ -109,15 +109,15 @@ mod tests {
         Output { code: Some(code), stdout: String::new(), stderr: stderr.to_owned() }
     }
 
-    /// Creates a node on which the first `times` commands fail with this error output.
-    fn busy_node(code: i32, stderr: &'static str, times: usize) -> Fake {
+    /// Creates a node on which the first `failures` commands fail with this error output.
+    fn busy_node(code: i32, stderr: &'static str, failures: usize) -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.write("/proc/71/comm", "unattended-upgr\n");
         let count = AtomicUsize::new(0);
         fake.on(move |_, cmd| {
-            let is_refused = cmd.program == "env" && count.fetch_add(1, Ordering::Relaxed) < times;
+            let should_fail = cmd.program == "env" && count.fetch_add(1, Ordering::Relaxed) < failures;
             (cmd.program == "env")
-                .then(|| Ok(if is_refused { exited_with(code, stderr) } else { exited_with(0, "") }))
+                .then(|| Ok(if should_fail { exited_with(code, stderr) } else { exited_with(0, "") }))
         });
         fake
     }

@@ -22,7 +22,7 @@ const UNKNOWN_OSDS: &str = "an unknown number of OSDs, because Ceph does not res
 
 /// Lists the daemons on this node, such as `osd.2`, by their data directories (`/var/lib/ceph/mon/ceph-pve1`).
 pub fn local_daemons(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut found = Vec::new();
+    let mut daemons = Vec::new();
     for kind in DAEMON_TYPES {
         let dir = format!("/var/lib/ceph/{kind}");
         if !node.exists(&dir) {
@@ -32,11 +32,11 @@ pub fn local_daemons(node: &Node) -> anyhow::Result<Vec<String>> {
             // A destroyed OSD leaves an empty directory behind.
             let has_data = || node.list(&format!("{dir}/{name}")).is_ok_and(|content| !content.is_empty());
             if let Some(id) = name.strip_prefix("ceph-").filter(|_| has_data()) {
-                found.push(format!("{kind}.{id}"));
+                daemons.push(format!("{kind}.{id}"));
             }
         }
     }
-    Ok(found)
+    Ok(daemons)
 }
 
 /// Finds the ID of the node's daemon of one type in `daemons`. Proxmox VE names a daemon after its node, but early
@@ -54,7 +54,7 @@ pub fn daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     else {
         return Ok(Vec::new());
     };
-    let unknown = match node.run(&command(&["node", "ls", "--format", "json"], TIMEOUT)) {
+    let unknown_osds = match node.run(&command(&["node", "ls", "--format", "json"], TIMEOUT)) {
         Ok(output) if output.is_success() => {
             let nodes: Value = serde_json::from_str(output.stdout.trim())
                 .context("ceph node ls did not print valid JSON")?;
@@ -65,41 +65,41 @@ pub fn daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
         Ok(_) | Err(RunError::TimedOut { .. }) => Some(UNKNOWN_OSDS.to_owned()),
         Err(error) => return Err(error.into()),
     };
-    Ok(daemons_in_conf(&conf, name).into_iter().chain(unknown).collect())
+    Ok(daemons_in_conf(&conf, name).into_iter().chain(unknown_osds).collect())
 }
 
 /// Lists the daemons of a node, including those that are not running. Ceph's own list omits managers and metadata
 /// servers that are down.
 pub fn all_daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-    let found = daemons_on(node, name)?;
-    anyhow::ensure!(!found.iter().any(|one| one == UNKNOWN_OSDS), "Ceph does not respond: see \"ceph -s\"");
-    let mut others = daemons_in_conf(&node.pmxcfs().read(CONF)?.unwrap_or_default(), name);
-    others.retain(|daemon| daemon.starts_with("mds."));
+    let daemons = daemons_on(node, name)?;
+    anyhow::ensure!(!daemons.iter().any(|entry| entry == UNKNOWN_OSDS), "Ceph does not respond: see \"ceph -s\"");
+    let mut stopped_daemons = daemons_in_conf(&node.pmxcfs().read(CONF)?.unwrap_or_default(), name);
+    stopped_daemons.retain(|daemon| daemon.starts_with("mds."));
     let manager = format!("mgr.{name}");
     let has_key =
         || node.run(&command(&["auth", "get", &manager], TIMEOUT)).is_ok_and(|key| key.is_success());
-    others.extend((is_used(node)? && has_key()).then(|| manager.clone()));
-    others.retain(|daemon| !found.contains(daemon));
-    Ok([found, others].concat())
+    stopped_daemons.extend((is_used(node)? && has_key()).then(|| manager.clone()));
+    stopped_daemons.retain(|daemon| !daemons.contains(daemon));
+    Ok([daemons, stopped_daemons].concat())
 }
 
 /// Extracts one node's daemons from the output of `ceph node ls`, which groups them by type and host: `{"osd": {"pve1":
 /// [0, 3]}}`.
 fn parse_node_ls(nodes: &Value, name: &str) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut daemons = Vec::new();
     for kind in DAEMON_TYPES {
         let hosts = nodes[kind].as_object().into_iter().flatten();
         let matching = hosts.filter(|(host, _)| inventory::node_name(host) == name);
         for id in matching.filter_map(|(_, ids)| ids.as_array()).flatten() {
-            found.push(format!("{kind}.{}", id.as_str().map_or_else(|| id.to_string(), str::to_owned)));
+            daemons.push(format!("{kind}.{}", id.as_str().map_or_else(|| id.to_string(), str::to_owned)));
         }
     }
-    found
+    daemons
 }
 
 /// Lists the daemon sections of ceph.conf that belong to a node: `[mon.pve1]`, or any section with `host = pve1`.
 pub fn daemons_in_conf(conf: &str, name: &str) -> Vec<String> {
-    let (mut found, mut section) = (Vec::new(), "");
+    let (mut daemons, mut section) = (Vec::new(), "");
     for line in conf.lines().map(str::trim) {
         let belongs_to_node = match line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             Some(heading) => {
@@ -111,11 +111,11 @@ pub fn daemons_in_conf(conf: &str, name: &str) -> Vec<String> {
             }
         };
         let is_daemon = DAEMON_TYPES.iter().any(|kind| section.split('.').next() == Some(kind));
-        if belongs_to_node && is_daemon && !found.iter().any(|known| known == section) {
-            found.push(section.to_owned());
+        if belongs_to_node && is_daemon && !daemons.iter().any(|daemon| daemon == section) {
+            daemons.push(section.to_owned());
         }
     }
-    found
+    daemons
 }
 
 /// Whether the cluster uses Ceph, which is the case once it has a monitor.
@@ -149,14 +149,14 @@ pub fn osds_up(node: &Node) -> anyhow::Result<u64> {
 /// Returns the reason why some data is currently unavailable. This queries the manager, because after a cold start the
 /// monitors still report the state from before the shutdown.
 pub fn unavailable_reason(node: &Node) -> anyhow::Result<Option<String>> {
-    let groups = ceph_json(node, &["pg", "stat"])?;
-    let states = groups["pg_summary"]["num_pg_by_state"].as_array().into_iter().flatten();
+    let pg_stat = ceph_json(node, &["pg", "stat"])?;
+    let states = pg_stat["pg_summary"]["num_pg_by_state"].as_array().into_iter().flatten();
     let is_served = |state: &&Value| {
         let flags = Vec::from_iter(state["name"].as_str().unwrap_or_default().split('+'));
         flags.contains(&"active") && !flags.contains(&"stale")
     };
     let count: u64 = states.filter(|state| !is_served(state)).filter_map(|state| state["num"].as_u64()).sum();
-    Ok(match (groups["pg_ready"] == true, count) {
+    Ok(match (pg_stat["pg_ready"] == true, count) {
         (false, _) => Some("the Ceph manager has not received reports from all OSDs".to_owned()),
         (true, 0) => None,
         (true, _) => Some(format!("{count} Ceph placement groups are not active")),
@@ -191,8 +191,8 @@ pub fn risks(node: &Node) -> anyhow::Result<Vec<String>> {
     };
     let checks = health["checks"].as_object().into_iter().flatten();
     let is_risk = |id: &str, check: &Value| {
-        let is_bad = check["severity"] == "HEALTH_ERR" && id != MODULE_ERROR && !is_old_key_check(id);
-        check["muted"] != true && (is_bad || RISK_PREFIXES.iter().any(|risk| id.starts_with(risk)))
+        let is_error = check["severity"] == "HEALTH_ERR" && id != MODULE_ERROR && !is_old_key_check(id);
+        check["muted"] != true && (is_error || RISK_PREFIXES.iter().any(|risk| id.starts_with(risk)))
     };
     let describe = |(id, check): (&String, &Value)| {
         let text = check["summary"]["message"].as_str().unwrap_or_default();
@@ -241,8 +241,8 @@ pub fn bulk_restarts(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// The prefix of the config keys that Proxmox VE writes during such a restart.
 const BULK_RESTART_PREFIX: &str = "pve/ceph-bulk-restart/";
-/// How many seconds each kind of entry remains valid: a lock for as long as Proxmox VE honours it, and a node's
-/// progress for as long as one OSD may take.
+/// How many seconds each kind of entry remains valid. A lock is valid for as long as Proxmox VE honours it, and a
+/// node's progress entry for as long as the restart of one OSD may take.
 const BULK_RESTART_LIFETIMES: [(&str, u64); 2] = [("lock/", 4 * 3600), ("node/", 1800)];
 
 /// The health check for a failed manager module, which Ceph reports as an error.
@@ -302,8 +302,8 @@ pub fn stop_refusal(output: &host::Output) -> Option<String> {
 
 /// Whether `noout` applies to a node, so that Ceph does not rebalance the node's data while it is down.
 pub fn is_node_noout(node: &Node, name: &str) -> anyhow::Result<bool> {
-    let map = ceph_json(node, &["osd", "dump"])?;
-    Ok(has_noout(&map["flags_set"]) || has_noout(&map["crush_node_flags"][name]))
+    let osd_map = ceph_json(node, &["osd", "dump"])?;
+    Ok(has_noout(&osd_map["flags_set"]) || has_noout(&osd_map["crush_node_flags"][name]))
 }
 
 fn has_noout(flags: &Value) -> bool {
@@ -345,8 +345,8 @@ pub fn command_with_clamped_timeout(args: &[&str], timeout: Duration) -> Cmd {
 }
 
 /// Whether a list of daemons contains, or may contain, an OSD, which means that the node stores data.
-pub fn has_osd(services: &[String]) -> bool {
-    services.iter().any(|service| service.starts_with("osd.") || service == UNKNOWN_OSDS)
+pub fn has_osd(daemons: &[String]) -> bool {
+    daemons.iter().any(|daemon| daemon.starts_with("osd.") || daemon == UNKNOWN_OSDS)
 }
 
 /// Returns instructions for removing Ceph from a node.
@@ -418,8 +418,8 @@ mod tests {
         fake.write("/var/lib/ceph/osd/ceph-1/whoami", "1");
         fake.write("/var/lib/ceph/mon/ceph-pve2/keyring", "");
         std::fs::create_dir_all(fake.path("/var/lib/ceph/osd/ceph-7")).unwrap();
-        let found = local_daemons(&fake.node()).unwrap();
-        assert_eq!(found, ["osd.1", "mon.pve2"]);
+        let daemons = local_daemons(&fake.node()).unwrap();
+        assert_eq!(daemons, ["osd.1", "mon.pve2"]);
     }
 
     #[test]
@@ -490,13 +490,13 @@ mod tests {
     fn noout_applies_when_set_for_the_node_or_globally() {
         let fake = Fake::standalone("pve2", "10.88.0.12");
         let dump = "ceph --conf /etc/pve/ceph.conf --connect-timeout 10 osd dump --format json";
-        for (message, is_set) in [
+        for (dump_output, is_set) in [
             (r#"{"flags_set":["sortbitwise"],"crush_node_flags":{"pve1":["noout"]}}"#, false),
             (r#"{"flags_set":[],"crush_node_flags":{"pve2":["noout"]}}"#, true),
             (r#"{"flags_set":["noout"],"crush_node_flags":{}}"#, true),
         ] {
-            fake.answer(dump, 0, message);
-            assert_eq!(is_node_noout(&fake.node(), "pve2").unwrap(), is_set, "{message}");
+            fake.answer(dump, 0, dump_output);
+            assert_eq!(is_node_noout(&fake.node(), "pve2").unwrap(), is_set, "{dump_output}");
         }
     }
 }

@@ -31,7 +31,7 @@ pub fn parse_status(text: &str) -> Option<LinkStatus> {
     let mut status: Option<LinkStatus> = None;
     for line in text.lines().map(str::trim) {
         if let Some(rest) = line.strip_prefix("Local node ID") {
-            let id = rest.split([',', ' ']).find(|word| !word.is_empty())?;
+            let id = rest.split([',', ' ']).find(|token| !token.is_empty())?;
             status.get_or_insert_default().nodeid = id.parse().ok()?;
         } else if let Some(rest) = line.strip_prefix("LINK ID").or_else(|| line.strip_prefix("RING ID")) {
             let number = rest.split_whitespace().next()?.parse().ok()?;
@@ -47,9 +47,9 @@ pub fn parse_status(text: &str) -> Option<LinkStatus> {
                 _ => {}
             }
         } else if let Some(rest) = line.strip_prefix("nodeid").or_else(|| line.strip_prefix("node ")) {
-            let local = status.as_ref()?.nodeid;
+            let local_id = status.as_ref()?.nodeid;
             let link = status.as_mut()?.links.last_mut()?;
-            if let Some(peer) = parse_peer(rest).filter(|peer| peer.nodeid != local && peer.status != "localhost") {
+            if let Some(peer) = parse_peer(rest).filter(|peer| peer.nodeid != local_id && peer.status != "localhost") {
                 link.peers.push(peer);
             }
         }
@@ -78,8 +78,8 @@ fn parse_peer(rest: &str) -> Option<LinkPeer> {
 
 /// A link is up if its status is `OK` (corosync 3.0) or `ring 0 active with no faults` (corosync 2). With `-b`, the
 /// tool prints digits instead, where 3 means up.
-fn is_up(verdict: &str) -> bool {
-    verdict == "OK" || verdict.ends_with("active with no faults")
+fn is_up(status_text: &str) -> bool {
+    status_text == "OK" || status_text.ends_with("active with no faults")
 }
 
 #[cfg(test)]
@@ -98,12 +98,12 @@ mod tests {
 
     #[test]
     fn parses_each_link_and_its_peers_without_the_local_node() {
-        let one = status("05-single-node/cfgtool-s");
-        assert_eq!((one.nodeid, one.links[0].address.as_str(), peers(&one, 0)), (1, "10.88.0.11", vec![]));
-        let dual = status("30-dual-link/11-link1-of-pve3-down-pve3/cfgtool-s");
-        assert_eq!((dual.nodeid, dual.links[1].address.as_str()), (7, "10.89.0.13"));
+        let single_node = status("05-single-node/cfgtool-s");
+        assert_eq!((single_node.nodeid, single_node.links[0].address.as_str(), peers(&single_node, 0)), (1, "10.88.0.11", vec![]));
+        let dual_link = status("30-dual-link/11-link1-of-pve3-down-pve3/cfgtool-s");
+        assert_eq!((dual_link.nodeid, dual_link.links[1].address.as_str()), (7, "10.89.0.13"));
         assert_eq!(
-            (peers(&dual, 0), peers(&dual, 1)),
+            (peers(&dual_link, 0), peers(&dual_link, 1)),
             (vec![(1, true), (2, true)], vec![(1, false), (2, false)])
         );
         assert_eq!(peers(&status("14-one-down/cfgtool-s"), 0), [(2, true), (3, false)]);
@@ -113,15 +113,15 @@ mod tests {
     #[test]
     fn parses_the_output_of_older_corosync_versions() {
         // The format of corosync 2.4 (udpu), taken from its corosync-cfgtool.c.
-        let two = "Printing ring status.\nLocal node ID 1\nRING ID 0\n\tid\t= 10.88.0.11\n\tstatus\t= ring 0 active \
+        let corosync_2 = "Printing ring status.\nLocal node ID 1\nRING ID 0\n\tid\t= 10.88.0.11\n\tstatus\t= ring 0 active \
                    with no faults\nRING ID 1\n\tid\t= 10.89.0.11\n\tstatus\t= Marking ringid 1 interface 10.89.0.11 \
                    FAULTY\n";
-        let two = parse_status(two).unwrap();
-        assert_eq!((two.nodeid, two.links[0].address.as_str()), (1, "10.88.0.11"));
-        assert_eq!(two.link_states, [(0, true), (1, false)]);
-        let early =
+        let corosync_2 = parse_status(corosync_2).unwrap();
+        assert_eq!((corosync_2.nodeid, corosync_2.links[0].address.as_str()), (1, "10.88.0.11"));
+        assert_eq!(corosync_2.link_states, [(0, true), (1, false)]);
+        let early_corosync_3 =
             "Printing link status.\nLocal node ID 1\nLINK ID 0\n\taddr\t= 10.88.0.11\n\tstatus\t= OK\n";
-        assert_eq!(parse_status(early).unwrap().link_states, [(0, true)]);
+        assert_eq!(parse_status(early_corosync_3).unwrap().link_states, [(0, true)]);
         let verbose = "Printing link status.\nLocal node ID 1\nLINK ID 0\n\taddr\t= 10.88.0.11\n\tstatus:\n\t\tnodeid  \
                        1:\tlink enabled:1\tlink connected:1\n\t\tnodeid  2:\tlink enabled:1\tlink connected:0\n";
         assert_eq!(peers(&parse_status(verbose).unwrap(), 0), [(2, false)]);

@@ -11,8 +11,8 @@ const DROP_INS: &str = "/etc/cloud/cloud.cfg.d";
 /// `_read_cfg`).
 const INSTANCE_FILES: [&str; 3] = ["vendor-cloud-config.txt", "vendor2-cloud-config.txt", "cloud-config.txt"];
 const INSTANCE_DIR: &str = "/var/lib/cloud/instance";
-/// Marker files that disable cloud-init. The first is created by hand. Its generator creates the second for the current
-/// boot, for example if it finds no data source.
+/// Marker files that disable cloud-init. The first is created by hand. The second is created by cloud-init's systemd
+/// generator for the current boot, for example if there is no data source.
 const DISABLE_MARKERS: [&str; 2] = ["/etc/cloud/cloud-init.disabled", "/run/cloud-init/disabled"];
 
 /// cloud-init's configuration: the path and content of each file, in ascending order of precedence.
@@ -29,12 +29,12 @@ pub struct Setting {
 
 /// Reads the configuration. Returns `None` if cloud-init is not installed or is disabled.
 pub fn read(node: &Node) -> anyhow::Result<Option<CloudInit>> {
-    let Some(main) = node.read(CONFIG)? else { return Ok(None) };
+    let Some(first_drop_in) = node.read(CONFIG)? else { return Ok(None) };
     // The configuration files remain after the package has been removed.
     if DISABLE_MARKERS.iter().any(|path| node.exists(path)) || packages::is_removed(node, "cloud-init")? {
         return Ok(None);
     }
-    let mut files = vec![(CONFIG.to_owned(), main)];
+    let mut files = vec![(CONFIG.to_owned(), first_drop_in)];
     let mut names = node.list(DROP_INS)?;
     names.retain(|name| name.ends_with(".cfg"));
     names.sort_unstable();
@@ -133,8 +133,8 @@ mod tests {
             ("manage_etc_hosts: 'template'", "template"),
         ] {
             let file = "/etc/cloud/cloud.cfg".to_owned();
-            let found = managed_hosts_after(|fake| fake.write(CONFIG, format!("{text}\n{MODULES}")));
-            assert_eq!(found, Some((value.to_owned(), file)), "{text}");
+            let setting = managed_hosts_after(|fake| fake.write(CONFIG, format!("{text}\n{MODULES}")));
+            assert_eq!(setting, Some((value.to_owned(), file)), "{text}");
         }
         for text in
             ["manage_etc_hosts: false", "# manage_etc_hosts: true", "x:\n  manage_etc_hosts: true", ""]
@@ -145,46 +145,46 @@ mod tests {
 
     #[test]
     fn last_file_wins_and_instance_data_overrides_all_files() {
-        let (main, last) =
+        let (first_drop_in, last_drop_in) =
             ("/etc/cloud/cloud.cfg.d/01_debian_cloud.cfg", "/etc/cloud/cloud.cfg.d/99-pve.cfg");
-        let on = |path: &'static str| move |fake: &Fake| fake.write(path, "manage_etc_hosts: true\n");
-        let off = |path: &'static str| move |fake: &Fake| fake.write(path, "manage_etc_hosts: false\n");
-        assert_eq!(managed_hosts_after(on(main)).unwrap().1, main);
-        assert_eq!(managed_hosts_after(|fake| (on(main)(fake), off(last)(fake)).1), None);
-        let user = "/var/lib/cloud/instance/cloud-config.txt";
-        assert_eq!(managed_hosts_after(|fake| (on(user)(fake), off(last)(fake)).1).unwrap().1, user);
+        let enable = |path: &'static str| move |fake: &Fake| fake.write(path, "manage_etc_hosts: true\n");
+        let disable = |path: &'static str| move |fake: &Fake| fake.write(path, "manage_etc_hosts: false\n");
+        assert_eq!(managed_hosts_after(enable(first_drop_in)).unwrap().1, first_drop_in);
+        assert_eq!(managed_hosts_after(|fake| (enable(first_drop_in)(fake), disable(last_drop_in)(fake)).1), None);
+        let user_data = "/var/lib/cloud/instance/cloud-config.txt";
+        assert_eq!(managed_hosts_after(|fake| (enable(user_data)(fake), disable(last_drop_in)(fake)).1).unwrap().1, user_data);
     }
 
     #[test]
     fn inactive_cloud_init_does_not_manage_etc_hosts() {
-        let on = |fake: &Fake| fake.write(CONFIG, format!("manage_etc_hosts: true\n{MODULES}"));
-        assert!(managed_hosts_after(on).is_some());
+        let enable = |fake: &Fake| fake.write(CONFIG, format!("manage_etc_hosts: true\n{MODULES}"));
+        assert!(managed_hosts_after(enable).is_some());
         for path in DISABLE_MARKERS {
-            assert_eq!(managed_hosts_after(|fake| (on(fake), fake.write(path, "")).1), None, "{path}");
+            assert_eq!(managed_hosts_after(|fake| (enable(fake), fake.write(path, "")).1), None, "{path}");
         }
         let removed = "Package: cloud-init\nStatus: deinstall ok config-files\nVersion: 25.1.4-1\n";
-        assert_eq!(managed_hosts_after(|fake| (on(fake), fake.write("/var/lib/dpkg/status", removed)).1), None);
-        let without = "manage_etc_hosts: true\ncloud_init_modules:\n  # - update_etc_hosts\n";
-        assert_eq!(managed_hosts_after(|fake| fake.write(CONFIG, without)), None);
+        assert_eq!(managed_hosts_after(|fake| (enable(fake), fake.write("/var/lib/dpkg/status", removed)).1), None);
+        let without_module = "manage_etc_hosts: true\ncloud_init_modules:\n  # - update_etc_hosts\n";
+        assert_eq!(managed_hosts_after(|fake| fake.write(CONFIG, without_module)), None);
     }
 
     #[test]
     fn hostname_is_set_once_unless_it_is_preserved() {
-        let renamed = |text: &str, already_set: &str| {
+        let next_hostname = |text: &str, already_set: &str| {
             let fake = Fake::standalone("pve1", "10.88.0.11");
             fake.write(CONFIG, format!("{text}\n{MODULES}"));
             fake.write("/var/lib/cloud/data/set-hostname", already_set);
             let config = read(&fake.node()).unwrap().unwrap();
             new_hostname(&fake.node(), &config, "pve1").unwrap().map(|setting| setting.value)
         };
-        assert_eq!(renamed("preserve_hostname: false\nhostname: debian", ""), Some("debian".to_owned()));
+        assert_eq!(next_hostname("preserve_hostname: false\nhostname: debian", ""), Some("debian".to_owned()));
         assert_eq!(
-            renamed("fqdn: debian.example.org", "{\"hostname\": \"old\"}"),
+            next_hostname("fqdn: debian.example.org", "{\"hostname\": \"old\"}"),
             Some("debian.example.org".to_owned())
         );
-        assert_eq!(renamed("hostname: debian", "{\"hostname\": \"debian\", \"fqdn\": \"debian\"}"), None);
-        assert_eq!(renamed("preserve_hostname: true\nhostname: debian", ""), None);
-        assert_eq!(renamed("hostname: pve1.example.org", ""), None);
-        assert_eq!(renamed("preserve_hostname: false", ""), None);
+        assert_eq!(next_hostname("hostname: debian", "{\"hostname\": \"debian\", \"fqdn\": \"debian\"}"), None);
+        assert_eq!(next_hostname("preserve_hostname: true\nhostname: debian", ""), None);
+        assert_eq!(next_hostname("hostname: pve1.example.org", ""), None);
+        assert_eq!(next_hostname("preserve_hostname: false", ""), None);
     }
 }

@@ -35,8 +35,8 @@ pub fn parse_latencies(text: &str) -> Vec<Latency> {
         Regex::new(r"(?m)^stats\.knet\.node(\d+)\.link(\d+)\.latency_ave \(u32\) = (\d+)\s*$")
             .expect("the pattern is valid")
     });
-    let latencies = LATENCY.captures_iter(text).filter_map(|found| {
-        let (_, [nodeid, link, microseconds]) = found.extract();
+    let latencies = LATENCY.captures_iter(text).filter_map(|captures| {
+        let (_, [nodeid, link, microseconds]) = captures.extract();
         let microseconds = microseconds.parse().ok()?;
         Some(Latency { nodeid: nodeid.parse().ok()?, link: link.parse().ok()?, microseconds })
     });
@@ -60,10 +60,10 @@ pub fn parse_config_versions(text: &str) -> BTreeMap<u32, u64> {
         Regex::new(r"(?m)^runtime\.members\.(\d+)\.(status|config_version) \(\w+\) = (.*?)\s*$")
             .expect("the pattern is valid")
     });
-    let values = |wanted_key: &'static str| {
-        MEMBER.captures_iter(text).filter_map(move |found| {
-            let (_, [id, key, value]) = found.extract();
-            (key == wanted_key).then_some((id.parse::<u32>().ok()?, value))
+    let values = |requested_key: &'static str| {
+        MEMBER.captures_iter(text).filter_map(move |captures| {
+            let (_, [id, key, value]) = captures.extract();
+            (key == requested_key).then_some((id.parse::<u32>().ok()?, value))
         })
     };
     let statuses: BTreeMap<u32, &str> = values("status").collect();
@@ -81,20 +81,20 @@ mod tests {
 
     #[test]
     fn config_versions_are_reported_for_joined_members_only() {
-        let read = |case: &str| parse_config_versions(&golden::stdout(case));
-        assert_eq!(read("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
-        assert_eq!(read("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
-        assert_eq!(read("01-standalone/cmapctl"), BTreeMap::new());
+        let parse_case = |case: &str| parse_config_versions(&golden::stdout(case));
+        assert_eq!(parse_case("12-three-nodes/pve1/cmapctl-membership"), [(1, 3), (2, 3), (3, 3)].into());
+        assert_eq!(parse_case("15-no-quorum/cmapctl-membership"), [(1, 10)].into());
+        assert_eq!(parse_case("01-standalone/cmapctl"), BTreeMap::new());
     }
 
     #[test]
     fn latencies_are_reported_by_node_and_link_without_the_local_node() {
-        let read = |case: &str| {
-            let paths = parse_latencies(&golden::stdout(case)).into_iter();
-            paths.map(|path| (path.nodeid, path.link, path.microseconds)).collect::<Vec<_>>()
+        let parse_case = |case: &str| {
+            let latencies = parse_latencies(&golden::stdout(case)).into_iter();
+            latencies.map(|latency| (latency.nodeid, latency.link, latency.microseconds)).collect::<Vec<_>>()
         };
-        assert_eq!(read("12-three-nodes/pve1/cmapctl-stats-knet"), [(2, 0, 926), (3, 0, 2257)]);
-        assert_eq!(read("05-single-node/cmapctl-stats-knet"), []);
+        assert_eq!(parse_case("12-three-nodes/pve1/cmapctl-stats-knet"), [(2, 0, 926), (3, 0, 2257)]);
+        assert_eq!(parse_case("05-single-node/cmapctl-stats-knet"), []);
     }
 
     #[test]

@@ -10,8 +10,8 @@ use regex::Regex;
 /// The number of journal lines to read, which is enough to include the last change in a busy cluster.
 const JOURNAL_LINES: &str = "500";
 
-/// Whether the membership and links have been unchanged for the `required` time. If no more than `max_wait` of it is
-/// missing, waits for the remainder and checks again.
+/// Whether the membership and links have been unchanged for the `required` time. If they will reach that time within
+/// `max_wait`, waits until then and checks again.
 pub fn stays_unchanged(
     node: &Node,
     members: &[u32],
@@ -22,8 +22,8 @@ pub fn stays_unchanged(
     let remainder = || Some(required.saturating_sub(unchanged_for(node, members, timeout)?));
     match remainder() {
         Some(Duration::ZERO) => true,
-        Some(left) if left <= max_wait => {
-            node.sleep(left);
+        Some(remaining) if remaining <= max_wait => {
+            node.sleep(remaining);
             remainder() == Some(Duration::ZERO)
         }
         _ => false,
@@ -35,9 +35,9 @@ pub fn stays_unchanged(
 fn unchanged_for(node: &Node, members: &[u32], timeout: Duration) -> Option<Duration> {
     let args = ["_UID=0", "-t", "corosync", "-n", JOURNAL_LINES, "-o", "short-unix", "--no-pager", "-q"];
     let output = node.run(&Cmd::new("journalctl", args, timeout)).ok()?.stdout;
-    let changed = last_change(&output, members)?;
+    let changed_at = last_change(&output, members)?;
     // If the clock has been set back since then, the duration is unknown.
-    node.now().duration_since(UNIX_EPOCH).ok()?.checked_sub(changed)
+    node.now().duration_since(UNIX_EPOCH).ok()?.checked_sub(changed_at)
 }
 
 /// Returns the time since the Unix epoch at which a member last joined or left, or a link went up or down.
@@ -49,9 +49,9 @@ fn last_change(log: &str, members: &[u32]) -> Option<Duration> {
         .expect("the pattern is valid")
     });
     let changes: Vec<_> = CHANGE.captures_iter(log).collect();
-    let logged = changes.iter().rev().find_map(|change| change.name("members"))?;
-    let logged: Vec<u32> = logged.as_str().split_whitespace().filter_map(|id| id.parse().ok()).collect();
-    let has_same_members = logged.len() == members.len() && logged.iter().all(|id| members.contains(id));
+    let logged_members = changes.iter().rev().find_map(|change| change.name("members"))?;
+    let logged_members: Vec<u32> = logged_members.as_str().split_whitespace().filter_map(|id| id.parse().ok()).collect();
+    let has_same_members = logged_members.len() == members.len() && logged_members.iter().all(|id| members.contains(id));
     let last = changes.last().filter(|_| has_same_members)?;
     Duration::try_from_secs_f64(last[1].parse().ok()?).ok()
 }
@@ -90,42 +90,42 @@ mod tests {
 
     use super::*;
 
-    /// Returns captured log lines in the journal's format, one second apart and starting at `from`.
-    fn journal_from(from: u64) -> String {
+    /// Returns captured log lines in the journal's format, one second apart and starting at `start_time`.
+    fn journal_from(start_time: u64) -> String {
         let text = golden::stdout("30-dual-link/05c-pve2-state");
         let lines = text.lines().filter(|line| line.starts_with("  [")).enumerate();
-        lines.map(|(at, line)| format!("{}.250000 pve2 corosync[614]: {line}\n", from + at as u64)).collect()
+        lines.map(|(change_time, line)| format!("{}.250000 pve2 corosync[614]: {line}\n", start_time + change_time as u64)).collect()
     }
 
     #[test]
     fn last_change_covers_both_members_and_links() {
-        let at = |log: &str, members: &[u32]| last_change(log, members).map(|since| since.as_secs_f64());
+        let change_time = |log: &str, members: &[u32]| last_change(log, members).map(|time| time.as_secs_f64());
         let log = journal_from(1_796_000_000);
-        assert_eq!(at(&log, &[2, 1]), Some(1_796_000_013.25), "{log}");
-        assert_eq!(at(&log, &[1, 2, 3]), None);
-        assert_eq!(at("", &[1]), None);
+        assert_eq!(change_time(&log, &[2, 1]), Some(1_796_000_013.25), "{log}");
+        assert_eq!(change_time(&log, &[1, 2, 3]), None);
+        assert_eq!(change_time("", &[1]), None);
         let flapped =
             format!("{log}1796000050.500000 pve2 corosync[614]:   [KNET  ] link: host: 1 link: 1 is down\n");
-        assert_eq!(at(&flapped, &[1, 2]), Some(1_796_000_050.5));
+        assert_eq!(change_time(&flapped, &[1, 2]), Some(1_796_000_050.5));
     }
 
     #[test]
     fn short_remainder_is_awaited_and_changes_during_the_wait_count() {
-        let stays = |required_ms: u64, is_flapping: bool| {
+        let is_stable = |required_ms: u64, is_flapping: bool| {
             let fake = Fake::standalone("pve2", "10.88.0.12");
             let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();
             // The last change was 5.75 s ago. If a link is flapping, each query moves it one second later.
-            let mut from = now - 19;
+            let mut start_time = now - 19;
             fake.on(move |_, _| {
-                let stdout = journal_from(from);
-                from += u64::from(is_flapping);
+                let stdout = journal_from(start_time);
+                start_time += u64::from(is_flapping);
                 Some(Ok(host::Output { code: Some(0), stdout, ..host::Output::default() }))
             });
-            let (required, half) = (Duration::from_millis(required_ms), Duration::from_millis(500));
-            stays_unchanged(&fake.node(), &[1, 2], required, half, half)
+            let (required, half_second) = (Duration::from_millis(required_ms), Duration::from_millis(500));
+            stays_unchanged(&fake.node(), &[1, 2], required, half_second, half_second)
         };
         assert_eq!(
-            [stays(5000, true), stays(6000, false), stays(6000, true), stays(7000, false)],
+            [is_stable(5000, true), is_stable(6000, false), is_stable(6000, true), is_stable(7000, false)],
             [true, true, false, false]
         );
     }
@@ -149,12 +149,12 @@ mod tests {
         let fake =
             Fake::member("pve2", "10.88.0.12", &golden::file_in("05-single-node/files/corosync-conf-pve"));
         let now = fake.node().now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-        let read = |from: u64| {
+        let stable_for = |start_time: u64| {
             let query = "journalctl _UID=0 -t corosync -n 500 -o short-unix --no-pager -q";
-            fake.answer(query, 0, &journal_from(from));
+            fake.answer(query, 0, &journal_from(start_time));
             unchanged_for(&fake.node(), &[1, 2], Duration::from_secs(1))
         };
-        assert!(read(now - 100).is_some_and(|stable| (80..=90).contains(&stable.as_secs())));
-        assert_eq!(read(now + 100), None);
+        assert!(stable_for(now - 100).is_some_and(|duration| (80..=90).contains(&duration.as_secs())));
+        assert_eq!(stable_for(now + 100), None);
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Proxmox VE considers any disk without a known signature to be empty (PVE/Diskmanage.pm), and `pveceph osd create`
 //! overwrites it. However, a disk that a guest writes to directly, or a raw database volume, may have no signature
-//! either. Here, a disk is only empty if it is not in use, no guest configuration refers to it, and it contains only
-//! zeros at both ends, where real data would start or end.
+//! either. This module therefore treats a disk as empty only if it is not in use, no guest configuration refers to it,
+//! and it contains only zeros at both ends, where real data would start or end.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -32,10 +32,10 @@ const WIPEFS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Lists all disks on which Proxmox VE has created an OSD or could create one.
 pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Vec<Disk>> {
-    let listed = entries(node, own_name, timeout)?;
+    let disk_entries = entries(node, own_name, timeout)?;
     let referenced = guest_devices(node, own_name)?;
     let mut disks = Vec::new();
-    for entry in &listed {
+    for entry in &disk_entries {
         let mut disk = parse(entry);
         if disk.device.is_empty() {
             continue;
@@ -54,9 +54,9 @@ pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Ve
 /// Returns the persistent name of each disk that holds an OSD on `member`, or `None` for a disk for which Proxmox VE
 /// reports no such name.
 pub fn osd_disk_names(node: &Node, member: &str, timeout: Duration) -> anyhow::Result<Vec<Option<String>>> {
-    let listed = entries(node, member, timeout)?;
-    let used = listed.iter().filter(|entry| !parse(entry).osds.is_empty());
-    Ok(used.map(|entry| entry["by_id_link"].as_str().map(str::to_owned)).collect())
+    let disk_entries = entries(node, member, timeout)?;
+    let osd_disks = disk_entries.iter().filter(|entry| !parse(entry).osds.is_empty());
+    Ok(osd_disks.map(|entry| entry["by_id_link"].as_str().map(str::to_owned)).collect())
 }
 
 fn entries(node: &Node, member: &str, timeout: Duration) -> anyhow::Result<Vec<Value>> {
@@ -102,7 +102,7 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
     };
     let wipe = match has_ceph_volume {
         true => format!("ceph-volume lvm zap --destroy {name}"),
-        // A volume group that spans other disks is not removed, and so this disk stays in it.
+        // A volume group that spans other disks is not removed, so this disk remains part of that group.
         false if problem.contains("LVM") => format!(
             "vgremove --yes $(pvs --noheadings --options vg_name --select pv_count=1 {name}); wipefs --all {name}"
         ),
@@ -119,7 +119,7 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
 /// Whether a disk contains data but is not currently in use.
 pub fn has_unused_data(disk: &Disk) -> bool {
     let problem = disk.fault.as_deref().unwrap_or_default();
-    ["there is", "it has partitions", "it is used by"].iter().any(|start| problem.starts_with(start))
+    ["there is", "it has partitions", "it is used by"].iter().any(|prefix| problem.starts_with(prefix))
 }
 
 /// Whether two nodes see the same disk, for example on a SAN. A whole series of cheap disks may share one `eui`, and
@@ -147,12 +147,12 @@ pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
             OpenOptions::new().write(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device))?;
         let size = if disk.size == 0 { file.seek(SeekFrom::End(0))? } else { disk.size };
         let zeros = vec![0; BLOCK_SIZE];
-        for (from, to) in edge_ranges(size) {
-            let mut at = file.seek(SeekFrom::Start(from))?;
-            while at < to {
-                let length = usize::try_from(to - at).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
+        for (start, end) in edge_ranges(size) {
+            let mut position = file.seek(SeekFrom::Start(start))?;
+            while position < end {
+                let length = usize::try_from(end - position).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
                 file.write_all(&zeros[..length])?;
-                at += length as u64;
+                position += length as u64;
             }
         }
         file.sync_all()
@@ -172,13 +172,13 @@ fn parse(entry: &Value) -> Disk {
     let osds = entry["osdid-list"].as_array().into_iter().flatten();
     let osds: Vec<u32> = osds.filter_map(|id| u32::try_from(number(id)?).ok()).collect();
     let count = |key: &str| number(&entry[key]).and_then(|count| u32::try_from(count).ok()).unwrap_or(0);
-    let single = number(&entry["osdid"]).and_then(|id| u32::try_from(id).ok());
+    let single_osd = number(&entry["osdid"]).and_then(|id| u32::try_from(id).ok());
     Disk {
         device: text("devpath"),
         size: number(&entry["size"]).unwrap_or(0),
         kind: text("type"),
         model: Some(text("model")).filter(|model| model != "unknown").unwrap_or_default(),
-        osds: if osds.is_empty() { single.into_iter().collect() } else { osds },
+        osds: if osds.is_empty() { single_osd.into_iter().collect() } else { osds },
         databases: count("db"),
         logs: count("wal"),
         ..Disk::default()
@@ -195,17 +195,17 @@ fn reported_use(entry: &Value) -> Option<String> {
     })
 }
 
-/// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not hold the leftovers
-/// of an old system, pool or array. It does hold LVM volumes even if they are unused, so those only count if they are
-/// mounted or belong to a Proxmox VE storage.
+/// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not keep a disk open
+/// that only has the leftovers of an old system, pool or array. It does keep LVM volumes open even if they are unused,
+/// so those only count if they are mounted or belong to a Proxmox VE storage.
 fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     let name = disk.device.rsplit('/').next().unwrap_or_default();
     let directory = format!("/sys/class/block/{name}");
-    let parts = node.list(&directory)?.into_iter().filter(|part| part.starts_with(name));
+    let partitions = node.list(&directory)?.into_iter().filter(|device_name| device_name.starts_with(name));
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let mut groups = Vec::new();
-    for part in parts.chain([name.to_owned()]) {
-        for holder in node.list(&format!("/sys/class/block/{part}/holders"))? {
+    for device_name in partitions.chain([name.to_owned()]) {
+        for holder in node.list(&format!("/sys/class/block/{device_name}/holders"))? {
             let dm_attribute = |file: &str| {
                 let text = node.read(&format!("/sys/class/block/{holder}/dm/{file}"))?;
                 anyhow::Ok(text.unwrap_or_default().trim().to_owned())
@@ -224,7 +224,7 @@ fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
     }
     let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let mut storage_groups = storages.lines().filter_map(|line| line.trim().strip_prefix("vgname "));
-    if let Some(group) = storage_groups.find(|group| groups.iter().any(|one| one == group.trim())) {
+    if let Some(group) = storage_groups.find(|group| groups.iter().any(|used_group| used_group == group.trim())) {
         return Ok(Some(format!("it holds a Proxmox VE storage, in volume group {}", group.trim())));
     }
     let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(node.path(&disk.device));
@@ -235,7 +235,7 @@ fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
 /// Returns all names of a device in /dev/disk. The most descriptive one, with vendor, model and serial number, comes
 /// first.
 fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
-    let mut found = Vec::new();
+    let mut names = Vec::new();
     for directory in NAME_DIRS {
         let mut paths: Vec<String> = Vec::new();
         for name in node.list(directory)? {
@@ -249,39 +249,39 @@ fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
         paths.sort_by_key(|path| {
             (path.contains("/wwn-") || path.contains("-eui.") || path.contains("-nvme."), path.clone())
         });
-        found.extend(paths);
+        names.extend(paths);
     }
-    Ok(found)
+    Ok(names)
 }
 
 /// Returns the devices that guest configurations refer to, each with its guest. A guest on another node only counts if
 /// it uses a name that identifies the disk on every node.
 fn guest_devices(node: &Node, own_name: &str) -> anyhow::Result<Vec<(String, String)>> {
-    let mut found = Vec::new();
+    let mut references = Vec::new();
     for host in node.pmxcfs().list("/etc/pve/nodes")? {
         for kind in [Kind::Qemu, Kind::Lxc] {
             let directory = format!("/etc/pve/nodes/{host}/{}", kind.directory());
             for file in node.pmxcfs().list(&directory)? {
                 let text = node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default();
-                let words = text.split(|letter: char| letter.is_whitespace() || [',', '='].contains(&letter));
-                let devices = words.filter(|word| word.starts_with("/dev/"));
+                let tokens = text.split(|character: char| character.is_whitespace() || [',', '='].contains(&character));
+                let devices = tokens.filter(|token| token.starts_with("/dev/"));
                 for device in devices.filter(|device| host == own_name || device.starts_with(NAME_DIRS[0])) {
                     if let Some(device) = node.canonicalize(device) {
-                        found.push((device, format!("guest {}", file.trim_end_matches(".conf"))));
+                        references.push((device, format!("guest {}", file.trim_end_matches(".conf"))));
                     }
                 }
             }
         }
     }
-    Ok(found)
+    Ok(references)
 }
 
 /// Whether `device` is `disk` or one of its partitions. A partition's name is the disk's name followed by a number,
 /// with a `p` in between if the disk's name ends in a digit.
 fn is_part_of(device: &str, disk: &str) -> bool {
     device.strip_prefix(disk).is_some_and(|rest| {
-        rest.trim_start_matches('p').bytes().all(|letter| letter.is_ascii_digit())
-            && (!disk.ends_with(|letter: char| letter.is_ascii_digit())
+        rest.trim_start_matches('p').bytes().all(|character| character.is_ascii_digit())
+            && (!disk.ends_with(|character: char| character.is_ascii_digit())
                 || rest.is_empty()
                 || rest.starts_with('p'))
     })
@@ -315,7 +315,7 @@ fn find_problem(node: &Node, disk: &Disk, referenced: &[(String, String)]) -> an
     }
     Ok(match first_nonzero_byte(&mut file, disk.size) {
         Ok(None) => None,
-        Ok(Some(at)) => Some(format!("{UNKNOWN_DATA} (at byte {at})")),
+        Ok(Some(position)) => Some(format!("{UNKNOWN_DATA} (at byte {position})")),
         Err(error) => Some(format!("it can't be read: {error}")),
     })
 }
@@ -329,20 +329,20 @@ fn edge_ranges(size: u64) -> [(u64, u64); 2] {
 /// Returns the offset of the first non-zero byte at the start or the end of a disk.
 fn first_nonzero_byte(file: &mut File, size: u64) -> std::io::Result<Option<u64>> {
     let size = if size == 0 { file.seek(SeekFrom::End(0))? } else { size };
-    for (from, to) in edge_ranges(size) {
-        file.seek(SeekFrom::Start(from))?;
-        let (mut at, mut block, zeros) = (from, vec![0; BLOCK_SIZE], vec![0; BLOCK_SIZE]);
-        while at < to {
-            let wanted = usize::try_from(to - at).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
-            let read = file.read(&mut block[..wanted])?;
-            if read == 0 {
-                return Err(std::io::Error::other(format!("unexpected end of device at byte {at}")));
+    for (start, end) in edge_ranges(size) {
+        file.seek(SeekFrom::Start(start))?;
+        let (mut position, mut block, zeros) = (start, vec![0; BLOCK_SIZE], vec![0; BLOCK_SIZE]);
+        while position < end {
+            let length = usize::try_from(end - position).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
+            let bytes_read = file.read(&mut block[..length])?;
+            if bytes_read == 0 {
+                return Err(std::io::Error::other(format!("unexpected end of device at byte {position}")));
             }
-            if block[..read] != zeros[..read] {
+            if block[..bytes_read] != zeros[..bytes_read] {
                 let offset = block.iter().position(|byte| *byte != 0).unwrap_or_default();
-                return Ok(Some(at + offset as u64));
+                return Ok(Some(position + offset as u64));
             }
-            at += read as u64;
+            position += bytes_read as u64;
         }
     }
     Ok(None)
@@ -350,7 +350,7 @@ fn first_nonzero_byte(file: &mut File, size: u64) -> std::io::Result<Option<u64>
 
 /// Finds a disk by name. Fails if the name is not persistent or does not refer to a disk.
 pub fn find<'d>(disks: &'d [Disk], name: &str) -> anyhow::Result<&'d Disk> {
-    if let Some(disk) = disks.iter().find(|disk| disk.names.iter().any(|known| known == name)) {
+    if let Some(disk) = disks.iter().find(|disk| disk.names.iter().any(|disk_name| disk_name == name)) {
         return Ok(disk);
     }
     // The kernel's name is accepted only for a disk that has no persistent name.
@@ -361,8 +361,8 @@ pub fn find<'d>(disks: &'d [Disk], name: &str) -> anyhow::Result<&'d Disk> {
         by_kernel_name.map_or("", |disk| &disk.path)
     );
     by_kernel_name.with_context(|| match name.rsplit_once("-part") {
-        Some((whole, number)) if number.parse::<u32>().is_ok() => {
-            format!("{name} is a partition: specify the whole disk, {whole}")
+        Some((whole_disk, number)) if number.parse::<u32>().is_ok() => {
+            format!("{name} is a partition: specify the whole disk, {whole_disk}")
         }
         // See PVE/Diskmanage.pm, `get_disks`.
         _ => format!("there is no disk {name} in Proxmox VE's disk list, which excludes multipath, iSCSI and software RAID \

@@ -62,18 +62,18 @@ fn loaders(node: &Node) -> anyhow::Result<Vec<Loader>> {
         return Ok(Vec::new());
     }
     let Some(image) = node.read_bytes(IMAGE)? else { return Ok(Vec::new()) };
-    let mut current = vec![image];
+    let mut current_images = vec![image];
     for name in node.list(SIGNED_IMAGES_DIR)? {
-        current.extend(node.read_bytes(&format!("{SIGNED_IMAGES_DIR}/{name}"))?);
+        current_images.extend(node.read_bytes(&format!("{SIGNED_IMAGES_DIR}/{name}"))?);
     }
-    let mut found = loaders_in(node, PRIMARY_MOUNT, &current)?;
+    let mut grub_copies = loaders_in(node, PRIMARY_MOUNT, &current_images)?;
     let mount_point = format!("{RUNTIME_DIR}/efi");
     for device in other_partitions(node)? {
         match device.mountpoints.iter().flatten().next() {
             // A run that was killed has left the partition mounted.
             Some(mounted) if *mounted == mount_point => {}
             Some(mounted) => {
-                found.extend(loaders_in(node, mounted, &current)?);
+                grub_copies.extend(loaders_in(node, mounted, &current_images)?);
                 continue;
             }
             None => {
@@ -82,14 +82,14 @@ fn loaders(node: &Node) -> anyhow::Result<Vec<Loader>> {
                 node.run_ok(&Cmd::new("mount", options, TIMEOUT))?;
             }
         }
-        let result = loaders_in(node, &mount_point, &current);
+        let result = loaders_in(node, &mount_point, &current_images);
         node.run_ok(&Cmd::new("umount", [&mount_point], TIMEOUT))?;
         for loader in result? {
             let location = format!("{} on {}", &loader.location[mount_point.len() + 1..], device.path);
-            found.push(Loader { location, ..loader });
+            grub_copies.push(Loader { location, ..loader });
         }
     }
-    Ok(found)
+    Ok(grub_copies)
 }
 
 /// Lists the EFI partitions other than /boot/efi. Members of a RAID mirror are excluded, because their file system type
@@ -97,20 +97,20 @@ fn loaders(node: &Node) -> anyhow::Result<Vec<Loader>> {
 fn other_partitions(node: &Node) -> anyhow::Result<Vec<Device>> {
     let cmd =
         Cmd::new("lsblk", ["--json", "--list", "--output", "PATH,PARTTYPE,FSTYPE,MOUNTPOINTS"], TIMEOUT);
-    let listed: LsblkOutput = serde_json::from_str(&node.run_ok(&cmd)?.stdout)
+    let lsblk_output: LsblkOutput = serde_json::from_str(&node.run_ok(&cmd)?.stdout)
         .with_context(|| format!("cannot parse the output of {:?}", cmd.line()))?;
-    let is_other = |device: &Device| {
-        DISK_PREFIXES.iter().any(|start| device.path.starts_with(start))
+    let is_other_efi_partition = |device: &Device| {
+        DISK_PREFIXES.iter().any(|prefix| device.path.starts_with(prefix))
             && device.parttype.as_deref().is_some_and(|kind| PARTITION_TYPES.contains(&kind))
             && device.fstype.as_deref() == Some("vfat")
             && !device.mountpoints.iter().flatten().any(|mount_point| mount_point == PRIMARY_MOUNT)
     };
-    Ok(listed.blockdevices.into_iter().filter(is_other).collect())
+    Ok(lsblk_output.blockdevices.into_iter().filter(is_other_efi_partition).collect())
 }
 
 /// Finds the copies of GRUB on the partition at `mount_point`.
-fn loaders_in(node: &Node, mount_point: &str, current: &[Vec<u8>]) -> anyhow::Result<Vec<Loader>> {
-    let mut found = Vec::new();
+fn loaders_in(node: &Node, mount_point: &str, current_images: &[Vec<u8>]) -> anyhow::Result<Vec<Loader>> {
+    let mut grub_copies = Vec::new();
     let directories = node.list(&format!("{mount_point}/EFI"))?.into_iter().map(|name| format!("{mount_point}/EFI/{name}"));
     for directory in directories.filter(|directory| node.path(directory).is_dir()) {
         let is_boot_file = |name: &String| ["grubx64.efi", "bootx64.efi"].contains(&&*name.to_lowercase());
@@ -118,9 +118,9 @@ fn loaders_in(node: &Node, mount_point: &str, current: &[Vec<u8>]) -> anyhow::Re
             let location = format!("{directory}/{name}");
             let image = node.read_bytes(&location)?.unwrap_or_default();
             if image.windows(GRUB_SYMBOL.len()).any(|bytes| bytes == GRUB_SYMBOL) {
-                found.push(Loader { location, is_on_primary: mount_point == PRIMARY_MOUNT, is_current: current.contains(&image) });
+                grub_copies.push(Loader { location, is_on_primary: mount_point == PRIMARY_MOUNT, is_current: current_images.contains(&image) });
             }
         }
     }
-    Ok(found)
+    Ok(grub_copies)
 }

@@ -28,13 +28,13 @@ pub fn entry(node: &Node, version: &str) -> anyhow::Result<Option<String>> {
 /// Finds a kernel's entry in the menu. Entries have IDs such as `gnulinux-6.12.48+deb13-amd64-advanced-UUID`, and are
 /// in a submenu unless submenus are disabled (`/etc/grub.d/10_linux`).
 fn find_entry(menu: &str, version: &str) -> Option<String> {
-    let start = format!("gnulinux-{version}-advanced-");
+    let id_prefix = format!("gnulinux-{version}-advanced-");
     let mut submenu = None;
     for line in menu.lines() {
         let id = line.split_once("$menuentry_id_option '").and_then(|(_, rest)| rest.split('\'').next());
         match id {
             Some(id) if line.starts_with("submenu") => submenu = Some(id),
-            Some(id) if id.starts_with(&start) => {
+            Some(id) if id.starts_with(&id_prefix) => {
                 return Some(submenu.map_or(id.to_owned(), |submenu| format!("{submenu}>{id}")));
             }
             _ if line == "}" => submenu = None,
@@ -68,8 +68,8 @@ pub fn set_default_kernel(node: &Node, version: Option<&str>) -> anyhow::Result<
     node.run_ok(&Cmd::new("update-grub", [""; 0], TIMEOUT)).map(drop)
 }
 
-/// Selects this kernel for the next boot only. If GRUB cannot load it, it boots the `known_good` kernel. Without a
-/// fallback, it would wait forever for a key press.
+/// Selects this kernel for the next boot only. If it cannot be loaded, GRUB boots the `known_good` kernel. Without a
+/// fallback, GRUB would wait forever for a key press.
 pub fn boot_once(node: &Node, version: &str, known_good: &str) -> anyhow::Result<()> {
     let mut variables = vec![format!("next_entry={}", required_entry(node, version)?)];
     variables.extend(
@@ -81,8 +81,8 @@ pub fn boot_once(node: &Node, version: &str, known_good: &str) -> anyhow::Result
 /// Returns the position of a kernel's entry in the top-level menu. `fallback` does not accept an ID
 /// (`grub-core/normal/menu.c`).
 fn entry_position(menu: &str, version: &str) -> Option<usize> {
-    let mut top = menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
-    top.position(|line| line.contains(&format!("'gnulinux-{version}-advanced-")))
+    let mut top_level_entries = menu.lines().filter(|line| line.starts_with("menuentry ") || line.starts_with("submenu "));
+    top_level_entries.position(|line| line.contains(&format!("'gnulinux-{version}-advanced-")))
 }
 
 /// Reverts [`boot_once`]. GRUB clears the selection automatically, except on storage that it cannot write to: RAID,
@@ -120,7 +120,7 @@ pub fn install_device_problem(node: &Node) -> anyhow::Result<Option<String>> {
     let Ok(output) = node.run(&Cmd::new("debconf-show", ["grub-pc"], TIMEOUT)) else { return Ok(None) };
     let value = |key: &str| output.stdout.lines().find_map(|line| Some(line.split_once(key)?.1.trim()));
     let Some(disks) = value("grub-pc/install_devices:") else { return Ok(None) };
-    let why = match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.canonicalize(disk).is_none()) {
+    let reason = match disks.split([',', ' ']).find(|disk| !disk.is_empty() && node.canonicalize(disk).is_none()) {
         _ if value("grub-pc/cloud_style_installation:") == Some("true") => return Ok(None),
         Some(disk) => format!("{disk} no longer exists"),
         None if disks.is_empty() && value("grub-pc/install_devices_empty:") != Some("true") => {
@@ -129,7 +129,7 @@ pub fn install_device_problem(node: &Node) -> anyhow::Result<Option<String>> {
         None => return Ok(None),
     };
     Ok(Some(format!(
-        "the grub-pc package does not know the disks to install GRUB on ({why}), so updating it would fail"
+        "the grub-pc package does not know the disks to install GRUB on ({reason}), so updating it would fail"
     )))
 }
 

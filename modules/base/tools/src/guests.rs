@@ -115,8 +115,8 @@ fn states(kind: Kind, text: &str) -> impl Iterator<Item = (u32, &str)> {
     text.lines().filter_map(move |line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
         let vmid = columns.first()?.parse().ok()?;
-        let at = if kind == Kind::Lxc { 1 } else { columns.len().checked_sub(4)? };
-        Some((vmid, *columns.get(at)?))
+        let state_column = if kind == Kind::Lxc { 1 } else { columns.len().checked_sub(4)? };
+        Some((vmid, *columns.get(state_column)?))
     })
 }
 
@@ -132,8 +132,8 @@ pub fn running_machine_type(node: &Node, vmid: u32, timeout: Duration) -> anyhow
 }
 
 /// How long a migration may clean up after SIGTERM. Both programs forward the signal to the migration worker, which
-/// unlocks the guest and restarts a container (`PVE/AbstractMigrate.pm`). Killing it would leave the guest locked and a
-/// container stopped.
+/// unlocks the guest and restarts a container (`PVE/AbstractMigrate.pm`). Killing the worker would leave the guest
+/// locked and a container stopped.
 const MIGRATION_CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Options for the migration of a virtual machine.
@@ -236,8 +236,8 @@ pub fn unlock(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()> {
 /// Stops a guest forcibly, even if it is locked.
 pub fn stop(node: &Node, kind: Kind, vmid: u32, is_locked: bool) -> anyhow::Result<Output> {
     let vmid = vmid.to_string();
-    let skip: &[&str] = if is_locked { &["--skiplock", "1"] } else { &[] };
-    Ok(node.run(&Cmd::new(kind.program(), [&["stop", &vmid], skip].concat(), COMMAND_TIMEOUT))?)
+    let skip_lock_args: &[&str] = if is_locked { &["--skiplock", "1"] } else { &[] };
+    Ok(node.run(&Cmd::new(kind.program(), [&["stop", &vmid], skip_lock_args].concat(), COMMAND_TIMEOUT))?)
 }
 
 /// Starts a guest on this node.
@@ -256,10 +256,10 @@ mod tests {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let mut is_first = true;
         fake.on(move |_, cmd| {
-            let listed = std::mem::take(&mut is_first)
+            let first_failure = std::mem::take(&mut is_first)
                 .then(|| (255, String::new(), "short read on command socket (16 != 0)"));
             let (code, stdout, stderr) =
-                listed.unwrap_or_else(|| (0, golden::stdout("61-ha/10-guests/pct-list"), ""));
+                first_failure.unwrap_or_else(|| (0, golden::stdout("61-ha/10-guests/pct-list"), ""));
             (cmd.line() == "pct list")
                 .then(|| Ok(Output { code: Some(code), stdout, stderr: stderr.to_owned() }))
         });

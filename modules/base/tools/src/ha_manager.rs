@@ -106,8 +106,8 @@ fn parse(text: &str) -> Status {
                 status.nodes.insert(name.to_owned(), parts.next().unwrap_or_default());
             }
             "service" => {
-                let place = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-                status.services.insert(name.to_owned(), place);
+                let node_and_state = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+                status.services.insert(name.to_owned(), node_and_state);
             }
             _ => {}
         }
@@ -133,9 +133,9 @@ mod tests {
         assert_eq!(in_maintenance.active_on("pve1"), ["ct:100 (started)"]);
         assert!(in_maintenance.active_on("pve3").is_empty() && in_maintenance.in_transition().is_empty());
 
-        let ended = captured_status("06-maintenance/disable");
-        assert!(!ended.is_in_maintenance("pve3"));
-        assert_eq!(ended.in_transition(), ["ct:100 (pve1, relocate)"]);
+        let after_maintenance = captured_status("06-maintenance/disable");
+        assert!(!after_maintenance.is_in_maintenance("pve3"));
+        assert_eq!(after_maintenance.in_transition(), ["ct:100 (pve1, relocate)"]);
     }
 
     #[test]

@@ -32,7 +32,7 @@ impl Instance {
     /// moves only when necessary.
     pub fn conf(&self, check: &str) -> String {
         let Self { address, interface, own_address, .. } = self;
-        let (router, mut peers) = (address.octets()[3].max(1), String::new());
+        let (router_id, mut peers) = (address.octets()[3].max(1), String::new());
         for peer in &self.peers {
             let _ = writeln!(peers, "    {peer}");
         }
@@ -56,7 +56,7 @@ vrrp_instance api {{
   state BACKUP
   nopreempt
   interface {interface}
-  virtual_router_id {router}
+  virtual_router_id {router_id}
   unicast_src_ip {own_address}
   check_unicast_src
   unicast_peer {{

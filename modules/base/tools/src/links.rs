@@ -69,7 +69,7 @@ pub struct AdvancedRouting {
 impl Link {
     /// Whether the link is a NIC: either hardware, or a veth device that does not belong to a guest.
     pub fn is_nic(&self) -> bool {
-        let belongs_to_guest = ["veth", "fwln", "fwpr"].iter().any(|start| self.name.starts_with(start));
+        let belongs_to_guest = ["veth", "fwln", "fwpr"].iter().any(|prefix| self.name.starts_with(prefix));
         !self.mac.is_empty() && (self.kind.is_empty() || self.kind == "veth" && !belongs_to_guest)
     }
 
@@ -98,28 +98,28 @@ pub fn links(node: &Node) -> anyhow::Result<Vec<Link>> {
 
 /// Lists the IPv4 and IPv6 routes, with the preferred ones first.
 pub fn routes(node: &Node) -> anyhow::Result<Vec<Route>> {
-    let mut found = Vec::new();
-    for (family, default) in [("-4", "0.0.0.0/0"), ("-6", "::/0")] {
-        found.extend(ip(node, &[family, "route"])?.iter().filter_map(|entry| parse_route(entry, default)));
+    let mut main_routes = Vec::new();
+    for (family, default_destination) in [("-4", "0.0.0.0/0"), ("-6", "::/0")] {
+        main_routes.extend(ip(node, &[family, "route"])?.iter().filter_map(|entry| parse_route(entry, default_destination)));
     }
-    Ok(found)
+    Ok(main_routes)
 }
 
 /// Lists routing rules, routes in other tables, reject routes and routes with several next hops.
 pub fn advanced_routing(node: &Node) -> anyhow::Result<Vec<AdvancedRouting>> {
-    let mut found = Vec::new();
+    let mut routing_entries = Vec::new();
     for family in ["-4", "-6"] {
         // The query fails if the kernel does not support rules or this address family.
-        found.extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(parse_advanced_rule));
-        found.extend(ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(parse_advanced_route));
+        routing_entries.extend(ip(node, &[family, "rule"]).unwrap_or_default().iter().filter_map(parse_advanced_rule));
+        routing_entries.extend(ip(node, &[family, "route", "show", "table", "all"])?.iter().filter_map(parse_advanced_route));
     }
-    Ok(found)
+    Ok(routing_entries)
 }
 
 /// Returns the outgoing link and the next hop for packets to an address.
 pub fn next_hop_to(node: &Node, address: IpAddr) -> anyhow::Result<Option<(String, Option<IpAddr>)>> {
-    let found = ip(node, &["route", "get", &address.to_string()])?;
-    Ok(found.first().and_then(|entry| Some((text(&entry["dev"])?, parsed(&entry["gateway"])))))
+    let entries = ip(node, &["route", "get", &address.to_string()])?;
+    Ok(entries.first().and_then(|entry| Some((text(&entry["dev"])?, parse_value(&entry["gateway"])))))
 }
 
 fn ip(node: &Node, args: &[&str]) -> anyhow::Result<Vec<Value>> {
@@ -134,7 +134,7 @@ fn text(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
-fn parsed<T: std::str::FromStr>(value: &Value) -> Option<T> {
+fn parse_value<T: std::str::FromStr>(value: &Value) -> Option<T> {
     value.as_str()?.parse().ok()
 }
 
@@ -152,7 +152,7 @@ fn parse_link(entry: &Value) -> Option<Link> {
             && addr_info["label"] != keepalived::LABEL
     };
     let address =
-        |addr_info: &Value| IpNet::new(parsed(&addr_info["local"])?, addr_info["prefixlen"].as_u64()?.try_into().ok()?).ok();
+        |addr_info: &Value| IpNet::new(parse_value(&addr_info["local"])?, addr_info["prefixlen"].as_u64()?.try_into().ok()?).ok();
     let stable = || items(&entry["addr_info"]).filter(is_stable);
     Some(Link {
         name,
@@ -172,17 +172,17 @@ fn parse_link(entry: &Value) -> Option<Link> {
     })
 }
 
-fn parse_route(entry: &Value, default: &str) -> Option<Route> {
+fn parse_route(entry: &Value, default_destination: &str) -> Option<Route> {
     // ifupdown2 also marks its gateway routes with the protocol `kernel`.
     if entry["protocol"] == "kernel" && entry["gateway"].is_null() || entry["type"].is_string() {
         return None;
     }
-    let to = entry["dst"].as_str().map(|to| if to == "default" { default } else { to })?;
-    let to = to.parse().or_else(|_| to.parse::<IpAddr>().map(IpNet::from)).ok()?;
+    let destination = entry["dst"].as_str().map(|destination| if destination == "default" { default_destination } else { destination })?;
+    let destination = destination.parse().or_else(|_| destination.parse::<IpAddr>().map(IpNet::from)).ok()?;
     let hop = items(&entry["nexthops"]).next().unwrap_or(entry);
     Some(Route {
-        to,
-        via: parsed(&hop["gateway"]),
+        to: destination,
+        via: parse_value(&hop["gateway"]),
         link: text(&hop["dev"])?,
         metric: entry["metric"].as_u64().unwrap_or(0),
         is_advertised: entry["protocol"] == "ra",
@@ -198,14 +198,14 @@ fn parse_advanced_rule(entry: &Value) -> Option<AdvancedRouting> {
 }
 
 fn parse_advanced_route(entry: &Value) -> Option<AdvancedRouting> {
-    let (to, hops) = (entry["dst"].as_str()?, items(&entry["nexthops"]).count());
+    let (destination, hops) = (entry["dst"].as_str()?, items(&entry["nexthops"]).count());
     let text = match (entry["table"].as_str().unwrap_or("main"), entry["type"].as_str()) {
         _ if entry["protocol"] == "ra" => return None,
         ("local", _) => return None,
         ("main", None | Some("unicast")) if hops < 2 => return None,
-        ("main", None | Some("unicast")) => format!("the additional next hops to {to}"),
-        ("main", Some(kind)) => format!("the {kind} route to {to}"),
-        (table, _) => format!("the route to {to} in table {table}"),
+        ("main", None | Some("unicast")) => format!("the additional next hops to {destination}"),
+        ("main", Some(kind)) => format!("the {kind} route to {destination}"),
+        (table, _) => format!("the route to {destination} in table {table}"),
     };
     Some(AdvancedRouting { text, link: self::text(&entry["dev"]).filter(|link| link != "lo") })
 }

@@ -1,8 +1,9 @@
 //! Determines whether a node's local resource manager (LRM) holds the watchdog, in which case the node resets itself
 //! when it loses quorum. Also reads the HA manager's status.
 //!
-//! The answer comes from the LRM's own `lrm_status`. An open connection to watchdog-mux proves nothing, because
-//! watchdog-mux also serves the HA manager (CRM), which releases its watchdog when quorum is lost (PVE/HA/CRM.pm).
+//! The watchdog state is read from the LRM's `lrm_status` file. An open connection to watchdog-mux proves nothing,
+//! because watchdog-mux also serves the HA manager (CRM), which releases its watchdog when quorum is lost
+//! (PVE/HA/CRM.pm).
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -211,13 +212,13 @@ mod tests {
 
     #[test]
     fn watchdog_is_held_in_maintenance_while_resources_remain() {
-        let with = |node: &str, state: &str| {
+        let manager_status = |node: &str, state: &str| {
             format!(r#"{{"service_status":{{"ct:100":{{"node":"{node}","state":"{state}"}}}}}}"#)
         };
         let lrm = lrm("maintenance", NOW - 5);
-        assert!(is_armed_with(&lrm, &with("pve3", "started")));
-        assert!(!is_armed_with(&lrm, &with("pve3", "freeze")));
-        assert!(!is_armed_with(&lrm, &with("pve1", "started")));
+        assert!(is_armed_with(&lrm, &manager_status("pve3", "started")));
+        assert!(!is_armed_with(&lrm, &manager_status("pve3", "freeze")));
+        assert!(!is_armed_with(&lrm, &manager_status("pve1", "started")));
         assert!(!is_armed_with(&lrm, ""));
     }
 

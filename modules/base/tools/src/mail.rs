@@ -22,16 +22,16 @@ const PROBES: [(&str, &[&str]); 2] = [("postdrop", &[]), ("sendmail", &["-bp"])]
 
 /// Checks whether a mail program is installed and responds.
 pub fn probe(node: &Node, timeout: Duration) -> anyhow::Result<MailState> {
-    let mut found = MailState::Missing;
+    let mut state = MailState::Missing;
     for (program, args) in PROBES {
         match node.run(&Cmd::new(program, args.iter().copied(), timeout)) {
-            Ok(_) => found = MailState::Responds,
+            Ok(_) => state = MailState::Responds,
             Err(RunError::TimedOut { .. }) => return Ok(MailState::Hangs),
             Err(RunError::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(found)
+    Ok(state)
 }
 
 #[cfg(test)]

@@ -31,11 +31,11 @@ pub fn free_kib(node: &Node, path: &str) -> anyhow::Result<u64> {
 /// (`10.0.0.1,10.0.0.2:/`) or by its ID (`admin@FSID.NAME=/`).
 pub fn ceph_mounts(node: &Node, fsid: &str, monitors: &[String]) -> anyhow::Result<Vec<String>> {
     let text = node.read(MOUNTS)?.unwrap_or_default();
-    let own: Vec<String> = monitors.iter().filter_map(|word| monitor_address(word)).collect();
+    let cluster_monitors: Vec<String> = monitors.iter().filter_map(|entry| monitor_address(entry)).collect();
     let is_this_cluster = |source: &str| {
         let hosts = source.split_once(":/").map_or(source, |(hosts, _)| hosts);
         let mut hosts = hosts.split(',').filter_map(monitor_address);
-        source.contains(fsid) || hosts.any(|host| own.iter().any(|own| addresses_equal(own, &host)))
+        source.contains(fsid) || hosts.any(|host| cluster_monitors.iter().any(|monitor|addresses_equal(monitor, &host)))
     };
     let mounts = text.lines().map(|line| line.split(' ').collect::<Vec<_>>());
     let matching = mounts.filter(|fields| {
@@ -45,8 +45,8 @@ pub fn ceph_mounts(node: &Node, fsid: &str, monitors: &[String]) -> anyhow::Resu
     Ok(matching.map(|fields| fields[1].replace("\\040", " ")).collect())
 }
 
-/// Unmounts the paths. Call it only after their storages have been removed from the configuration, or Proxmox VE mounts
-/// them again. A mount that is left behind would be mistaken for a later storage of the same name.
+/// Unmounts the paths. Call this only after their storages have been removed from the configuration; otherwise Proxmox
+/// VE mounts them again. A mount that is left behind would be mistaken for a later storage of the same name.
 ///
 /// Returns the paths that were in use, or that hung because their server does not respond. These are detached lazily:
 /// they are no longer reachable by path, but open files remain valid.
@@ -80,8 +80,8 @@ mod tests {
             "/dev/sda1 / ext4 rw 0 0\n10.88.0.11,10.88.0.12:/ /mnt/pve/files ceph rw 0 0\nadmin@d0c1.two=/ /mnt/my\\040files ceph rw 0 \
              0\n10.99.0.1:/ /mnt/far ceph rw 0 0\n10.88.0.11:/x /mnt/nfs nfs rw 0 0\n",
         );
-        let found = ceph_mounts(&fake.node(), "d0c1", &["10.88.0.12".to_owned()]).unwrap();
-        assert_eq!(found, ["/mnt/pve/files", "/mnt/my files"]);
+        let mount_points = ceph_mounts(&fake.node(), "d0c1", &["10.88.0.12".to_owned()]).unwrap();
+        assert_eq!(mount_points, ["/mnt/pve/files", "/mnt/my files"]);
         // Monitors with ports, and in the format of Ceph's minimal configuration.
         fake.write(MOUNTS, "[fd00::1]:6789,[fd00::2]:6789:/ /mnt/pve/files ceph rw 0 0\n10.88.0.11:6789:/ /mnt/pve/b ceph rw 0 0\n");
         for (monitor, mount) in

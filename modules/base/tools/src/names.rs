@@ -14,9 +14,9 @@ use host::{Cmd, Node};
 /// resolve.
 pub fn resolve(node: &Node, name: &str, timeout: Duration) -> anyhow::Result<Vec<String>> {
     if is_hosts_file_first(&node.read("/etc/nsswitch.conf")?.unwrap_or_default()) {
-        let known = hosts_file::addresses(&node.read("/etc/hosts")?.unwrap_or_default(), name);
-        if !known.is_empty() {
-            return Ok(known);
+        let addresses = hosts_file::addresses(&node.read("/etc/hosts")?.unwrap_or_default(), name);
+        if !addresses.is_empty() {
+            return Ok(addresses);
         }
     }
     let output = node.run(&Cmd::new("getent", ["ahosts", name], timeout))?;
@@ -66,7 +66,7 @@ pub fn ensure_root(node: &Node) -> anyhow::Result<()> {
     let status = node.read("/proc/self/status")?.unwrap_or_default();
     let uids = status.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap_or_default();
     let effective = uids.split_whitespace().nth(1);
-    anyhow::ensure!(effective == Some("0"), "this module must run as root: use become");
+    anyhow::ensure!(effective == Some("0"), "this module must run as root: set \"become: true\"");
     Ok(())
 }
 

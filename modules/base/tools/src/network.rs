@@ -33,25 +33,25 @@ pub fn addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>>
 /// Like [`addresses`], but includes the floating API address, which the node may take over at any time. This matters
 /// when Proxmox VE requires a node to have exactly one address in a network.
 pub fn possible_addresses(node: &Node, timeout: Duration) -> anyhow::Result<Vec<Address>> {
-    let mut all = addresses(node, timeout)?;
+    let mut possible = addresses(node, timeout)?;
     let interface = keepalived::LABEL.to_owned();
-    all.extend(keepalived::address(node)?.map(|floating| Address {
+    possible.extend(keepalived::address(node)?.map(|floating| Address {
         interface,
         address: floating.to_string(),
         prefix: 32,
         mtu: None,
     }));
-    Ok(all)
+    Ok(possible)
 }
 
 /// Parses the JSON output of `ip address`. Some versions print an empty object for each interface that was filtered
 /// out.
 pub fn parse(text: &str) -> anyhow::Result<Vec<Address>> {
-    let all: Vec<serde_json::Value> = serde_json::from_str(text)
-        .map_err(|error| anyhow::anyhow!("ip -json address gave unexpected output: {error}"))?;
-    let interfaces = all.into_iter().filter_map(|value| serde_json::from_value::<Interface>(value).ok());
-    let own = interfaces.filter(|interface| !interface.flags.iter().any(|flag| flag == "LOOPBACK"));
-    Ok(own
+    let entries: Vec<serde_json::Value> = serde_json::from_str(text)
+        .map_err(|error| anyhow::anyhow!("cannot parse the output of \"ip -json address\": {error}"))?;
+    let interfaces = entries.into_iter().filter_map(|value| serde_json::from_value::<Interface>(value).ok());
+    let entry = interfaces.filter(|interface| !interface.flags.iter().any(|flag| flag == "LOOPBACK"));
+    Ok(entry
         .flat_map(|interface| {
             let (name, mtu) = (interface.ifname, interface.mtu);
             interface
@@ -85,17 +85,17 @@ pub enum InterfaceState {
 
 /// Returns the state of an interface. A bridge without ports never has a carrier, so it counts as up.
 pub fn interface_state(node: &Node, name: &str) -> anyhow::Result<InterfaceState> {
-    let file = |attribute: &str| node.read(&format!("/sys/class/net/{name}/{attribute}"));
-    let Some(flags) = file("flags")? else { return Ok(InterfaceState::Absent) };
+    let read_attribute = |attribute: &str| node.read(&format!("/sys/class/net/{name}/{attribute}"));
+    let Some(flags) = read_attribute("flags")? else { return Ok(InterfaceState::Absent) };
     let flags = u32::from_str_radix(flags.trim().trim_start_matches("0x"), 16).unwrap_or(0);
     // Bit 0 is IFF_UP.
     if flags & 1 == 0 {
         return Ok(InterfaceState::Down);
     }
-    let state = file("operstate")?.unwrap_or_default();
+    let state = read_attribute("operstate")?.unwrap_or_default();
     let has_ports = !node.list(&format!("/sys/class/net/{name}/brif"))?.is_empty();
-    let is_dead = matches!(state.trim(), "down" | "lowerlayerdown" | "notpresent");
-    Ok(if is_dead && has_ports { InterfaceState::NoCarrier } else { InterfaceState::Up })
+    let lacks_carrier = matches!(state.trim(), "down" | "lowerlayerdown" | "notpresent");
+    Ok(if lacks_carrier && has_ports { InterfaceState::NoCarrier } else { InterfaceState::Up })
 }
 
 #[cfg(test)]
@@ -104,16 +104,16 @@ mod tests {
 
     #[test]
     fn floating_api_address_is_listed_only_as_a_possible_address() {
-        let listed = r#"[{"ifname": "vmbr0", "addr_info": [{"local": "10.0.0.1", "prefixlen": 24, "label": "vmbr0"},
+        let ip_output = r#"[{"ifname": "vmbr0", "addr_info": [{"local": "10.0.0.1", "prefixlen": 24, "label": "vmbr0"},
             {"local": "10.0.0.9", "prefixlen": 32, "label": "sddc:api"}]}]"#;
         let fake = fake::Fake::standalone("pve1", "10.0.0.1");
-        fake.answer("ip -json address", 0, listed);
+        fake.answer("ip -json address", 0, ip_output);
         fake.write(keepalived::CONF, "    10.0.0.9/32 label sddc:api\n");
-        let found = [addresses, possible_addresses].map(|query| {
-            Vec::from_iter(query(&fake.node(), Duration::ZERO).unwrap().into_iter().map(|own| own.address))
+        let results = [addresses, possible_addresses].map(|query| {
+            Vec::from_iter(query(&fake.node(), Duration::ZERO).unwrap().into_iter().map(|entry| entry.address))
                 .join(" ")
         });
-        assert_eq!(found, ["10.0.0.1", "10.0.0.1 10.0.0.9"]);
+        assert_eq!(results, ["10.0.0.1", "10.0.0.1 10.0.0.9"]);
     }
     use fake::Fake;
 
@@ -125,12 +125,12 @@ mod tests {
             {"ifindex":3,"ifname":"vmbr0","flags":["BROADCAST","MULTICAST","UP","LOWER_UP"],"operstate":"UP","addr_info":
             [{"family":"inet","local":"10.88.0.11","prefixlen":24,"scope":"global","label":"vmbr0"},
              {"family":"inet6","local":"fe80::1","prefixlen":64,"scope":"link"}]}]"#;
-        let found: Vec<String> = parse(text)
+        let results: Vec<String> = parse(text)
             .unwrap()
             .into_iter()
-            .map(|a| format!("{} {}/{}", a.interface, a.address, a.prefix))
+            .map(|address| format!("{} {}/{}", address.interface, address.address, address.prefix))
             .collect();
-        assert_eq!(found, ["vmbr0 10.88.0.11/24", "vmbr0 fe80::1/64"]);
+        assert_eq!(results, ["vmbr0 10.88.0.11/24", "vmbr0 fe80::1/64"]);
     }
 
     #[test]

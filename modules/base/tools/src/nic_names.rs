@@ -28,9 +28,9 @@ pub struct UnpinnedNics {
 
 /// Inspects each NIC and the link file that udev applied to it.
 pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
-    let all: Vec<Link> = links::links(node)?.into_iter().filter(Link::is_nic).collect();
+    let all_nics: Vec<Link> = links::links(node)?.into_iter().filter(Link::is_nic).collect();
     let mut nics = UnpinnedNics::default();
-    for nic in &all {
+    for nic in &all_nics {
         let name = &nic.name;
         if let Some(file) = link_file(node, name)? {
             // The file may also match other NICs, so adding a drop-in that sets the name is not safe.
@@ -44,14 +44,14 @@ pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
         let has_kernel_name = name.strip_prefix("eth").is_some_and(|rest| rest.parse::<u32>().is_ok());
         // The value 1 means that the address is generated randomly at each boot (sysfs-class-net).
         let is_random = attribute(node, name, "addr_assign_type")? == "1";
-        let why = match () {
+        let reason = match () {
             // Such a name cannot be pinned, because the kernel may already have given it to another NIC
             // (systemd.link(5)).
-            () if has_kernel_name && all.len() > 1 => {
+            () if has_kernel_name && all_nics.len() > 1 => {
                 "is named by the kernel, in the order in which it detects the NICs"
             }
             () if is_random => "gets a different MAC address at each boot",
-            () if all.iter().any(|other| other.name != *name && other.permanent_mac == nic.permanent_mac) => {
+            () if all_nics.iter().any(|other| other.name != *name && other.permanent_mac == nic.permanent_mac) => {
                 "shares its MAC address with another NIC"
             }
             () => {
@@ -60,7 +60,7 @@ pub fn inspect(node: &Node) -> anyhow::Result<UnpinnedNics> {
             }
         };
         if nic.is_up {
-            nics.problems.push(format!("{name} {why}"));
+            nics.problems.push(format!("{name} {reason}"));
         }
     }
     Ok(nics)
@@ -111,12 +111,12 @@ fn assigns_name(node: &Node, file: &str, name: &str) -> anyhow::Result<bool> {
     for path in [file].into_iter().chain(drop_ins.values().map(String::as_str)) {
         text.extend([&node.read(path)?.unwrap_or_default(), "\n"]);
     }
-    let last = |key: &str| {
+    let last_value = |key: &str| {
         let mut settings = text.lines().rev().filter_map(|line| line.split_once('='));
         settings.find(|(entry, _)| entry.trim() == key).map_or("", |(_, value)| value.trim())
     };
-    Ok(match last("NamePolicy").split_whitespace().next() {
+    Ok(match last_value("NamePolicy").split_whitespace().next() {
         Some(policy) => policy == "mac",
-        None => last("Name") == name,
+        None => last_value("Name") == name,
     })
 }

@@ -20,23 +20,23 @@ pub fn versions(node: &Node, names: &[&str]) -> anyhow::Result<BTreeMap<String, 
 
 /// Returns the names of all installed packages.
 pub fn installed_names(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(installed(&node.read(DPKG_STATUS)?.unwrap_or_default()).iter().map(|one| one.name.to_owned()).collect())
+    Ok(installed(&node.read(DPKG_STATUS)?.unwrap_or_default()).iter().map(|package| package.name.to_owned()).collect())
 }
 
 /// Returns the requested packages that are not installed. They are specified in apt-get's syntax.
-pub fn missing(node: &Node, wanted: &[String]) -> anyhow::Result<Vec<String>> {
+pub fn missing(node: &Node, requested: &[String]) -> anyhow::Result<Vec<String>> {
     let status = node.read(DPKG_STATUS)?.unwrap_or_default();
     let installed = installed(&status);
     let mut missing = Vec::new();
-    for text in wanted {
-        let is_present = match PackageSpec::parse(text).install_state(&installed) {
+    for spec in requested {
+        let is_present = match PackageSpec::parse(spec).install_state(&installed) {
             InstallState::Installed => true,
             InstallState::Missing => false,
             InstallState::InstalledIfAtLeast(version, minimum) => is_at_least(node, version, minimum)?,
-            InstallState::Unknown => is_satisfied(node, text)?,
+            InstallState::Unknown => is_satisfied(node, spec)?,
         };
         if !is_present {
-            missing.push(text.clone());
+            missing.push(spec.clone());
         }
     }
     Ok(missing)
@@ -49,15 +49,15 @@ pub fn is_at_least(node: &Node, version: &str, minimum: &str) -> anyhow::Result<
 
 /// Whether apt-get would install nothing for this request. A simulation prints a line starting with "Inst" for each
 /// package that it would install.
-fn is_satisfied(node: &Node, text: &str) -> anyhow::Result<bool> {
-    let args = ["--simulate", "install", "--no-install-recommends", "--", text];
+fn is_satisfied(node: &Node, spec: &str) -> anyhow::Result<bool> {
+    let args = ["--simulate", "install", "--no-install-recommends", "--", spec];
     let output = node.run(&Cmd::new("apt-get", args, TIMEOUT))?;
     Ok(output.is_success() && !output.stdout.lines().any(|line| line.starts_with("Inst ")))
 }
 
 /// Parses all installed packages from dpkg's status file.
 fn installed(status: &str) -> Vec<InstalledPackage<'_>> {
-    let mut found = Vec::new();
+    let mut packages = Vec::new();
     for paragraph in status.split("\n\n") {
         let (mut package, mut is_installed) = (InstalledPackage::default(), false);
         for line in paragraph.lines() {
@@ -77,18 +77,18 @@ fn installed(status: &str) -> Vec<InstalledPackage<'_>> {
             }
         }
         if is_installed {
-            found.push(package);
+            packages.push(package);
         }
     }
-    found
+    packages
 }
 
 /// Returns the installed Proxmox VE versions, or `None` if pve-manager is not installed.
 pub fn pve_version(node: &Node) -> anyhow::Result<Option<PveVersion>> {
-    let mut found = versions(node, &["pve-manager", "pve-cluster", "corosync"])?;
-    let Some(manager) = found.remove("pve-manager") else { return Ok(None) };
+    let mut packages = versions(node, &["pve-manager", "pve-cluster", "corosync"])?;
+    let Some(manager) = packages.remove("pve-manager") else { return Ok(None) };
     let major = major(&manager).unwrap_or(0);
-    let (pve_cluster, corosync) = (found.remove("pve-cluster"), found.remove("corosync"));
+    let (pve_cluster, corosync) = (packages.remove("pve-cluster"), packages.remove("corosync"));
     Ok(Some(PveVersion { manager, major, pve_cluster, corosync }))
 }
 
@@ -114,19 +114,19 @@ pub fn unpacked_version(node: &Node, name: &str) -> anyhow::Result<Option<String
 /// Lists the packages that an interrupted installation or upgrade has left unpacked, half-installed or half-configured.
 pub fn unfinished(node: &Node) -> anyhow::Result<Vec<String>> {
     let status = node.read(DPKG_STATUS)?.unwrap_or_default();
-    let mut found = Vec::new();
+    let mut packages = Vec::new();
     let mut package = "";
     for line in status.lines() {
         if let Some(name) = line.strip_prefix("Package: ") {
             package = name.trim();
-        } else if let Some(words) = line.strip_prefix("Status: ") {
-            let state = words.split_whitespace().nth(2).unwrap_or_default();
+        } else if let Some(status_fields) = line.strip_prefix("Status: ") {
+            let state = status_fields.split_whitespace().nth(2).unwrap_or_default();
             if ["unpacked", "half-configured", "half-installed"].contains(&state) {
-                found.push(package.to_owned());
+                packages.push(package.to_owned());
             }
         }
     }
-    Ok(found)
+    Ok(packages)
 }
 
 /// Lists the packages that are on hold, which apt does not update.
@@ -156,7 +156,7 @@ pub fn major(version: &str) -> Option<u32> {
 /// that.
 pub fn token_coefficient(version: Option<&PveVersion>) -> Option<u32> {
     let cluster_version = version.and_then(|version| version.pve_cluster.as_deref()).unwrap_or("9.1.0");
-    let mut numbers = cluster_version.split(['.', '-', '~', '+']).map(|word| word.parse().unwrap_or(0));
+    let mut numbers = cluster_version.split(['.', '-', '~', '+']).map(|component| component.parse().unwrap_or(0));
     let version: (u32, u32) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
     (version >= (9, 1)).then_some(125)
 }
@@ -164,7 +164,7 @@ pub fn token_coefficient(version: Option<&PveVersion>) -> Option<u32> {
 /// Parses the versions of the given packages from dpkg's status file. Only `install ok installed` counts, because a
 /// removed package keeps its paragraph.
 fn parse(status: &str, names: &[&str]) -> BTreeMap<String, String> {
-    let mut found = BTreeMap::new();
+    let mut packages = BTreeMap::new();
     let (mut package, mut is_installed) = ("", false);
     for line in status.lines() {
         // The file is about a megabyte in size, so lines are filtered by their first byte.
@@ -177,13 +177,13 @@ fn parse(status: &str, names: &[&str]) -> BTreeMap<String, String> {
             Some(b'S') => is_installed |= line.trim_end() == "Status: install ok installed",
             Some(b'V') if is_installed && names.contains(&package) => {
                 if let Some(version) = line.strip_prefix("Version: ") {
-                    found.insert(package.to_owned(), version.trim().to_owned());
+                    packages.insert(package.to_owned(), version.trim().to_owned());
                 }
             }
             _ => {}
         }
     }
-    found
+    packages
 }
 
 #[cfg(test)]
@@ -197,8 +197,8 @@ mod tests {
         let status = "Package: pve-manager\nStatus: deinstall ok config-files\nVersion: 8.4.1\n\n\
                       Package: corosync\nStatus: install ok installed\nPriority: optional\nVersion: 3.1.10-pve3\n\
                       Description: of\n Version: 9\n";
-        let found = parse(status, &["pve-manager", "corosync"]);
-        assert_eq!(found, BTreeMap::from([("corosync".to_owned(), "3.1.10-pve3".to_owned())]));
+        let packages = parse(status, &["pve-manager", "corosync"]);
+        assert_eq!(packages, BTreeMap::from([("corosync".to_owned(), "3.1.10-pve3".to_owned())]));
     }
 
     #[test]

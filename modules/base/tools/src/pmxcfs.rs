@@ -25,17 +25,17 @@ pub fn members_if_mounted(node: &Node) -> anyhow::Result<Option<Members>> {
 /// Reads `.members`. Until pmxcfs has connected to corosync, a member's file looks like that of a standalone node
 /// (pve-cluster `src/pmxcfs/status.c`, `cfs_create_memberlist_msg`). If that state persists, this returns an error.
 pub fn members(node: &Node) -> anyhow::Result<Members> {
-    let read = || {
+    let read_members = || {
         let members = Members::parse(&node.pmxcfs().read(MEMBERS)?.context(Unavailable::NotMounted)?)?;
         anyhow::Ok((members.cluster.is_some() || !node.pmxcfs().exists(SHARED_CONF)?).then_some(members))
     };
-    if let Some(members) = read()? {
+    if let Some(members) = read_members()? {
         return Ok(members);
     }
-    let waited = Deadline::after(node, CONNECT_TIMEOUT).wait(node, "the member list", CONNECT_TIMEOUT / 10, || {
-        Ok(read()?.map_or(Progress::Pending(String::new()), Progress::Done))
+    let result = Deadline::after(node, CONNECT_TIMEOUT).wait(node, "the member list", CONNECT_TIMEOUT / 10, || {
+        Ok(read_members()?.map_or(Progress::Pending(String::new()), Progress::Done))
     });
-    waited.map_err(|error| if error.is::<Expired>() { Unavailable::NotConnected.into() } else { error })
+    result.map_err(|error| if error.is::<Expired>() { Unavailable::NotConnected.into() } else { error })
 }
 
 /// Lists all guests, grouped by the directory in /etc/pve/nodes that holds their configuration. The map is empty on a

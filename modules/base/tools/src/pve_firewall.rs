@@ -23,17 +23,17 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Whether pve-firewall filters incoming traffic on this node.
 pub fn is_enabled(node: &Node) -> anyhow::Result<bool> {
     let read = |path: &str| node.read(path).map(Option::unwrap_or_default);
-    let number = |text: &str| option(text, "enable").and_then(|value| value.parse::<u64>().ok());
-    let is_enabled_in_cluster = match number(&read(PATH)?) {
+    let enable_value = |text: &str| option(text, "enable").and_then(|value| value.parse::<u64>().ok());
+    let is_enabled_in_cluster = match enable_value(&read(PATH)?) {
         None | Some(0) => false,
         Some(1) => true,
-        // A larger value is a timestamp, which enables the firewall on trial for one minute.
-        Some(since) => {
+        // A larger value is a timestamp, which enables the firewall temporarily, for one minute.
+        Some(enabled_at) => {
             let now = node.now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
-            now.saturating_sub(since) <= 60
+            now.saturating_sub(enabled_at) <= 60
         }
     };
-    Ok(is_enabled_in_cluster && number(&read(HOST_PATH)?) != Some(0))
+    Ok(is_enabled_in_cluster && enable_value(&read(HOST_PATH)?) != Some(0))
 }
 
 /// Returns the active rules of a chain, as iptables lists them. Returns `None` if the chain does not exist, which means
@@ -49,19 +49,19 @@ pub fn loaded_rules(node: &Node, is_ipv6: bool, chain: &str) -> anyhow::Result<O
 
 /// Returns the value of an option in a firewall file. The last occurrence wins.
 pub fn option<'t>(text: &'t str, key: &str) -> Option<&'t str> {
-    let mut is_options = false;
-    let mut found = None;
+    let mut is_in_options = false;
+    let mut last_value = None;
     for line in text.lines().map(str::trim) {
         if line.starts_with('[') {
-            is_options = line.eq_ignore_ascii_case("[options]");
+            is_in_options = line.eq_ignore_ascii_case("[options]");
         } else if let Some((name, value)) = line.split_once(':')
-            && is_options
+            && is_in_options
             && name.eq_ignore_ascii_case(key)
         {
-            found = Some(value.trim());
+            last_value = Some(value.trim());
         }
     }
-    found
+    last_value
 }
 
 /// Edits the cluster-wide rules. The caller should hold [`LOCK`], so that a concurrent edit in the web UI is not lost.
@@ -74,32 +74,32 @@ pub fn edit(node: &Node, change: impl Fn(&str) -> String) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Returns the file with `desired` in place of the rules that end with `mark`. If there are no such rules, the new ones
-/// are added after all other rules.
-pub fn with_rules_replaced(text: &str, mark: &str, desired: &[String]) -> String {
+/// Returns the file with `desired` in place of the rules that end with `marker`. If there are no such rules, the new
+/// ones are added after all other rules.
+pub fn with_rules_replaced(text: &str, marker: &str, desired: &[String]) -> String {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
-    let (own, _) = locate_rules(&lines, mark);
-    let current = own.iter().map(|at| without_disable_prefix(lines[*at]));
+    let (marked_indices, _) = locate_rules(&lines, marker);
+    let current = marked_indices.iter().map(|index| without_disable_prefix(lines[*index]));
     match current.eq(desired.iter().map(String::as_str)) {
         true => text.to_owned(),
-        false => replace_lines(&lines, mark, &own, desired),
+        false => replace_lines(&lines, marker, &marked_indices, desired),
     }
 }
 
-/// Returns the file with the missing rules from `desired` added. Existing rules that end with `mark` are kept.
-pub fn with_rules_added(text: &str, mark: &str, desired: Vec<String>) -> String {
+/// Returns the file with the missing rules from `desired` added. Existing rules that end with `marker` are kept.
+pub fn with_rules_added(text: &str, marker: &str, desired: Vec<String>) -> String {
     let is_new = |rule: &String| !text.lines().any(|line| without_disable_prefix(line) == rule);
-    let new: Vec<String> = desired.into_iter().filter(is_new).collect();
-    if new.is_empty() {
+    let new_rules: Vec<String> = desired.into_iter().filter(is_new).collect();
+    if new_rules.is_empty() {
         return text.to_owned();
     }
-    replace_lines(&text.split_inclusive('\n').collect::<Vec<_>>(), mark, &[], &new)
+    replace_lines(&text.split_inclusive('\n').collect::<Vec<_>>(), marker, &[], &new_rules)
 }
 
-/// Lists the rules that end with `mark`, including disabled ones.
-pub fn marked_rules<'t>(text: &'t str, mark: &str) -> Vec<&'t str> {
+/// Lists the rules that end with `marker`, including disabled ones.
+pub fn marked_rules<'t>(text: &'t str, marker: &str) -> Vec<&'t str> {
     let lines: Vec<&str> = text.lines().collect();
-    locate_rules(&lines, mark).0.into_iter().map(|at| without_disable_prefix(lines[at])).collect()
+    locate_rules(&lines, marker).0.into_iter().map(|index| without_disable_prefix(lines[index])).collect()
 }
 
 /// Strips the "|" that marks a disabled rule, so that a rule that the administrator has disabled is recognised and
@@ -108,46 +108,46 @@ fn without_disable_prefix(line: &str) -> &str {
     line.trim().trim_start_matches('|')
 }
 
-/// Returns the file with `desired` in place of the lines at the indices in `own`.
-fn replace_lines(lines: &[&str], mark: &str, own: &[usize], desired: &[String]) -> String {
-    let (_, end) = locate_rules(lines, mark);
-    let at = own.first().copied().or(end).unwrap_or(lines.len());
-    let mut changed = String::new();
-    for (number, line) in lines.iter().enumerate().take(at) {
-        changed.push_str(if own.contains(&number) { "" } else { line });
+/// Returns the file with `desired` in place of the lines at `marked_indices`.
+fn replace_lines(lines: &[&str], marker: &str, marked_indices: &[usize], desired: &[String]) -> String {
+    let (_, rules_end) = locate_rules(lines, marker);
+    let insert_at = marked_indices.first().copied().or(rules_end).unwrap_or(lines.len());
+    let mut edited = String::new();
+    for (line_index, line) in lines.iter().enumerate().take(insert_at) {
+        edited.push_str(if marked_indices.contains(&line_index) { "" } else { line });
     }
     if !desired.is_empty() {
-        if !changed.is_empty() && !changed.ends_with('\n') {
-            changed.push('\n');
+        if !edited.is_empty() && !edited.ends_with('\n') {
+            edited.push('\n');
         }
-        match end {
-            None => changed.push_str("\n[RULES]\n\n"),
-            Some(end) if own.is_empty() && lines[end - 1].trim().starts_with('[') => changed.push('\n'),
+        match rules_end {
+            None => edited.push_str("\n[RULES]\n\n"),
+            Some(rules_end) if marked_indices.is_empty() && lines[rules_end - 1].trim().starts_with('[') => edited.push('\n'),
             Some(_) => {}
         }
-        desired.iter().for_each(|line| changed.extend([line, "\n"]));
+        desired.iter().for_each(|line| edited.extend([line, "\n"]));
     }
-    for (number, line) in lines.iter().enumerate().skip(at) {
-        changed.push_str(if own.contains(&number) { "" } else { line });
+    for (line_index, line) in lines.iter().enumerate().skip(insert_at) {
+        edited.push_str(if marked_indices.contains(&line_index) { "" } else { line });
     }
-    changed
+    edited
 }
 
 /// Returns the indices of our rules, and the index of the line after the last rule. The latter is `None` if the file
 /// has no rules section.
-fn locate_rules(lines: &[&str], mark: &str) -> (Vec<usize>, Option<usize>) {
-    let (mut own, mut end, mut is_rules) = (Vec::new(), None, false);
-    for (number, line) in lines.iter().map(|line| line.trim()).enumerate() {
+fn locate_rules(lines: &[&str], marker: &str) -> (Vec<usize>, Option<usize>) {
+    let (mut marked_indices, mut rules_end, mut is_in_rules) = (Vec::new(), None, false);
+    for (line_index, line) in lines.iter().map(|line| line.trim()).enumerate() {
         if line.starts_with('[') {
-            is_rules = line.eq_ignore_ascii_case("[rules]");
+            is_in_rules = line.eq_ignore_ascii_case("[rules]");
         }
-        // Comments do not extend the rules, because a comment may refer to what follows it.
-        if is_rules && !line.is_empty() && !line.starts_with('#') {
-            end = Some(number + 1);
-            if line.ends_with(mark) {
-                own.push(number);
+        // A comment line does not count as the last rule, because it may refer to what follows it.
+        if is_in_rules && !line.is_empty() && !line.starts_with('#') {
+            rules_end = Some(line_index + 1);
+            if line.ends_with(marker) {
+                marked_indices.push(line_index);
             }
         }
     }
-    (own, end)
+    (marked_indices, rules_end)
 }

@@ -1,8 +1,8 @@
 //! Evaluates the API's access control in `/etc/default/pveproxy`, as pveproxy(8) describes it. The code is pure except
 //! for reading that file.
 //!
-//! pveproxy closes a denied connection before it presents a certificate, even if the connection comes from another node
-//! or from its own.
+//! pveproxy closes a denied connection before it presents a certificate, even if the connection comes from another
+//! member or from the node itself.
 
 use std::net::IpAddr;
 
@@ -62,8 +62,8 @@ impl Access {
     /// Whether a connection from this address is accepted.
     pub fn allows(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
-        let is_in = |entries: &[String]| entries.iter().any(|entry| entry_matches(entry, address));
-        match (is_in(&self.allow), is_in(&self.deny)) {
+        let is_matched = |entries: &[String]| entries.iter().any(|entry| entry_matches(entry, address));
+        match (is_matched(&self.allow), is_matched(&self.deny)) {
             (is_allowed, is_denied) if is_allowed == is_denied => !self.is_default_deny,
             (is_allowed, _) => is_allowed,
         }
@@ -89,13 +89,13 @@ fn entry_matches(entry: &str, address: IpAddr) -> bool {
     }
     if let Some((first, last)) = entry.split_once('-') {
         let (first, last) = (ip(first), ip(last));
-        let is_same_kind = first.is_some_and(|first| first.is_ipv4() == address.is_ipv4());
-        return is_same_kind && first <= Some(address) && Some(address) <= last;
+        let is_same_family = first.is_some_and(|first| first.is_ipv4() == address.is_ipv4());
+        return is_same_family && first <= Some(address) && Some(address) <= last;
     }
     let Some((base, prefix)) = entry.split_once('/') else { return ip(entry) == Some(address) };
     // Trailing zeros may be omitted: 10.88/16 means 10.88.0.0/16.
-    let missing = if base.contains(':') { 0 } else { 3usize.saturating_sub(base.matches('.').count()) };
-    let network = format!("{base}{}/{prefix}", ".0".repeat(missing)).parse::<Network>();
+    let missing_octets = if base.contains(':') { 0 } else { 3usize.saturating_sub(base.matches('.').count()) };
+    let network = format!("{base}{}/{prefix}", ".0".repeat(missing_octets)).parse::<Network>();
     network.is_ok_and(|network| network.contains(&address.to_string()))
 }
 
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn entries_match_in_every_address_notation() {
-        let is_in =
+        let is_matched =
             |entry: &str, address: &str| allows(&format!("ALLOW_FROM={entry}\nDENY_FROM=all"), address);
         for (entry, address) in [
             ("\"10.0.0.1-10.0.0.5,192.168.0.0/22\"", "192.168.3.7"),
@@ -136,7 +136,7 @@ mod tests {
             ("\"fd00::/64\"", "fd00::12"),
             ("all", "fd00::12"),
         ] {
-            assert!(is_in(entry, address), "{entry} {address}");
+            assert!(is_matched(entry, address), "{entry} {address}");
         }
         for (entry, address) in [
             ("\"10.0.0.1-10.0.0.5\"", "10.0.0.6"),
@@ -144,15 +144,15 @@ mod tests {
             ("10.0.0.7#,10.0.0.8", "10.0.0.8"),
             ("somebody", "10.0.0.1"),
         ] {
-            assert!(!is_in(entry, address), "{entry} {address}");
+            assert!(!is_matched(entry, address), "{entry} {address}");
         }
         assert!(allows("# DENY_FROM=all\n", "10.0.0.1"));
     }
 
     #[test]
     fn node_cannot_reach_its_api_when_denied_or_listening_elsewhere() {
-        let serves = |text: &str| parse(text).allows_local_connection("10.0.0.1".parse().unwrap());
-        assert!(serves("LISTEN_IP=\"0.0.0.0\"\n") && serves("LISTEN_IP=10.0.0.1\n"));
-        assert!(!serves("LISTEN_IP=192.0.2.1\n") && !serves("DENY_FROM=10.0.0.0/24\n"));
+        let is_reachable = |text: &str| parse(text).allows_local_connection("10.0.0.1".parse().unwrap());
+        assert!(is_reachable("LISTEN_IP=\"0.0.0.0\"\n") && is_reachable("LISTEN_IP=10.0.0.1\n"));
+        assert!(!is_reachable("LISTEN_IP=192.0.2.1\n") && !is_reachable("DENY_FROM=10.0.0.0/24\n"));
     }
 }

@@ -14,14 +14,14 @@ pub fn active(node: &Node, timeout: Duration) -> anyhow::Result<BTreeMap<String,
 
 /// Parses the table, whose sizes are in KiB (PVE/CLI/pvesm.pm, `print_status`).
 fn parse(text: &str) -> BTreeMap<String, StorageSpace> {
-    let row = |line: &str| {
+    let parse_row = |line: &str| {
         let [id, _, "active", total, _, free, _] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             return None;
         };
-        let mebibytes = |word: &str| word.parse::<u64>().ok().map(|kib| kib >> 10);
+        let mebibytes = |column: &str| column.parse::<u64>().ok().map(|kib| kib >> 10);
         Some((id.to_owned(), StorageSpace { total: mebibytes(total)?, free: mebibytes(free)? }))
     };
-    text.lines().filter_map(row).collect()
+    text.lines().filter_map(parse_row).collect()
 }
 
 #[cfg(test)]

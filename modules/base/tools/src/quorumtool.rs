@@ -45,17 +45,17 @@ pub fn parse(text: &str) -> Option<QuorumStatus> {
     for line in text.lines() {
         if let Some((key, value)) = line.split_once(':') {
             let value = value.trim();
-            let first = value.split_whitespace().next().unwrap_or_default();
+            let first_token = value.split_whitespace().next().unwrap_or_default();
             match key.trim() {
                 "Quorate" => {
                     has_quorate_line = true;
-                    status.quorum.quorate = first == "Yes";
+                    status.quorum.quorate = first_token == "Yes";
                 }
-                "Node ID" => status.nodeid = number(first)?,
+                "Node ID" => status.nodeid = number(first_token)?,
                 "Ring ID" => status.ring_id = value.to_owned(),
-                "Expected votes" => status.quorum.expected_votes = number(first)?,
-                "Total votes" => status.quorum.total_votes = number(first)?,
-                "Quorum" => status.quorum.quorum = number(first)?,
+                "Expected votes" => status.quorum.expected_votes = number(first_token)?,
+                "Total votes" => status.quorum.total_votes = number(first_token)?,
+                "Quorum" => status.quorum.quorum = number(first_token)?,
                 "Flags" => status.flags = value.split_whitespace().map(str::to_owned).collect(),
                 _ => parse_member_row(line, &mut status),
             }
@@ -71,9 +71,9 @@ pub fn parse(text: &str) -> Option<QuorumStatus> {
 /// Parses a row of the form `nodeid votes [qdevice flags] name [(local)]`. The name may be an IPv6 address, and so may
 /// contain colons.
 fn parse_member_row(line: &str, status: &mut QuorumStatus) {
-    let mut words = line.split_whitespace();
-    let ids = (words.next().and_then(number), words.next().and_then(number), words.next());
-    let (Some(nodeid), Some(votes), Some(third)) = ids else { return };
+    let mut columns = line.split_whitespace();
+    let leading_columns = (columns.next().and_then(number), columns.next().and_then(number), columns.next());
+    let (Some(nodeid), Some(votes), Some(third_column)) = leading_columns else { return };
     if nodeid == 0 {
         // Node ID 0 is votequorum's QDEVICE_NODEID.
         status.qdevice_votes = Some(votes);
@@ -81,16 +81,16 @@ fn parse_member_row(line: &str, status: &mut QuorumStatus) {
         status.quorum.members.push(nodeid);
         status.votes.push((nodeid, votes));
         // Only the flags of a registered device contain a comma; neither `NR` (not registered) nor a node name does.
-        if third.contains(',') {
-            status.qdevices.push((nodeid, third.to_owned()));
+        if third_column.contains(',') {
+            status.qdevices.push((nodeid, third_column.to_owned()));
         }
     }
 }
 
-fn number(word: &str) -> Option<u32> {
-    match word.strip_prefix("0x") {
+fn number(token: &str) -> Option<u32> {
+    match token.strip_prefix("0x") {
         Some(hex) => u32::from_str_radix(hex, 16).ok(),
-        None => word.parse().ok(),
+        None => token.parse().ok(),
     }
 }
 
@@ -106,20 +106,20 @@ mod tests {
 
     #[test]
     fn parses_votes_and_members_in_every_state() {
-        let three = status("12-three-nodes/pve3/quorumtool-s");
+        let three_nodes = status("12-three-nodes/pve3/quorumtool-s");
         let expected =
             Quorum { quorate: true, expected_votes: 3, total_votes: 3, quorum: 2, members: vec![1, 2, 3] };
-        assert_eq!((three.quorum, three.nodeid, three.ring_id.as_str()), (expected, 3, "1.d"));
-        let down = status("14-one-down/quorumtool-s").quorum;
-        assert_eq!((down.quorate, down.total_votes, down.members), (true, 2, vec![1, 2]));
+        assert_eq!((three_nodes.quorum, three_nodes.nodeid, three_nodes.ring_id.as_str()), (expected, 3, "1.d"));
+        let one_node_down = status("14-one-down/quorumtool-s").quorum;
+        assert_eq!((one_node_down.quorate, one_node_down.total_votes, one_node_down.members), (true, 2, vec![1, 2]));
     }
 
     #[test]
     fn quorum_is_parsed_when_activity_is_blocked() {
-        let lost = status("15-no-quorum/quorumtool-s");
+        let no_quorum = status("15-no-quorum/quorumtool-s");
         let expected =
             Quorum { quorate: false, expected_votes: 3, total_votes: 1, quorum: 2, members: vec![1] };
-        assert_eq!((lost.quorum, lost.flags), (expected, vec![]));
+        assert_eq!((no_quorum.quorum, no_quorum.flags), (expected, vec![]));
     }
 
     #[test]
@@ -129,8 +129,8 @@ mod tests {
                 (status(&format!("{state}/quorumtool-s")), status(&format!("{state}/quorumtool-siH")));
             assert_eq!(decimal, hex, "{state}");
         }
-        let gap = status("30-dual-link/10-healthy-pve3/quorumtool-s");
-        assert_eq!((gap.nodeid, gap.votes), (7, vec![(1, 1), (2, 1), (7, 2)]));
+        let non_consecutive = status("30-dual-link/10-healthy-pve3/quorumtool-s");
+        assert_eq!((non_consecutive.nodeid, non_consecutive.votes), (7, vec![(1, 1), (2, 1), (7, 2)]));
     }
 
     #[test]

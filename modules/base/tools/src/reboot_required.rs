@@ -14,11 +14,11 @@ const PIN_FILES: [&str; 2] = ["/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-
 
 /// Returns a message for each reason to reboot. The list is empty if the node runs the software that is installed.
 pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut found = Vec::new();
+    let mut reboot_reasons = Vec::new();
     let running = node.read("/proc/sys/kernel/osrelease")?.unwrap_or_default();
     let running = running.trim();
     if let Some(next) = next_kernel(node)?.filter(|next| next != running) {
-        found.push(format!("kernel {next} is installed, {running} runs"));
+        reboot_reasons.push(format!("kernel {next} is installed, {running} runs"));
     }
     if node.exists(FLAG_FILE) {
         let text = node.read(&format!("{FLAG_FILE}.pkgs"))?.unwrap_or_default();
@@ -26,14 +26,14 @@ pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
         packages.sort_unstable();
         packages.dedup();
         let requester = if packages.is_empty() { "a package".to_owned() } else { packages.join(", ") };
-        found.push(format!("{requester} asks for it"));
+        reboot_reasons.push(format!("{requester} asks for it"));
     }
     let services = outdated_services(node)?;
     if !services.is_empty() {
         let services = services.into_iter().collect::<Vec<_>>().join(", ");
-        found.push(format!("{services} run with files that were replaced"));
+        reboot_reasons.push(format!("{services} run with files that were replaced"));
     }
-    Ok(found)
+    Ok(reboot_reasons)
 }
 
 /// Returns the kernel that boots next: the pinned one, or otherwise the newest Proxmox VE kernel. Returns `None` if no
@@ -43,7 +43,7 @@ pub fn next_kernel(node: &Node) -> anyhow::Result<Option<String>> {
         return Ok(Some(pinned));
     }
     let numbers = |version: &String| -> Vec<u64> {
-        version.split(['.', '-']).filter_map(|part| part.parse().ok()).collect()
+        version.split(['.', '-']).filter_map(|component| component.parse().ok()).collect()
     };
     Ok(kernels(node)?.into_iter().max_by_key(numbers))
 }
@@ -69,16 +69,16 @@ fn kernels(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Lists the systemd services that still run programs or libraries that a package has since replaced (proc(5), `maps`).
 /// Consoles are excluded.
 fn outdated_services(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let mut found = BTreeSet::new();
+    let mut services = BTreeSet::new();
     let is_process = |name: &String| name.bytes().all(|byte| byte.is_ascii_digit());
     for pid in node.list("/proc")?.into_iter().filter(is_process) {
         // The read fails if the process has exited in the meantime.
         let read = |file_name: &str| node.read(&format!("/proc/{pid}/{file_name}")).ok().flatten().unwrap_or_default();
         if read("maps").lines().any(is_replaced) {
-            found.extend(service(&read("cgroup")).filter(|name| !name.contains("getty")));
+            services.extend(service(&read("cgroup")).filter(|name| !name.contains("getty")));
         }
     }
-    Ok(found)
+    Ok(services)
 }
 
 /// Whether a line of `maps` refers to deleted code, as in `7f0c-7f0d r-xp 00000000 08:01 1234
@@ -86,7 +86,7 @@ fn outdated_services(node: &Node) -> anyhow::Result<BTreeSet<String>> {
 fn is_replaced(line: &str) -> bool {
     let Some(file) = line.strip_suffix(" (deleted)") else { return false };
     let is_program = file.split_whitespace().nth(1).is_some_and(|permissions| permissions.contains('x'));
-    let path = file.find('/').map_or("", |at| &file[at..]);
+    let path = file.find('/').map_or("", |start| &file[start..]);
     is_program && ["/usr/", "/lib/", "/bin/", "/sbin/"].iter().any(|prefix| path.starts_with(prefix))
 }
 
@@ -94,11 +94,11 @@ fn is_replaced(line: &str) -> bool {
 /// `0::/system.slice/system-ceph\x2dosd.slice/ceph-osd@3.service`. The file may also have lines for hierarchies that
 /// systemd does not use.
 fn service(cgroup: &str) -> Option<String> {
-    let own = cgroup.lines().find_map(|line| {
+    let unit_path = cgroup.lines().find_map(|line| {
         let (_, path) = line.split_once("::").or(line.split_once("name=systemd:"))?;
         path.strip_prefix("/system.slice/")
     })?;
-    own.split('/').find_map(|part| part.strip_suffix(".service")).map(str::to_owned)
+    unit_path.split('/').find_map(|component| component.strip_suffix(".service")).map(str::to_owned)
 }
 
 #[cfg(test)]

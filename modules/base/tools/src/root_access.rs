@@ -50,9 +50,9 @@ pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
     let mut files = KeyFiles::default();
     let mut patterns =
         BTreeSet::from([SHARED, sshd::AUTHORIZED_KEYS, sshd::OWN_KEYS, PENDING_MERGE].map(str::to_owned));
-    let own = sshd::own_address(node);
-    for source in BTreeSet::from_iter(sources.iter().chain([&own])) {
-        match sshd::settings(node, source, &own) {
+    let own_address = sshd::own_address(node);
+    for source in BTreeSet::from_iter(sources.iter().chain([&own_address])) {
+        match sshd::settings(node, source, &own_address) {
             Ok(Some(settings)) => {
                 let configured = settings.key_files.iter().filter(|file| *file != "none");
                 patterns.extend(configured.map(|file| expand_tokens(file)));
@@ -87,8 +87,8 @@ impl KeyFiles {
                 let (key, comment) = (root_keys::key_of(line)?, root_keys::comment_of(line)?);
                 // The comment may have a node's fully qualified name. Only this node's domain is stripped, because the
                 // same name in another domain is a different host.
-                let short = domain.as_ref().and_then(|domain| comment.strip_suffix(domain.as_str()));
-                let comment = short.filter(|short| short.starts_with("root@")).unwrap_or(comment);
+                let without_domain = domain.as_ref().and_then(|domain| comment.strip_suffix(domain.as_str()));
+                let comment = without_domain.filter(|without_domain| without_domain.starts_with("root@")).unwrap_or(comment);
                 Some(Entry { path: path.clone(), key: key.to_owned(), comment: comment.to_owned() })
             }));
         }
@@ -110,12 +110,12 @@ impl KeyFiles {
 
 /// Returns this node's domain from /etc/hosts, including the leading dot.
 fn own_domain(node: &Node) -> anyhow::Result<Option<String>> {
-    let (own, hosts) = (crate::names::own_name(node)?, node.read_bytes("/etc/hosts")?.unwrap_or_default());
+    let (own_name, hosts) = (crate::names::own_name(node)?, node.read_bytes("/etc/hosts")?.unwrap_or_default());
     let hosts = String::from_utf8_lossy(&hosts);
-    let mut words =
+    let mut fields =
         hosts.lines().flat_map(|line| line.split('#').next().unwrap_or_default().split_whitespace());
-    Ok(words
-        .find_map(|word| word.strip_prefix(own.as_str()).filter(|rest| rest.starts_with('.')))
+    Ok(fields
+        .find_map(|token| token.strip_prefix(own_name.as_str()).filter(|rest| rest.starts_with('.')))
         .map(str::to_owned))
 }
 
@@ -167,13 +167,13 @@ pub fn own_fingerprints(node: &Node, name: &str) -> anyhow::Result<Vec<String>> 
 /// Returns the fingerprint of the key with which root opened a connection (ssh(1), `SSH_CONNECTION`), if sshd has
 /// logged it.
 pub fn login_fingerprint(node: &Node, connection: &str) -> Option<String> {
-    let mut words = connection.split_whitespace();
-    let login = format!("Accepted publickey for root from {} port {} ", words.next()?, words.next()?);
+    let mut fields = connection.split_whitespace();
+    let login = format!("Accepted publickey for root from {} port {} ", fields.next()?, fields.next()?);
     let pattern = format!("--grep={}", regex::escape(&login));
     let args =
         ["--boot", "--output=cat", "--lines=1", "--identifier=sshd", "--identifier=sshd-session", &pattern];
     let log = node.run(&Cmd::new("journalctl", args, TIMEOUT)).ok()?.stdout;
-    log.split_whitespace().find(|word| word.starts_with("SHA256:")).map(str::to_owned)
+    log.split_whitespace().find(|token| token.starts_with("SHA256:")).map(str::to_owned)
 }
 
 /// Returns the reason, if any, why root@pam cannot log in to the API with either a password or a ticket.
@@ -188,15 +188,15 @@ pub fn revoke(node: &Node, keys: &[String], sources: &[String]) -> anyhow::Resul
     let files = key_files(node, sources)?;
     let mut revocation =
         Revocation { unverified: Vec::from_iter(files.unverified.clone()), ..Revocation::default() };
-    let mut failed = Vec::new();
+    let mut failures = Vec::new();
     for path in files.authorising(node, keys)?.into_iter().filter(|path| path != SHARED) {
         match node.rewrite(&path, &without_keys(&read(node, &path)?, keys)) {
             Ok(_) => revocation.changed.push(path),
-            Err(error) => failed.push((path, error)),
+            Err(error) => failures.push((path, error)),
         }
     }
     for path in files.authorising(node, keys)? {
-        revocation.remaining.push(match failed.iter().find(|(other, _)| *other == path) {
+        revocation.remaining.push(match failures.iter().find(|(other, _)| *other == path) {
             Some((_, error)) => format!("{path} ({})", error.root_cause()),
             None => path,
         });
@@ -223,16 +223,16 @@ fn expand_tokens(file: &str) -> String {
 /// Returns the paths that match a pattern. Since OpenSSH 10.0, `AuthorizedKeysFile` may contain glob(7) wildcards.
 fn expand_wildcards(node: &Node, pattern: &str) -> anyhow::Result<Vec<String>> {
     let mut paths = vec![String::new()];
-    for part in pattern.split('/').filter(|part| !part.is_empty()) {
-        let wildcard = wildcard(part);
+    for component in pattern.split('/').filter(|component| !component.is_empty()) {
+        let wildcard = wildcard(component);
         let mut extended = Vec::new();
         for parent in &paths {
             let Some(wildcard) = &wildcard else {
-                extended.push(format!("{parent}/{part}"));
+                extended.push(format!("{parent}/{component}"));
                 continue;
             };
             let names = node.list(&format!("{parent}/"))?.into_iter();
-            let visible = names.filter(|name| part.starts_with('.') || !name.starts_with('.'));
+            let visible = names.filter(|name| component.starts_with('.') || !name.starts_with('.'));
             extended.extend(
                 visible.filter(|name| wildcard.is_match(name)).map(|name| format!("{parent}/{name}")),
             );
@@ -243,16 +243,16 @@ fn expand_wildcards(node: &Node, pattern: &str) -> anyhow::Result<Vec<String>> {
 }
 
 /// Converts one path component to a regular expression. Returns `None` if it has no wildcards.
-fn wildcard(part: &str) -> Option<regex::Regex> {
-    if !part.contains(['*', '?', '[']) {
+fn wildcard(component: &str) -> Option<regex::Regex> {
+    if !component.contains(['*', '?', '[']) {
         return None;
     }
-    let translated = part.replace("[!", "[^");
-    let translated = translated.chars().map(|letter| match letter {
+    let translated = component.replace("[!", "[^");
+    let translated = translated.chars().map(|character| match character {
         '*' => ".*".to_owned(),
         '?' => ".".to_owned(),
-        '[' | ']' | '^' | '-' => letter.to_string(),
-        _ => regex::escape(&letter.to_string()),
+        '[' | ']' | '^' | '-' => character.to_string(),
+        _ => regex::escape(&character.to_string()),
     });
     regex::Regex::new(&format!("^{}$", String::from_iter(translated))).ok()
 }
@@ -296,7 +296,7 @@ mod tests {
         fake
     }
 
-    fn revoked(fake: &Fake) -> Revocation {
+    fn revoke_test_key(fake: &Fake) -> Revocation {
         revoke(&fake.node(), &["AAAAgone".to_owned()], &[]).unwrap()
     }
 
@@ -311,16 +311,16 @@ mod tests {
             (sshd::OWN_KEYS, "from=\"10.0.0.4\",command=\"a b\" ssh-rsa AAAAgone backup"),
             ("/root/.ssh/keys.d/old.pub", "rsa-sha2-512 AAAAgone old"),
         ];
-        let kept = format!("# ssh-rsa AAAAgone\n{ADMIN}ssh-rsa AAAAgone2 AAAAgone\n");
+        let other_lines = format!("# ssh-rsa AAAAgone\n{ADMIN}ssh-rsa AAAAgone2 AAAAgone\n");
         for (path, line) in files {
-            fake.write(path, format!("{line}\n{kept}{line}"));
+            fake.write(path, format!("{line}\n{other_lines}{line}"));
         }
         let changed = Vec::from(files.map(|(path, _)| path.to_owned()));
-        assert_eq!(revoked(&fake), Revocation { changed, ..Revocation::default() });
+        assert_eq!(revoke_test_key(&fake), Revocation { changed, ..Revocation::default() });
         for (path, _) in files {
-            assert_eq!(fake.machine().read(path), kept, "{path}");
+            assert_eq!(fake.machine().read(path), other_lines, "{path}");
         }
-        assert_eq!(revoked(&fake), Revocation::default());
+        assert_eq!(revoke_test_key(&fake), Revocation::default());
     }
 
     #[test]
@@ -333,7 +333,7 @@ mod tests {
         symlink("../keys", fake.path(sshd::OWN_KEYS)).unwrap();
         let node = fake.node();
         assert_eq!(key_files(&node, &[]).unwrap().keys_of_node(&node, "pve4").unwrap(), ["AAAAgone"]);
-        let revocation = revoked(&fake);
+        let revocation = revoke_test_key(&fake);
         assert_eq!(
             (revocation.changed, revocation.remaining),
             (vec!["/root/keys".into()], vec![SHARED.into()])
@@ -352,9 +352,9 @@ mod tests {
 
     #[test]
     fn key_command_is_reported_as_unverified() {
-        assert_eq!(revoked(&with_sshd("authorizedkeyscommand none\n")), Revocation::default());
+        assert_eq!(revoke_test_key(&with_sshd("authorizedkeyscommand none\n")), Revocation::default());
         assert_eq!(
-            revoked(&with_sshd("authorizedkeyscommand /usr/bin/keys %u\n")).unverified,
+            revoke_test_key(&with_sshd("authorizedkeyscommand /usr/bin/keys %u\n")).unverified,
             ["sshd also accepts keys from AuthorizedKeysCommand /usr/bin/keys %u"]
         );
     }

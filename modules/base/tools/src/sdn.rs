@@ -98,12 +98,12 @@ fn reload(node: &Node, own_name: &str, config: &Value) -> anyhow::Result<()> {
 fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
     ensure!(!node.exists(PENDING), "a reload would also apply the pending changes in {PENDING}");
     let file = Interfaces::parse(&node.read(INTERFACES)?.unwrap_or_default())?;
-    let includes = |pattern: &String| {
+    let includes_sdn = |pattern: &String| {
         let pattern = pattern.trim_start_matches("/etc/network/");
         ["interfaces.d/*", "interfaces.d/sdn"].contains(&pattern)
     };
     ensure!(
-        file.sources().iter().any(includes),
+        file.sources().iter().any(includes_sdn),
         "{INTERFACES} lacks the line that sources /etc/network/interfaces.d/*"
     );
     let generated = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;

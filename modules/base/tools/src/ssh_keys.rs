@@ -66,26 +66,26 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
     const REMEDY: &str = "specify \"<algorithm> <base64>\", as in /etc/ssh/ssh_host_*_key.pub on the peer";
     ensure!(!text.contains("PRIVATE KEY"), "one of the host keys is a private key: {REMEDY}");
     let text = pasted_text::normalise_lines(text);
-    let words: Vec<&str> =
+    let tokens: Vec<&str> =
         text.lines().filter(|line| !line.trim_start().starts_with('#')).flat_map(pasted_text::words).collect();
-    for mark in ["@revoked", "@cert-authority"] {
-        ensure!(!words.contains(&mark), "host key {:?} is marked {mark}: {REMEDY}", text.trim());
+    for marker in ["@revoked", "@cert-authority"] {
+        ensure!(!tokens.contains(&marker), "host key {:?} is marked {marker}: {REMEDY}", text.trim());
     }
-    let (mut keys, mut at) = (Vec::new(), 1);
+    let (mut keys, mut position) = (Vec::new(), 1);
     // Every SSH key starts with the length of a short algorithm name, which base64 encodes as "AAAA".
-    while let Some(begin) = (at..words.len()).find(|index| words[*index].starts_with("AAAA")) {
-        let last = words.len().min(begin + MAX_KEY_LINES);
-        let end = (begin + 1..=last).find(|end| is_complete(&words[begin..*end].concat()));
-        let key = end.and_then(|end| parse(&format!("{} {}", words[begin - 1], words[begin..end].concat())));
+    while let Some(start) = (position..tokens.len()).find(|index| tokens[*index].starts_with("AAAA")) {
+        let max_end = tokens.len().min(start + MAX_KEY_LINES);
+        let end = (start + 1..=max_end).find(|end| is_complete(&tokens[start..*end].concat()));
+        let key = end.and_then(|end| parse(&format!("{} {}", tokens[start - 1], tokens[start..end].concat())));
         let key =
             key.with_context(|| format!("host key {:?} is truncated or altered: {REMEDY}", text.trim()))?;
         keys.push(format!("{} {}", key.algorithm, key.key));
-        at = end.unwrap_or(begin) + 1;
+        position = end.unwrap_or(start) + 1;
     }
-    if keys.is_empty() && words.iter().any(|word| word.starts_with("SHA256:") || word.starts_with("MD5:")) {
+    if keys.is_empty() && tokens.iter().any(|token| token.starts_with("SHA256:") || token.starts_with("MD5:")) {
         bail!("host key {:?} is the fingerprint of a key, not the key itself: {REMEDY}", text.trim());
     }
-    ensure!(!keys.is_empty() || words.is_empty(), "host key {:?} is not a key: {REMEDY}", text.trim());
+    ensure!(!keys.is_empty() || tokens.is_empty(), "host key {:?} is not a key: {REMEDY}", text.trim());
     Ok(keys)
 }
 
@@ -93,9 +93,9 @@ fn keys_in(text: &str) -> anyhow::Result<Vec<String>> {
 fn is_complete(key: &str) -> bool {
     let Some(blob) = base64::decode(key) else { return false };
     let mut rest = blob.as_slice();
-    while let Some((length, after)) = rest.split_first_chunk::<4>() {
-        let Some(after) = after.get(u32::from_be_bytes(*length) as usize..) else { return false };
-        rest = after;
+    while let Some((length, remainder)) = rest.split_first_chunk::<4>() {
+        let Some(remainder) = remainder.get(u32::from_be_bytes(*length) as usize..) else { return false };
+        rest = remainder;
     }
     rest.is_empty() && !blob.is_empty()
 }
@@ -182,21 +182,21 @@ mod tests {
 
     #[test]
     fn invalid_host_key_is_refused_with_a_specific_reason() {
-        let refuse = |text: &str, reason: &str| {
+        let assert_refused = |text: &str, reason: &str| {
             let error = parse_pins(&[text.to_owned()]).unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");
         };
-        refuse("", "nothing would be pinned");
-        refuse("ssh-ed25519 nonsense", "is not a key");
-        refuse(&LINE[..60], "is truncated or altered");
-        refuse(&LINE.replace("ssh-ed25519", "ssh-rsa"), "is truncated or altered");
-        refuse(&format!("@revoked * {LINE}"), "is marked @revoked");
-        refuse(
+        assert_refused("", "nothing would be pinned");
+        assert_refused("ssh-ed25519 nonsense", "is not a key");
+        assert_refused(&LINE[..60], "is truncated or altered");
+        assert_refused(&LINE.replace("ssh-ed25519", "ssh-rsa"), "is truncated or altered");
+        assert_refused(&format!("@revoked * {LINE}"), "is marked @revoked");
+        assert_refused(
             "256 SHA256:lWpekyxIzfale8QCsv4BqT2yZawT/FuReula3kJXTvA root@pve1 (ED25519)",
             "is the fingerprint",
         );
         let secret = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3Blbn\n";
-        refuse(secret, "is a private key");
+        assert_refused(secret, "is a private key");
         assert!(!parse_pins(&[secret.to_owned()]).unwrap_err().to_string().contains("b3Blbn"));
     }
 
@@ -204,16 +204,16 @@ mod tests {
     fn private_key_is_repaired_when_ssh_could_not_read_it() {
         const KEY: &str = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAA\n-----END OPENSSH PRIVATE KEY-----\n";
         let fake = Fake::standalone("pve2", "10.88.0.12");
-        let repaired = |content: &[u8]| {
+        let repair = |content: &[u8]| {
             fake.write("/root/key", content);
             repaired_private_key(&fake.node(), "/root/key").map(|text| text.map(|text| text.to_string()))
         };
         for valid in [KEY, "something else"] {
-            assert_eq!(repaired(valid.as_bytes()).unwrap(), None);
+            assert_eq!(repair(valid.as_bytes()).unwrap(), None);
         }
         let utf16: Vec<u8> = format!("\u{feff}{KEY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         for saved in [KEY.replace('\n', "\r\n").as_bytes(), KEY.trim_end().as_bytes(), &utf16] {
-            assert_eq!(repaired(saved).unwrap().as_deref(), Some(KEY));
+            assert_eq!(repair(saved).unwrap().as_deref(), Some(KEY));
         }
         for (unusable, reason) in [
             ("PuTTY-User-Key-File-3: ssh-ed25519\n", "is a PuTTY key"),
@@ -221,7 +221,7 @@ mod tests {
             (&KEY.replace("G5vbmU", "mFlczI1"), "has a passphrase"),
             ("-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n", "has a passphrase"),
         ] {
-            let error = repaired(unusable.as_bytes()).unwrap_err().to_string();
+            let error = repair(unusable.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");
         }
     }
@@ -232,13 +232,13 @@ mod tests {
         let rsa = "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAAQA=";
         fake.write("/etc/ssh/ssh_host_rsa_key.pub", rsa);
         fake.write("/srv/key.pub", LINE);
-        let served = |text: &str| -> Vec<String> {
+        let served_algorithms = |text: &str| -> Vec<String> {
             let keys = served_keys(&fake.node(), &sshd::parse(text)).unwrap();
             keys.into_iter().map(|key| key.algorithm).collect()
         };
-        assert_eq!(served(""), ["ssh-ed25519", "ssh-rsa"]);
-        assert_eq!(served("hostkey /srv/key\n"), ["ssh-ed25519"]);
-        assert_eq!(served("hostkeyalgorithms rsa-sha2-512,ecdsa-sha2-nistp256\n"), ["ssh-rsa"]);
+        assert_eq!(served_algorithms(""), ["ssh-ed25519", "ssh-rsa"]);
+        assert_eq!(served_algorithms("hostkey /srv/key\n"), ["ssh-ed25519"]);
+        assert_eq!(served_algorithms("hostkeyalgorithms rsa-sha2-512,ecdsa-sha2-nistp256\n"), ["ssh-rsa"]);
     }
 
     #[test]

@@ -49,8 +49,8 @@ pub struct Settings {
 /// Queries the settings that sshd applies to a root login from one address to another. Returns `None` if sshd is not
 /// installed. `Match` blocks are evaluated against these addresses (sshd(8), `-C`), and sshd fails if a block tests a
 /// parameter that is not given.
-pub fn settings(node: &Node, from: &str, to: &str) -> anyhow::Result<Option<Settings>> {
-    let login = connection_spec(from, to);
+pub fn settings(node: &Node, source: &str, destination: &str) -> anyhow::Result<Option<Settings>> {
+    let login = connection_spec(source, destination);
     match node.run(&Cmd::new("sshd", ["-T", "-C", login.as_str()], TIMEOUT)) {
         Ok(output) if output.is_success() => Ok(Some(parse(&output.stdout))),
         Ok(output) => Err(anyhow::anyhow!(
@@ -63,8 +63,8 @@ pub fn settings(node: &Node, from: &str, to: &str) -> anyhow::Result<Option<Sett
 }
 
 /// Returns the `-C` argument for a root login. The host name is the address, because `UseDNS` is off by default.
-pub fn connection_spec(from: &str, to: &str) -> String {
-    format!("user=root,host={from},addr={from},laddr={to},lport=22")
+pub fn connection_spec(source: &str, destination: &str) -> String {
+    format!("user=root,host={source},addr={source},laddr={destination},lport=22")
 }
 
 /// Parses the output of `sshd -T`, which has one lower-case keyword per line.
@@ -127,8 +127,8 @@ impl Settings {
 
 /// Queries the settings for a login from the node's own address, because the source of the next login is unknown.
 fn local_settings(node: &Node) -> anyhow::Result<Option<Settings>> {
-    let own = own_address(node);
-    settings(node, &own, &own)
+    let address = own_address(node);
+    settings(node, &address, &address)
 }
 
 /// Returns the address that this node's name resolves to, or loopback if it does not resolve. A node with broken name
@@ -142,58 +142,59 @@ pub fn keep_own_keys(node: &Node) -> anyhow::Result<String> {
     keep_keys_not_in(node, "")
 }
 
-/// Like [`keep_own_keys`], but skips the keys in the lines of `others`, which grant access anyway.
-pub fn keep_keys_not_in(node: &Node, others: &str) -> anyhow::Result<String> {
-    keep_keys_except(node, others, &[])
+/// Like [`keep_own_keys`], but skips the keys in `other_keys`, the content of a key file that grants access anyway.
+pub fn keep_keys_not_in(node: &Node, other_keys: &str) -> anyhow::Result<String> {
+    keep_keys_except(node, other_keys, &[])
 }
 
-fn keep_keys_except(node: &Node, others: &str, dropped: &[String]) -> anyhow::Result<String> {
+fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> anyhow::Result<String> {
     let Some(settings) = local_settings(node)? else { return Ok("sshd is not installed on this node".to_owned()) };
-    let own = node.read(OWN_KEYS)?.unwrap_or_default();
+    let local_keys = node.read(OWN_KEYS)?.unwrap_or_default();
     let authorised = read_through_link(node, AUTHORIZED_KEYS)?;
     let node_key = node.read("/root/.ssh/id_rsa.pub")?.unwrap_or_default();
-    let others = root_keys::effective_lines(others);
+    let other_keys = root_keys::effective_lines(other_keys);
     // A key with a forced command does not grant shell access.
-    let grants_access = |word: &str| others.iter().any(|line| line.key == word && line.command.is_none());
-    let missing_in = |own: &str| {
-        let mut missing = missing_keys(&authorised, own, &node_key);
+    let grants_access = |token: &str| other_keys.iter().any(|line| line.key == token && line.command.is_none());
+    let missing_in = |local_keys: &str| {
+        let mut missing = missing_keys(&authorised, local_keys, &node_key);
         missing
-            .retain(|line| !line.split_whitespace().any(grants_access) && !root_access::authorises(line, dropped));
+            .retain(|line| !line.split_whitespace().any(grants_access) && !root_access::authorises(line, excluded_keys));
         missing
     };
     if missing_in("").is_empty() {
         return Ok("no key depends on /root/.ssh/authorized_keys alone".to_owned());
     }
-    // This comes before any write, because keys that an earlier run copied are useless unless sshd reads the file.
-    let suffix = ensure_second_file_is_read(node, &settings)?;
-    let missing = missing_in(&own);
+    // This is done before any key is written, because keys that an earlier run copied are useless unless sshd reads the
+    // file.
+    let drop_in = ensure_second_file_is_read(node, &settings)?;
+    let missing = missing_in(&local_keys);
     if missing.is_empty() {
-        return Ok(format!("every key is already in {OWN_KEYS}{suffix}"));
+        return Ok(format!("every key is already in {OWN_KEYS}{drop_in}"));
     }
     // sshd uses the first line that matches a key, so an outdated cloud-init line that refuses the login must not
-    // precede it.
+    // precede the copied key.
     let missing_text = missing.join("\n") + "\n";
-    let refusals = root_keys::shadowing(&own, &missing_text);
+    let refusals = root_keys::shadowing(&local_keys, &missing_text);
     let is_kept = |line: &&str| {
         !refusals.iter().any(|refusal| refusal.is_cloud_init_refusal() && refusal.text == line.trim())
     };
-    let mut text: String = own.lines().filter(is_kept).flat_map(|line| [line, "\n"]).collect();
+    let mut text: String = local_keys.lines().filter(is_kept).flat_map(|line| [line, "\n"]).collect();
     text.push_str(&missing_text);
     node.create_private_dir("/root/.ssh")?;
     node.write(OWN_KEYS, text.as_bytes(), FileMode::Private)?;
-    Ok(format!("{} authorised in {OWN_KEYS}{suffix}", plural(missing.len(), "key")))
+    Ok(format!("{} authorised in {OWN_KEYS}{drop_in}", plural(missing.len(), "key")))
 }
 
-/// Returns the key lines that are in `authorised` but not in `own`. The node's own key is skipped: Proxmox VE creates
-/// it for traffic between nodes, so it belongs in the cluster's file.
-fn missing_keys(authorised: &str, own: &str, node_key: &str) -> Vec<String> {
+/// Returns the key lines that are in `authorised` but not in `local_keys`. The node's own key is skipped: Proxmox VE
+/// creates it for traffic between nodes, so it belongs in the cluster's file.
+fn missing_keys(authorised: &str, local_keys: &str, node_key: &str) -> Vec<String> {
     let node_key = node_key.split_whitespace().nth(1).unwrap_or("\0");
     let lines = authorised.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut missing: Vec<String> = Vec::new();
     for line in lines {
         let is_known =
-            own.lines().any(|known| known.trim() == line) || missing.iter().any(|known| known == line);
-        if !is_known && !line.split_whitespace().any(|word| word == node_key) {
+            local_keys.lines().any(|existing| existing.trim() == line) || missing.iter().any(|existing| existing == line);
+        if !is_known && !line.split_whitespace().any(|token| token == node_key) {
             missing.push(line.to_owned());
         }
     }
@@ -214,7 +215,7 @@ fn ensure_second_file_is_read(node: &Node, settings: &Settings) -> anyhow::Resul
         files.join(" ")
     );
     node.create_public_dir("/etc/ssh/sshd_config.d")?;
-    let replaced = node.write(DROP_IN, text.as_bytes(), FileMode::Public)?;
+    let write_outcome = node.write(DROP_IN, text.as_bytes(), FileMode::Public)?;
     let updated = local_settings(node)?.context("sshd is no longer installed")?;
     if !reads_second(&updated) {
         node.remove(DROP_IN)?;
@@ -225,7 +226,7 @@ fn ensure_second_file_is_read(node: &Node, settings: &Settings) -> anyhow::Resul
             files.join(" ")
         );
     }
-    if replaced == WriteOutcome::Changed {
+    if write_outcome == WriteOutcome::Changed {
         reload(node)?;
     }
     Ok(", which sshd now reads")
@@ -234,9 +235,9 @@ fn ensure_second_file_is_read(node: &Node, settings: &Settings) -> anyhow::Resul
 /// Replaces root's main key file with a link to the cluster's shared keys. If Proxmox VE did this, every key in the
 /// file would get root access to all members, because it moves the file aside and merges it into the shared one
 /// (PVE/Cluster/Setup.pm, `ssh_merge_keys`). This function first copies the node's keys to the local key file, except
-/// for those in `dropped` (base64), and keeps a backup of the original file.
-pub fn link_to_shared_keys(node: &Node, shared: &str, dropped: &[String]) -> anyhow::Result<()> {
-    keep_keys_except(node, &node.read(shared)?.unwrap_or_default(), dropped)?;
+/// for those in `excluded_keys` (base64), and keeps a backup of the original file.
+pub fn link_to_shared_keys(node: &Node, shared: &str, excluded_keys: &[String]) -> anyhow::Result<()> {
+    keep_keys_except(node, &node.read(shared)?.unwrap_or_default(), excluded_keys)?;
     if let Some(content) = node.read_bytes(AUTHORIZED_KEYS)? {
         node.write(KEYS_BACKUP, &content, FileMode::Private)?;
     }
@@ -249,8 +250,8 @@ pub fn link_to_shared_keys(node: &Node, shared: &str, dropped: &[String]) -> any
 
 /// Returns the lines of root's key files on this node, in the order in which sshd reads them.
 pub fn root_key_lines(node: &Node) -> anyhow::Result<String> {
-    let own = node.read(OWN_KEYS)?.unwrap_or_default();
-    Ok(format!("{}\n{own}", read_through_link(node, AUTHORIZED_KEYS)?))
+    let local_keys = node.read(OWN_KEYS)?.unwrap_or_default();
+    Ok(format!("{}\n{local_keys}", read_through_link(node, AUTHORIZED_KEYS)?))
 }
 
 /// Makes sshd reload its configuration.
@@ -291,9 +292,9 @@ mod tests {
         fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAnode root@pve2\n");
         symlink("/etc/pve/priv/authorized_keys", fake.path(AUTHORIZED_KEYS)).unwrap();
         fake.on(move |machine, cmd| {
-            let listed = machine.read(DROP_IN);
+            let drop_in = machine.read(DROP_IN);
             let files =
-                listed.lines().find_map(|line| line.strip_prefix("AuthorizedKeysFile ")).unwrap_or(key_files);
+                drop_in.lines().find_map(|line| line.strip_prefix("AuthorizedKeysFile ")).unwrap_or(key_files);
             let stdout = format!("port 22\npermitrootlogin yes\nauthorizedkeysfile {files}\n");
             (cmd.program == "sshd").then_some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
         });
@@ -328,13 +329,13 @@ mod tests {
     #[test]
     fn key_is_copied_when_the_cluster_restricts_it_to_a_command() {
         let fake = joining_node(".ssh/authorized_keys .ssh/authorized_keys2");
-        let kept = |others: &str| {
+        let copied_keys = |other_keys: &str| {
             let _ = std::fs::remove_file(fake.path(OWN_KEYS));
-            keep_keys_not_in(&fake.node(), others).unwrap();
+            keep_keys_not_in(&fake.node(), other_keys).unwrap();
             fake.machine().read(OWN_KEYS)
         };
-        assert_eq!(kept("command=\"backup\" ssh-ed25519 AAAAC3controller b\n"), format!("{CONTROLLER}\n"));
-        assert_eq!(kept("ssh-ed25519 AAAAC3controller b\n"), "");
+        assert_eq!(copied_keys("command=\"backup\" ssh-ed25519 AAAAC3controller b\n"), format!("{CONTROLLER}\n"));
+        assert_eq!(copied_keys("ssh-ed25519 AAAAC3controller b\n"), "");
     }
 
     #[test]

@@ -49,7 +49,7 @@ impl Task {
 
     /// Whether the task may be the one that has locked this guest.
     pub fn may_hold_lock(&self, vmid: u32) -> bool {
-        self.vmid.map_or(self.is_backup(), |own| own == vmid)
+        self.vmid.map_or(self.is_backup(), |task_vmid| task_vmid == vmid)
     }
 
     /// Returns the last line of the task's log, which shows its progress, or `None` if the log cannot be read.
@@ -77,19 +77,19 @@ impl fmt::Display for Task {
 /// node lost power.
 pub fn running(node: &Node) -> anyhow::Result<Vec<Task>> {
     let list = node.read_bytes(&format!("{DIR}/active"))?.unwrap_or_default();
-    let task = |line: &str| {
+    let parse_task = |line: &str| {
         // The line of a finished task has more fields.
         let [upid, _] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
         let ["UPID", _, pid, ticks, start_time, task_type, id, ..] = upid.split(':').collect::<Vec<_>>()[..] else {
             return None;
         };
-        let (kind, _) = KINDS.iter().find(|(_, task_types)| task_types.split(' ').any(|one| one == task_type))?;
+        let (kind, _) = KINDS.iter().find(|(_, task_types)| task_types.split(' ').any(|known_type| known_type == task_type))?;
         let (pid, ticks) = (u32::from_str_radix(pid, 16).ok()?, u64::from_str_radix(ticks, 16).ok()?);
         let log = format!("{DIR}/{}/{upid}", start_time.chars().last()?);
         let vmid = id.split('-').next().and_then(|number| number.parse().ok());
         is_alive(node, pid, ticks).then_some(Task { kind, vmid, log })
     };
-    Ok(String::from_utf8_lossy(&list).lines().filter_map(task).collect())
+    Ok(String::from_utf8_lossy(&list).lines().filter_map(parse_task).collect())
 }
 
 /// Whether a process with this PID and start time, in ticks since boot, is running (PVE/ProcFSTools.pm,

@@ -114,14 +114,14 @@ mod tests {
 
     use super::*;
 
-    fn query_of(fake: &Fake) -> Option<TimeSync> {
+    fn query_fake(fake: &Fake) -> Option<TimeSync> {
         query(&fake.node(), Duration::from_secs(1)).unwrap()
     }
 
     #[test]
     fn chrony_is_queried_first() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let sync = query_of(&fake).unwrap();
+        let sync = query_fake(&fake).unwrap();
         assert_eq!((sync.source, sync.is_synchronised, sync.offset), ("chrony", true, Some(0.000012)));
         assert_eq!(fake.calls(), ["chronyc -c tracking"]);
     }
@@ -130,11 +130,11 @@ mod tests {
     fn systemd_is_queried_when_chrony_is_not_running() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.answer("chronyc -c tracking", 1, "506 Cannot talk to daemon\n");
-        assert_eq!(query_of(&fake).unwrap().source, "systemd");
+        assert_eq!(query_fake(&fake).unwrap().source, "systemd");
         fake.machine().synchronised = Some(false);
-        assert!(!query_of(&fake).unwrap().is_synchronised);
+        assert!(!query_fake(&fake).unwrap().is_synchronised);
         fake.machine().synchronised = None;
-        assert_eq!(query_of(&fake), None);
+        assert_eq!(query_fake(&fake), None);
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.machine().synchronised = Some(false);
         fake.answer("timedatectl show", 0, "NTPSynchronized=yes\n");
-        let sync = query_of(&fake).unwrap();
+        let sync = query_fake(&fake).unwrap();
         assert_eq!((sync.source, sync.is_synchronised), ("chrony", false));
     }
 

@@ -26,7 +26,7 @@ pub struct Message {
     pub text: String,
 }
 
-/// Runs a checklist. With `is_full`, it also inspects containers, and mounts the stopped ones to do so.
+/// Runs a checklist. With `is_full`, the checklist also inspects containers, and mounts the stopped ones to do so.
 pub fn run(node: &Node, program: &str, is_full: bool, timeout: Duration) -> anyhow::Result<Vec<Message>> {
     let output = node.run(&Cmd::new(program, is_full.then_some("--full"), timeout))?;
     parse(&output.stdout).with_context(|| format!("{program}: {}", output.tail().replace('\n', " | ")))
@@ -36,14 +36,14 @@ pub fn run(node: &Node, program: &str, is_full: bool, timeout: Duration) -> anyh
 /// separates its continuation lines from other output (PVE/CLI/pve8to9.pm, `$log_line`).
 pub fn parse(output: &str) -> anyhow::Result<Vec<Message>> {
     let mut messages: Vec<Message> = Vec::new();
-    let (mut is_in_message, mut counted) = (false, None);
+    let (mut is_in_message, mut summary_counts) = (false, None);
     for line in output.lines() {
         is_in_message &= !line.starts_with("\x1b[0m");
         let line = strip_colours(line);
         let (label, rest) = line.split_once(": ").unwrap_or_default();
         let level = match label {
             // The summary of pbs3to4 also has a NOTICE line, which is a count and not a message.
-            "NOTICE" if counted.is_none() => Some(Level::Notice),
+            "NOTICE" if summary_counts.is_none() => Some(Level::Notice),
             "WARN" => Some(Level::Warn),
             "FAIL" => Some(Level::Fail),
             _ => None,
@@ -51,19 +51,19 @@ pub fn parse(output: &str) -> anyhow::Result<Vec<Message>> {
         if let Some(level) = level {
             messages.push(Message { level, text: rest.to_owned() });
             is_in_message = true;
-        } else if let Some(at) = ["WARNINGS", "FAILURES", "TOTAL"].iter().position(|one| *one == label) {
+        } else if let Some(index) = ["WARNINGS", "FAILURES", "TOTAL"].iter().position(|known_label| *known_label == label) {
             // pbs3to4 omits counts that are 0.
-            counted.get_or_insert([0; 3])[at] = rest.trim().parse::<usize>().unwrap_or_default();
+            summary_counts.get_or_insert([0; 3])[index] = rest.trim().parse::<usize>().unwrap_or_default();
         } else if ["PASS", "INFO", "SKIP"].contains(&label) || line.starts_with("= ") {
             is_in_message = false;
-        } else if let Some(last) = messages.last_mut().filter(|_| is_in_message) {
-            last.text.extend([" ", &line]);
+        } else if let Some(last_message) = messages.last_mut().filter(|_| is_in_message) {
+            last_message.text.extend([" ", &line]);
         }
     }
-    let [counted @ .., _] = counted.context("it exited before printing its summary")?;
-    let read =
-        [Level::Warn, Level::Fail].map(|level| messages.iter().filter(|one| one.level == level).count());
-    ensure!(counted == read, "its summary counts {counted:?} warnings and failures, but its output contains {read:?}");
+    let [summary_counts @ .., _] = summary_counts.context("it exited before printing its summary")?;
+    let parsed_counts =
+        [Level::Warn, Level::Fail].map(|level| messages.iter().filter(|message| message.level == level).count());
+    ensure!(summary_counts == parsed_counts, "its summary counts {summary_counts:?} warnings and failures, but its output contains {parsed_counts:?}");
     for message in &mut messages {
         message.text = message.text.split_whitespace().collect::<Vec<_>>().join(" ");
     }

@@ -34,9 +34,9 @@ fn only_disk(fake: &Fake) -> Disk {
     disks[0].clone()
 }
 
-fn write_byte(fake: &Fake, at: u64) {
+fn write_byte(fake: &Fake, offset: u64) {
     let file = fs::OpenOptions::new().write(true).open(fake.path("/dev/sdb")).unwrap();
-    file.write_all_at(b"x", at).unwrap();
+    file.write_all_at(b"x", offset).unwrap();
 }
 
 #[test]
@@ -161,11 +161,11 @@ fn unreadable_disk_does_not_fail_the_listing() {
 
 #[test]
 fn data_without_a_signature_is_detected_at_both_ends() {
-    for at in [0, 4096, HEAD_SIZE - 1, SIZE - TAIL_SIZE, SIZE - 1] {
+    for offset in [0, 4096, HEAD_SIZE - 1, SIZE - TAIL_SIZE, SIZE - 1] {
         let fake = with_disk("");
-        write_byte(&fake, at);
+        write_byte(&fake, offset);
         let problem = only_disk(&fake).fault.unwrap();
-        assert_eq!(problem, format!("there is data on it, without a known signature (at byte {at})"));
+        assert_eq!(problem, format!("there is data on it, without a known signature (at byte {offset})"));
     }
 }
 

@@ -19,11 +19,11 @@ pub(super) fn parse(text: &str) -> Sets {
                 sets.insert((*name).to_owned(), Some(Vec::new()));
             }
             ["add", name, entry, rest @ ..] => {
-                let known = parse_network(entry).filter(|_| !rest.contains(&"nomatch"));
+                let parsed_network = parse_network(entry).filter(|_| !rest.contains(&"nomatch"));
                 let set = sets.entry((*name).to_owned()).or_default();
-                *set = set.take().zip(known).map(|(mut all, one)| {
-                    all.push(one);
-                    all
+                *set = set.take().zip(parsed_network).map(|(mut networks, added_network)| {
+                    networks.push(added_network);
+                    networks
                 });
             }
             _ => {}

@@ -44,7 +44,7 @@ enum Condition {
     Sources(Vec<Network>),
     Interface(String),
     /// A condition on the connection state: `true` if it matches new connections, `false` if it matches only others.
-    New(bool),
+    NewConnection(bool),
     /// The negation of a condition.
     Not(Box<Condition>),
     Unknown,
@@ -101,20 +101,20 @@ impl Filter {
         let mut sets = None;
         for (program, is_ipv4) in [("iptables-save", true), ("ip6tables-save", false)] {
             if let Some(text) = run_tool(program, &["-t", "filter"])? {
-                if text.lines().next().is_some_and(|first| first.contains("(nf_tables)")) {
+                if text.lines().next().is_some_and(|first_line| first_line.contains("(nf_tables)")) {
                     iptables_tables.push(if is_ipv4 { "ip filter" } else { "ip6 filter" });
                 }
                 if sets.is_none() && text.contains(" --match-set ") {
                     sets = Some(run_tool("ipset", &["save"])?.map(|text| ipset::parse(&text)).unwrap_or_default());
                 }
-                let none = ipset::Sets::new();
-                filter.tables.push(iptables::parse(&text, is_ipv4, sets.as_ref().unwrap_or(&none)));
+                let no_sets = ipset::Sets::new();
+                filter.tables.push(iptables::parse(&text, is_ipv4, sets.as_ref().unwrap_or(&no_sets)));
                 has_tool = true;
             }
         }
         if let Some(text) = run_tool("nft", &["--json", "list", "ruleset"])? {
-            let others = nft::parse(&text)?.into_iter().filter(|(table_name, _)| !iptables_tables.contains(&table_name.as_str()));
-            filter.tables.extend(others.map(|(_, table)| table));
+            let native_tables = nft::parse(&text)?.into_iter().filter(|(table_name, _)| !iptables_tables.contains(&table_name.as_str()));
+            filter.tables.extend(native_tables.map(|(_, table)| table));
             has_tool = true;
         }
         Ok(has_tool.then_some(filter))
@@ -123,15 +123,15 @@ impl Filter {
     /// Returns a copy of the filter in which the given chain has no rules.
     #[must_use]
     pub fn without_chain(&self, name: &str) -> Self {
-        let mut other = self.clone();
-        let chains = other.tables.iter_mut().flat_map(|table| &mut table.chains);
-        chains.filter(|(known, _)| known == name).for_each(|(_, rules)| rules.clear());
-        other
+        let mut filter = self.clone();
+        let chains = filter.tables.iter_mut().flat_map(|table| &mut table.chains);
+        chains.filter(|(chain_name, _)| chain_name == name).for_each(|(_, rules)| rules.clear());
+        filter
     }
 
     /// Whether any table has a chain with this name.
     pub fn has_chain(&self, name: &str) -> bool {
-        self.tables.iter().any(|table| table.chains.iter().any(|(known, _)| known == name))
+        self.tables.iter().any(|table| table.chains.iter().any(|(chain_name, _)| chain_name == name))
     }
 
     /// Evaluates a packet. It is accepted only if every table accepts it.
@@ -157,11 +157,11 @@ impl Filter {
 impl Table {
     /// Returns the rules of a chain, creating the chain if it does not exist.
     fn chain(&mut self, name: &str) -> &mut Vec<Rule> {
-        let at = self.chains.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
+        let index = self.chains.iter().position(|(chain_name, _)| chain_name == name).unwrap_or_else(|| {
             self.chains.push((name.to_owned(), Vec::new()));
             self.chains.len() - 1
         });
-        &mut self.chains[at].1
+        &mut self.chains[index].1
     }
 
     /// Evaluates a packet against a chain. Returns `None` if it reaches the end of the chain or a return rule.
@@ -179,8 +179,8 @@ impl Table {
         }
         let rules = self.chains.iter().find(|(name, _)| name == chain).map(|(_, rules)| rules);
         for rule in rules.into_iter().flatten() {
-            let does_match = rule.matches(packet);
-            if does_match == Some(false) {
+            let is_match = rule.matches(packet);
+            if is_match == Some(false) {
                 continue;
             }
             let outcome = match &rule.verdict {
@@ -194,7 +194,7 @@ impl Table {
                 Verdict::Goto(target) => self.walk(target, packet, depth + 1),
                 Verdict::Return => None,
             };
-            match (does_match, outcome) {
+            match (is_match, outcome) {
                 (Some(_), outcome) => return with_uncertainty(outcome, may_accept, may_drop),
                 (None, Some(Decision::Accepted)) => may_accept = true,
                 (None, Some(Decision::Dropped)) => may_drop = true,
@@ -209,12 +209,12 @@ impl Table {
 impl Rule {
     /// Whether the rule matches the packet; `None` if that cannot be determined.
     fn matches(&self, packet: &Packet) -> Option<bool> {
-        let each: Vec<Option<bool>> =
+        let results: Vec<Option<bool>> =
             self.conditions.iter().map(|condition| condition.holds(packet)).collect();
-        if each.contains(&Some(false)) {
+        if results.contains(&Some(false)) {
             return Some(false);
         }
-        if each.contains(&None) { None } else { Some(true) }
+        if results.contains(&None) { None } else { Some(true) }
     }
 }
 
@@ -234,11 +234,11 @@ impl Condition {
             Condition::Interface(pattern) => {
                 let name = packet.interface.as_deref()?;
                 Some(match pattern.strip_suffix(['+', '*']) {
-                    Some(start) => name.starts_with(start),
+                    Some(prefix) => name.starts_with(prefix),
                     None => name == pattern,
                 })
             }
-            Condition::New(is_new) => Some(*is_new),
+            Condition::NewConnection(is_new) => Some(*is_new),
             Condition::Not(inner) => inner.holds(packet).map(|holds| !holds),
             Condition::Unknown => None,
         }

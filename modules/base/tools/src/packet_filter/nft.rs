@@ -19,11 +19,11 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Vec<(String, Table)>> {
         let field = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
         let family = field("family");
         let table_name = format!("{family} {}", field("table"));
-        let at = tables.iter().position(|(known, _)| *known == table_name).unwrap_or_else(|| {
+        let index = tables.iter().position(|(existing_name, _)| *existing_name == table_name).unwrap_or_else(|| {
             tables.push((table_name, Table::default()));
             tables.len() - 1
         });
-        let table = &mut tables[at].1;
+        let table = &mut tables[index].1;
         table.is_ipv4 = matches!(family.as_str(), "ip" | "inet");
         table.is_ipv6 = matches!(family.as_str(), "ip6" | "inet");
         let name = field(if is_rule { "chain" } else { "name" });
@@ -67,11 +67,11 @@ fn condition(value: &Value) -> Vec<Condition> {
     let payload = (left["payload"]["protocol"].as_str(), left["payload"]["field"].as_str());
     let mut conditions = match payload {
         (Some(protocol @ ("tcp" | "udp" | "th")), Some("dport")) => {
-            let mut both = vec![ports(right)];
+            let mut port_conditions = vec![ports(right)];
             if protocol != "th" {
-                both.push(Condition::Protocol(protocol.to_owned()));
+                port_conditions.push(Condition::Protocol(protocol.to_owned()));
             }
-            both
+            port_conditions
         }
         (Some("ip" | "ip6"), Some("saddr")) => vec![sources(right)],
         (Some("ip"), Some("protocol")) => vec![protocols(right)],
@@ -105,29 +105,29 @@ fn elements(value: &Value) -> Vec<&Value> {
 fn ports(value: &Value) -> Condition {
     let port = |value: &Value| u16::try_from(value.as_u64()?).ok();
     let range = |value: &Value| match &value["range"] {
-        Value::Array(ends) => Some((port(ends.first()?)?, port(ends.get(1)?)?)),
-        _ => port(value).map(|only| (only, only)),
+        Value::Array(bounds) => Some((port(bounds.first()?)?, port(bounds.get(1)?)?)),
+        _ => port(value).map(|single_port| (single_port, single_port)),
     };
     let ranges: Option<Vec<_>> = elements(value).into_iter().map(range).collect();
     ranges.map_or(Condition::Unknown, Condition::Ports)
 }
 
 fn sources(value: &Value) -> Condition {
-    let read = |value: &Value| match (value.as_str(), &value["prefix"]) {
+    let parse_source = |value: &Value| match (value.as_str(), &value["prefix"]) {
         (Some(text), _) => parse_network(text),
         (None, prefix) => parse_network(&format!("{}/{}", prefix["addr"].as_str()?, prefix["len"].as_u64()?)),
     };
-    let all: Option<Vec<_>> = elements(value).into_iter().map(read).collect();
-    all.map_or(Condition::Unknown, Condition::Sources)
+    let networks: Option<Vec<_>> = elements(value).into_iter().map(parse_source).collect();
+    networks.map_or(Condition::Unknown, Condition::Sources)
 }
 
 fn protocols(value: &Value) -> Condition {
     match elements(value).as_slice() {
-        [Value::String(only)] => Condition::Protocol(only.clone()),
+        [Value::String(protocol)] => Condition::Protocol(protocol.clone()),
         _ => Condition::Unknown,
     }
 }
 
 fn states(value: &Value) -> Condition {
-    Condition::New(elements(value).iter().any(|state| **state == "new" || **state == "untracked"))
+    Condition::NewConnection(elements(value).iter().any(|state| **state == "new" || **state == "untracked"))
 }

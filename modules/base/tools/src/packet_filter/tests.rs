@@ -72,10 +72,10 @@ fn pve_firewall_accepts_its_management_network() {
     let sets = ipset::parse(sets);
     assert!(!sets.contains_key("other"));
     let filter = Filter { tables: vec![iptables::parse(rules, true, &sets)] };
-    let outsider = Packet { source: "203.0.113.1".parse().unwrap(), ..packet("tcp", 22) };
-    let decisions = [packet("tcp", 22), packet("tcp", 111), outsider.clone()].map(|packet| filter.evaluate(&packet));
+    let external_packet = Packet { source: "203.0.113.1".parse().unwrap(), ..packet("tcp", 22) };
+    let decisions = [packet("tcp", 22), packet("tcp", 111), external_packet.clone()].map(|packet| filter.evaluate(&packet));
     assert_eq!(decisions, [Decision::Accepted, Decision::Dropped, Decision::Dropped]);
-    assert_eq!(filter.without_chain("PVEFW-HOST-IN").evaluate(&outsider), Decision::Accepted);
+    assert_eq!(filter.without_chain("PVEFW-HOST-IN").evaluate(&external_packet), Decision::Accepted);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn nft_rules_are_parsed_from_json() {
     assert_eq!(filter.evaluate(&packet("tcp", 8006)), Decision::Accepted);
     assert_eq!(filter.evaluate(&packet("udp", 5405)), Decision::Accepted);
     assert_eq!(filter.evaluate(&packet("udp", 5406)), Decision::Dropped);
-    let outsider = Packet { source: "10.77.0.1".parse().unwrap(), ..packet("udp", 5405) };
-    assert_eq!(filter.evaluate(&outsider), Decision::Dropped);
+    let external_packet = Packet { source: "10.77.0.1".parse().unwrap(), ..packet("udp", 5405) };
+    assert_eq!(filter.evaluate(&external_packet), Decision::Dropped);
     assert!(nft::parse("no json").is_err());
 }
