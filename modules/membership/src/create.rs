@@ -133,7 +133,7 @@ impl Operation for Request {
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
             let cmd = Cmd::new("pvecm", self.command(), run.deadline.remaining(run.node));
-            let (output, head_start_result) = head_start::during(run.node, || run.node.run(&cmd));
+            let (output, head_start_result) = head_start::with_early_corosync_start(run.node, || run.node.run(&cmd));
             let output = output?;
             // The exit code is unreliable, so check for the configuration and report the command's output if it is
             // missing.

@@ -1,10 +1,10 @@
-//! Speeds up `pvecm create` by starting corosync before pmxcfs when it restarts both.
+//! Speeds up `pvecm create`, which restarts both pmxcfs and corosync, by starting corosync first.
 //!
-//! The units start pmxcfs first, and pmxcfs writes corosync's configuration file. Since corosync is not running at that
-//! point, pmxcfs retries only after five seconds (pmxcfs: loop.c), and restarting it takes two. However, the old pmxcfs
-//! takes more than a second to exit, and corosync's start job is already queued by then. If corosync gets its file and
-//! is released from the unit ordering at that moment, it is up in time. If it were started any earlier, `pvecm` would
-//! restart it again.
+//! Normally the units start pmxcfs first, and pmxcfs writes corosync's configuration file. Since corosync is not
+//! running at that point, pmxcfs retries only after five seconds (pmxcfs: loop.c), and restarting pmxcfs takes two
+//! seconds. However, the old pmxcfs takes more than a second to exit, and corosync's start job is already queued by
+//! then. If the file is written and corosync is started without regard to the unit ordering at that moment, corosync is
+//! up in time. If corosync were started any earlier, `pvecm` would restart it again.
 
 use std::time::Duration;
 
@@ -19,16 +19,16 @@ const START_WITHOUT_ORDERING: [&str; 4] = ["start", "--no-block", "--job-mode=ig
 
 /// Runs `create` and starts corosync as soon as pmxcfs begins to stop. If that moment is missed or the early start
 /// fails, the units start in their usual order, which is merely slower.
-pub(super) fn during<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
+pub(super) fn with_early_corosync_start<T>(node: &Node, create: impl FnOnce() -> T) -> (T, anyhow::Result<()>) {
     node.run_with_watcher(POLL_INTERVAL, |is_running| watch(node, is_running), create)
 }
 
 fn watch(node: &Node, mut is_running: impl FnMut() -> bool) -> anyhow::Result<()> {
-    let mut written = None;
+    let mut shared_conf = None;
     while is_running() {
-        match &written {
+        match &shared_conf {
             // The file appears atomically, through a rename (PVE/Corosync.pm, `atomic_write_conf`).
-            None => written = node.read_bytes(SHARED_CONF)?,
+            None => shared_conf = node.read_bytes(SHARED_CONF)?,
             Some(_) if services::query(node, &[PMXCFS], SYSTEMCTL_TIMEOUT)?[PMXCFS].is_active() => {}
             // The content is identical, so pmxcfs has nothing to write or reload (pmxcfs: dcdb.c,
             // `dcdb_sync_corosync_conf`).
@@ -49,7 +49,7 @@ mod tests {
 
     /// Simulates `pvecm create` for the given number of polls. Returns whether corosync was started, and its
     /// configuration file.
-    fn after_polls(polls: u32) -> (bool, Option<String>) {
+    fn simulate_create(polls: u32) -> (bool, Option<String>) {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let start_command = format!("systemctl {}", START_WITHOUT_ORDERING.join(" "));
         fake.answer(&start_command, 0, "");
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn corosync_is_configured_and_started_only_once_pmxcfs_begins_to_stop() {
-        assert_eq!([after_polls(1).0, after_polls(3).0], [false, false]);
-        assert_eq!(after_polls(4), (true, Some("totem {}".to_owned())));
+        assert_eq!([simulate_create(1).0, simulate_create(3).0], [false, false]);
+        assert_eq!(simulate_create(4), (true, Some("totem {}".to_owned())));
     }
 }

@@ -59,7 +59,7 @@ fn join_request() -> Request {
         nodes_before: 1,
         with_guests: false,
         wait_for_api: true,
-        how: JoinMethod::Api {
+        method: JoinMethod::Api {
             credential: None,
             secret: membership::join::ApiSecret::Password,
             peer: "10.88.0.11".parse().unwrap(),

@@ -59,11 +59,11 @@ fn main() -> ExitCode {
         }
         [_, command, cluster] if command == address::RENEW_COMMAND => exit_code(address::renew(&Node::real(), cluster)),
         [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {
-            None => send_reply(&answer::answer(&Node::real(), id, &read_request())),
+            None => send_reply(&answer::respond_to_token_request(&Node::real(), id, &read_request())),
             Some(served) => serve(served),
         },
         [_, command] if command == answer::ADMIT => {
-            send_reply(&answer::answer_admin(&Node::real(), &read_request()))
+            send_reply(&answer::respond_to_admin_request(&Node::real(), &read_request()))
         }
         [_, command, verb] if command == "audit" && verb == "verify" => {
             match pve_audit_info::verify(&Node::real()) {

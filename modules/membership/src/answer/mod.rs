@@ -41,50 +41,50 @@ const MAX_LINK_NUMBER: u8 = 7;
 /// The result of an admission.
 #[derive(Default)]
 pub(super) struct Admitted {
-    nodes: usize,
+    node_count: usize,
     warnings: Vec<String>,
 }
 
 /// Handles a request that was authenticated with the key of token `id`.
-pub fn answer(node: &Node, id: &str, question: &str) -> Reply {
-    parse_and_handle(question, &|question| handle_token_request(node, id, question))
+pub fn respond_to_token_request(node: &Node, id: &str, request: &str) -> Reply {
+    parse_and_handle(request, &|request| handle_token_request(node, id, request))
 }
 
 /// Handles a request from the dedicated user, whose sudo rule allows it to admit nodes and nothing else.
-pub fn answer_admin(node: &Node, question: &str) -> Reply {
-    parse_and_handle(question, &|question| {
+pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
+    parse_and_handle(request, &|request| {
         names::ensure_root(node)?;
         let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
-        let (name, requested) = (conf.cluster_name().unwrap_or_default(), &question.cluster_name);
-        ensure!(name == requested, "this member is in cluster {name:?}, not {requested:?}");
-        crate::credential::seal::parse_public_key(&question.public_key)?;
-        match question.action {
-            Action::Look => precheck(node, question),
-            Action::Join => join(node, None, question),
-            Action::Withdraw => withdraw(node, question, &ensure_same_requester),
+        let (name, requested_name) = (conf.cluster_name().unwrap_or_default(), &request.cluster_name);
+        ensure!(name == requested_name, "this member is in cluster {name:?}, not {requested_name:?}");
+        crate::credential::seal::parse_public_key(&request.public_key)?;
+        match request.action {
+            Action::Look => precheck(node, request),
+            Action::Join => join(node, None, request),
+            Action::Withdraw => withdraw(node, request, &ensure_same_requester),
         }
     })
 }
 
-/// Ensures that the request comes from the key that requested the node's admission. All nodes share the dedicated
-/// user's SSH key. That key alone must not suffice to remove another node that is about to come up, by claiming that
-/// the node was stopped.
-fn ensure_same_requester(node: &Node, question: &Question) -> anyhow::Result<()> {
-    let name = &question.node;
+/// Ensures that the request was made with the same public key as the node's admission. All nodes share the dedicated
+/// user's SSH key, so the SSH key alone must not be enough to remove a node that is about to come up by falsely
+/// reporting it as stopped.
+fn ensure_same_requester(node: &Node, request: &Question) -> anyhow::Result<()> {
+    let name = &request.node;
     ensure!(
-        admission::was_requested_by(node, name, &question.public_key)?,
+        admission::was_requested_by(node, name, &request.public_key)?,
         "this key did not request the admission of {name:?} from this member, so it cannot withdraw it: run the join \
          again on {name}, or remove the node with sddc.pve.remove"
     );
     Ok(())
 }
 
-fn parse_and_handle(question: &str, reply: &dyn Fn(&Question) -> anyhow::Result<Reply>) -> Reply {
-    let outcome = serde_json::from_str(question)
+fn parse_and_handle(request: &str, handle: &dyn Fn(&Question) -> anyhow::Result<Reply>) -> Reply {
+    let outcome = serde_json::from_str(request)
         .map_err(|_| anyhow::anyhow!("this SSH key only accepts requests from pve_cluster_join"))
-        .and_then(|question: Question| {
-            validate(&question)?;
-            reply(&question)
+        .and_then(|request: Question| {
+            validate(&request)?;
+            handle(&request)
         });
     outcome.unwrap_or_else(|error| Reply {
         is_busy: error.is::<Busy>(),
@@ -94,10 +94,10 @@ fn parse_and_handle(question: &str, reply: &dyn Fn(&Question) -> anyhow::Result<
 }
 
 /// Validates the values that end up in command lines, journals and corosync.conf, before any of them is used.
-fn validate(question: &Question) -> anyhow::Result<()> {
-    let name = &question.node;
+fn validate(request: &Question) -> anyhow::Result<()> {
+    let name = &request.node;
     ensure!(name.len() <= MAX_NAME_LENGTH && is_node_name(name), "the request does not contain a valid node name");
-    for link in &question.links {
+    for link in &request.links {
         let is_address = link.address.parse::<std::net::IpAddr>().is_ok();
         ensure!(link.number <= MAX_LINK_NUMBER && is_address, "link {} of {name:?} does not have a valid number and IP address", link.number);
     }
@@ -109,31 +109,31 @@ fn validate(question: &Question) -> anyhow::Result<()> {
 #[error("{0}")]
 struct Busy(String);
 
-fn handle_token_request(node: &Node, id: &str, question: &Question) -> anyhow::Result<Reply> {
+fn handle_token_request(node: &Node, id: &str, request: &Question) -> anyhow::Result<Reply> {
     let token = find_token(node, id)?;
-    ensure_token_applies(node, &token, question)?;
+    ensure_token_applies(node, &token, request)?;
     if let TokenState::Spent(_) | TokenState::HalfSpent = registry::state(node, id)? {
-        registry::ensure_spent_by(node, id, &question.node, spender_key(&token, question))?;
-    } else if question.action == Action::Withdraw {
+        registry::ensure_spent_by(node, id, &request.node, spender_key(&token, request))?;
+    } else if request.action == Action::Withdraw {
         // The token is unspent, so its node gave up while waiting for the join lock.
-        let is_listed = observe::shared_conf(node)?.is_some_and(|conf| conf.node(&question.node).is_some());
+        let is_listed = observe::shared_conf(node)?.is_some_and(|conf| conf.node(&request.node).is_some());
         ensure!(!is_listed, "token {id} was never used, so there is no admission to withdraw");
         return Ok(Reply { ok: true, ..Reply::default() });
     }
-    match question.action {
-        Action::Look if question.lists_for_pvecm && token.for_pvecm => {
+    match request.action {
+        Action::Look if request.lists_for_pvecm && token.for_pvecm => {
             let key = token.public_key.as_str();
-            let Admitted { nodes, warnings } =
-                admit(node, &token.cluster_name, requested_node(question), key, Some((&token, key)))?;
-            Ok(Reply { ok: true, nodes, warnings, ..Reply::default() })
+            let Admitted { node_count, warnings } =
+                admit(node, &token.cluster_name, requested_node(request), key, Some((&token, key)))?;
+            Ok(Reply { ok: true, nodes: node_count, warnings, ..Reply::default() })
         }
-        Action::Look => precheck(node, question),
+        Action::Look => precheck(node, request),
         Action::Join => {
             ensure!(!token.for_pvecm, "key {id} is only valid for \"pvecm add\": use a token to request join data");
-            join(node, Some(&token), question)
+            join(node, Some(&token), request)
         }
         // Only the node that spent the token gets this far, and it can only withdraw itself.
-        Action::Withdraw => withdraw(node, question, &|_, _| Ok(())),
+        Action::Withdraw => withdraw(node, request, &|_, _| Ok(())),
     }
 }
 
@@ -147,21 +147,21 @@ pub(super) fn find_token(node: &Node, id: &str) -> anyhow::Result<Registered> {
 
 /// Returns the public key that identifies the user of a token. For pvecm this is the token's own key, because pvecm has
 /// no key for which join data could be encrypted.
-fn spender_key<'a>(token: &'a Registered, question: &'a Question) -> &'a str {
-    if token.for_pvecm { &token.public_key } else { &question.public_key }
+fn spender_key<'a>(token: &'a Registered, request: &'a Question) -> &'a str {
+    if token.for_pvecm { &token.public_key } else { &request.public_key }
 }
 
 /// Checks whether the node would be admitted, without changing anything. A node that merely has to wait for the join
 /// lock passes.
-fn precheck(node: &Node, question: &Question) -> anyhow::Result<Reply> {
+fn precheck(node: &Node, request: &Question) -> anyhow::Result<Reply> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
-    let checked = retry_until_quorate(node, || decide(node, &requested_node(question))).and_then(|(decision, _)| {
-        ensure!(decision.online.is_empty(), "node {:?} is already a member", question.node);
+    let outcome = retry_until_quorate(node, || decide(node, &requested_node(request))).and_then(|(decision, _)| {
+        ensure!(decision.online.is_empty(), "node {:?} is already a member", request.node);
         Ok(())
     });
-    Ok(match checked {
+    Ok(match outcome {
         Err(error) if !error.is::<Busy>() => {
-            let links = conf.node(&names::own_name(node)?).map(|own| own.links).unwrap_or_default();
+            let links = conf.node(&names::own_name(node)?).map(|own_entry| own_entry.links).unwrap_or_default();
             Reply { error: Some(format!("{error:#}")), links, ..Reply::default() }
         }
         _ => Reply { ok: true, nodes: conf.nodes().len(), ..Reply::default() },
@@ -169,23 +169,23 @@ fn precheck(node: &Node, question: &Question) -> anyhow::Result<Reply> {
 }
 
 /// Checks that the token has not expired and is valid for the requesting node and its cluster.
-fn ensure_token_applies(node: &Node, token: &Registered, question: &Question) -> anyhow::Result<()> {
+fn ensure_token_applies(node: &Node, token: &Registered, request: &Question) -> anyhow::Result<()> {
     let id = &token.id;
     ensure_not_expired(node, token)?;
     ensure!(
-        token.cluster_name == question.cluster_name,
+        token.cluster_name == request.cluster_name,
         "token {id} is for cluster {:?}, not {:?}",
         token.cluster_name,
-        question.cluster_name
+        request.cluster_name
     );
     if let Some(bound_node) = &token.node {
         ensure!(
-            bound_node.eq_ignore_ascii_case(&question.node),
+            bound_node.eq_ignore_ascii_case(&request.node),
             "token {id} is for node {bound_node:?} only, but the request is from {:?}",
-            question.node
+            request.node
         );
     }
-    crate::credential::seal::parse_public_key(&question.public_key).map(drop)
+    crate::credential::seal::parse_public_key(&request.public_key).map(drop)
 }
 
 pub(super) fn ensure_not_expired(node: &Node, token: &Registered) -> anyhow::Result<()> {
@@ -194,24 +194,24 @@ pub(super) fn ensure_not_expired(node: &Node, token: &Registered) -> anyhow::Res
     Ok(())
 }
 
-fn requested_node(question: &Question) -> NewNode {
+fn requested_node(request: &Question) -> NewNode {
     NewNode {
-        name: question.node.clone(),
-        links: by_number(&question.links),
-        nodeid: question.nodeid,
-        votes: question.votes,
+        name: request.node.clone(),
+        links: by_number(&request.links),
+        nodeid: request.nodeid,
+        votes: request.votes,
     }
 }
 
 /// Decides whether the cluster can admit the node now. Also returns the number of nodes in the cluster.
-fn decide(node: &Node, newcomer: &NewNode) -> anyhow::Result<(Decision, usize)> {
+fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
     let membership = observe::membership_state::MembershipState::query(node, &conf)?;
-    let ahead = admission::join_lock::other_joining_nodes(node, &membership, &newcomer.name)?;
+    let joining_nodes = admission::join_lock::other_joining_nodes(node, &membership, &new_node.name)?;
     // Problems that waiting would not resolve are reported immediately.
-    let decision = admission::decide(&membership.after_joining(&ahead), std::slice::from_ref(newcomer))
+    let decision = admission::decide(&membership.after_joining(&joining_nodes), std::slice::from_ref(new_node))
         .map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
-    ensure!(ahead.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", ahead.join(", "))));
+    ensure!(joining_nodes.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", joining_nodes.join(", "))));
     if !decision.admit.is_empty()
         && let Some(problem) = admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &membership)
     {
@@ -220,32 +220,32 @@ fn decide(node: &Node, newcomer: &NewNode) -> anyhow::Result<(Decision, usize)> 
     Ok((decision, membership.nodes.len()))
 }
 
-fn join(node: &Node, token: Option<&Registered>, question: &Question) -> anyhow::Result<Reply> {
-    let spender = token.map(|token| (token, question.public_key.as_str()));
-    let requested_by = &question.public_key;
-    let Admitted { nodes, warnings } =
-        admit(node, &question.cluster_name, requested_node(question), requested_by, spender)?;
-    let material = admission::encrypted_join_data(node, &question.node, &question.public_key)?;
-    Ok(Reply { ok: true, material: Some(material), nodes, warnings, ..Reply::default() })
+fn join(node: &Node, token: Option<&Registered>, request: &Question) -> anyhow::Result<Reply> {
+    let spender = token.map(|token| (token, request.public_key.as_str()));
+    let requested_by = &request.public_key;
+    let Admitted { node_count, warnings } =
+        admit(node, &request.cluster_name, requested_node(request), requested_by, spender)?;
+    let join_data = admission::encrypted_join_data(node, &request.node, &request.public_key)?;
+    Ok(Reply { ok: true, material: Some(join_data), nodes: node_count, warnings, ..Reply::default() })
 }
 
 /// Admits a node. If the node presents a token, the token is spent first.
 pub(super) fn admit(
     node: &Node,
     cluster_name: &str,
-    newcomer: NewNode,
+    new_node: NewNode,
     requested_by: &str,
     spender: Option<(&Registered, &str)>,
 ) -> anyhow::Result<Admitted> {
-    // The lock serialises concurrent requests, so all but the first find the first node in the node list.
+    // The lock serialises concurrent requests, so later requests see the first request's node in the node list.
     node.create_private_dir(RUNTIME_DIR)?;
     let _lock = node
         .lock(ADMISSION_LOCK, Deadline::after(node, ADMISSION_TIMEOUT))
         .map_err(|error| Busy(format!("{error:#}")))?;
     retry_until_quorate(node, || {
-        admit_locked(node, cluster_name, newcomer.clone(), requested_by, spender).map_err(|error| {
+        admit_locked(node, cluster_name, new_node.clone(), requested_by, spender).map_err(|error| {
             // Another member may have admitted a node in the meantime.
-            decide(node, &newcomer).err().filter(|now| now.is::<Busy>()).unwrap_or(error)
+            decide(node, &new_node).err().filter(|new_error| new_error.is::<Busy>()).unwrap_or(error)
         })
     })
 }
@@ -253,55 +253,55 @@ pub(super) fn admit(
 fn admit_locked(
     node: &Node,
     cluster_name: &str,
-    newcomer: NewNode,
+    new_node: NewNode,
     requested_by: &str,
     spender: Option<(&Registered, &str)>,
 ) -> anyhow::Result<Admitted> {
-    let name = newcomer.name.clone();
-    let request = admission::Request {
+    let name = new_node.name.clone();
+    let operation_request = admission::Request {
         cluster_name: cluster_name.to_owned(),
-        nodes: vec![newcomer.clone()],
+        nodes: vec![new_node.clone()],
         asked_by: Some(requested_by.to_owned()),
         for_pvecm: false,
     };
-    operation::recover_previous(node, admission::Request::KIND, &request.target(), ADMISSION_TIMEOUT, false)
+    operation::recover_previous(node, admission::Request::KIND, &operation_request.target(), ADMISSION_TIMEOUT, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
     // This is checked before the token is spent, so that an impossible join does not waste the token.
-    let (decision, nodes) = decide(node, &newcomer)?;
+    let (decision, node_count) = decide(node, &new_node)?;
     ensure!(decision.online.is_empty(), "node {name:?} is already a member");
-    let is_first = match spender {
+    let is_first_request = match spender {
         // Requests through sudo are not tied to a token, so each one counts as the first and is audited.
         None => true,
         Some((token, key)) => {
             let is_unspent = registry::state(node, &token.id)? == TokenState::Unspent;
             if !is_unspent {
-                // This also covers a token that was spent after the first check. It is only valid for the node that
-                // spent it.
+                // This also covers a token that was spent after the first check. A spent token is only valid for the
+                // node that spent it.
                 registry::ensure_spent_by(node, &token.id, &name, key)?;
             }
             is_unspent
         }
     };
-    if is_first {
+    if is_first_request {
         ensure_not_offline_member(node, &decision)?;
     }
     // A repeated request writes nothing, so it does not need the audit log.
-    if is_first || !decision.admit.is_empty() {
+    if is_first_request || !decision.admit.is_empty() {
         ensure_audited(node, spender.map(|(token, _)| token))?;
     }
-    let mut admitted = Admitted { nodes, ..Admitted::default() };
-    let recorded = match spender {
-        Some((token, key)) if is_first => {
+    let mut admitted = Admitted { node_count, ..Admitted::default() };
+    let audit_result = match spender {
+        Some((token, key)) if is_first_request => {
             registry::spend(node, &token.id, &name, key)?;
             append_audit_entry(node, cluster_name, "spend_token", token.kind().as_str(), Some(token.id.clone()), &name)
         }
-        None if is_first => append_audit_entry(node, cluster_name, "admit_by_sudo", "ssh", None, &name),
+        None if is_first_request => append_audit_entry(node, cluster_name, "admit_by_sudo", "ssh", None, &name),
         _ => Ok(()),
     };
     // It is too late to refuse, so the joining node is warned that the audit log lacks this entry.
-    admitted.warnings.extend(recorded.err().map(|error| audit::not_audited_message(&error)));
+    admitted.warnings.extend(audit_result.err().map(|error| audit::not_audited_message(&error)));
     if !decision.admit.is_empty() {
-        admitted.warnings.extend(perform(node, request)?.warnings);
+        admitted.warnings.extend(perform(node, operation_request)?.warnings);
     }
     Ok(admitted)
 }
@@ -331,8 +331,8 @@ fn ensure_audited(node: &Node, token: Option<&Registered>) -> anyhow::Result<()>
 
 /// Runs an operation. Returns `Busy` if another operation occupies the member, to distinguish that from a failure of
 /// this one.
-fn perform(node: &Node, work: impl Operation) -> anyhow::Result<Report> {
-    operation::perform(node, work, ADMISSION_TIMEOUT).map_err(|error| match error.is::<operation::Failed>() {
+fn perform(node: &Node, member_operation: impl Operation) -> anyhow::Result<Report> {
+    operation::perform(node, member_operation, ADMISSION_TIMEOUT).map_err(|error| match error.is::<operation::Failed>() {
         true => error,
         false => Busy(format!("{error:#}")).into(),
     })
@@ -340,24 +340,24 @@ fn perform(node: &Node, work: impl Operation) -> anyhow::Result<Report> {
 
 fn withdraw(
     node: &Node,
-    question: &Question,
+    peer_request: &Question,
     ensure_allowed: &dyn Fn(&Node, &Question) -> anyhow::Result<()>,
 ) -> anyhow::Result<Reply> {
-    let request = withdrawal::Request {
-        cluster_name: question.cluster_name.clone(),
+    let operation_request = withdrawal::Request {
+        cluster_name: peer_request.cluster_name.clone(),
         own_name: names::own_name(node)?,
-        name: question.node.clone(),
-        is_proven_stopped: question.is_stopped,
+        name: peer_request.node.clone(),
+        is_proven_stopped: peer_request.is_stopped,
         also_stopped: Vec::new(),
         nodes_before: None,
     };
-    operation::recover_previous(node, withdrawal::Request::KIND, &request.target(), ADMISSION_TIMEOUT, false)
+    operation::recover_previous(node, withdrawal::Request::KIND, &operation_request.target(), ADMISSION_TIMEOUT, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
-    let warnings = match withdrawal::decide(node, &request)? {
+    let warnings = match withdrawal::decide(node, &operation_request)? {
         withdrawal::Verdict::NotListed => Vec::new(),
         _ => {
-            ensure_allowed(node, question)?;
-            perform(node, request)?.warnings
+            ensure_allowed(node, peer_request)?;
+            perform(node, operation_request)?.warnings
         }
     };
     Ok(Reply { ok: true, warnings, ..Reply::default() })

@@ -15,7 +15,8 @@ use crate::credential::registry::{self, TokenState};
 
 /// The environment variable in which sshd passes the client's command when a key has a forced command (sshd(8)).
 const ORIGINAL_COMMAND: &str = "SSH_ORIGINAL_COMMAND";
-/// The command that the joining node sends when it passes a request of its own on standard input.
+/// The SSH command that the joining node sends when it passes its own request, rather than one from pvecm, on standard
+/// input.
 const REQUEST_COMMAND: &str = "join";
 /// Timeout for the commands that are run here. It is far longer than a version query takes.
 const TOOL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
@@ -34,7 +35,7 @@ enum PvecmCommand {
     LoginTest,
     Version,
     Admission(NewNode),
-    Files(String),
+    DownloadFiles(String),
 }
 
 /// Handles a command that was authenticated with a key for pvecm. Returns `None` for a request of the joining node
@@ -54,25 +55,25 @@ fn serve_command(node: &Node, id: &str, command: &str) -> anyhow::Result<Respons
     match parse_command(command)? {
         PvecmCommand::LoginTest => Ok(Response::Output(String::new())),
         PvecmCommand::Version => Ok(Response::Output(node.run_ok(&Cmd::new("pvecm", ["apiver"], TOOL_TIMEOUT))?.stdout)),
-        PvecmCommand::Admission(newcomer) => {
+        PvecmCommand::Admission(new_node) => {
             ensure!(
-                newcomer.name.eq_ignore_ascii_case(bound_node),
+                new_node.name.eq_ignore_ascii_case(bound_node),
                 "this key is for node {bound_node:?}, not {:?}",
-                newcomer.name
+                new_node.name
             );
             let spender = Some((&token, token.public_key.as_str()));
-            super::admit(node, &token.cluster_name, newcomer, &token.public_key, spender)?;
+            super::admit(node, &token.cluster_name, new_node, &token.public_key, spender)?;
             Ok(Response::Output(String::new()))
         }
-        PvecmCommand::Files(flags) => {
+        PvecmCommand::DownloadFiles(flags) => {
             ensure!(
                 matches!(registry::state(node, id)?, TokenState::Spent(_)),
                 "node {bound_node:?} was not admitted with this key"
             );
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
-            let standing = observe::membership_state::MembershipState::query(node, &conf)?;
+            let membership = observe::membership_state::MembershipState::query(node, &conf)?;
             ensure!(conf.node(bound_node).is_some(), "node {bound_node:?} is not in the cluster's node list");
-            ensure!(!standing.online.contains(bound_node), "node {bound_node:?} is already a member");
+            ensure!(!membership.online.contains(bound_node), "node {bound_node:?} is already a member");
             let args = ["--server", "--sender", &flags, ".", AUTHKEY, SHARED_CONF];
             Ok(Response::Exec(Cmd::new("rsync", args, TOOL_TIMEOUT)))
         }
@@ -81,14 +82,14 @@ fn serve_command(node: &Node, id: &str, command: &str) -> anyhow::Result<Respons
 
 /// Parses a command line argument by argument, and rejects anything unknown.
 fn parse_command(command: &str) -> anyhow::Result<PvecmCommand> {
-    let words: Vec<&str> = command.split(' ').collect();
-    match words.as_slice() {
+    let args: Vec<&str> = command.split(' ').collect();
+    match args.as_slice() {
         // ssh-copy-id tests whether it can log in.
         ["exit"] => Ok(PvecmCommand::LoginTest),
         ["pvecm", "apiver"] => Ok(PvecmCommand::Version),
         ["pvecm", "addnode", name, options @ ..] => Ok(PvecmCommand::Admission(parse_addnode(name, options)?)),
         ["rsync", "--server", "--sender", flags, ".", AUTHKEY, SHARED_CONF] if are_allowed_flags(flags) => {
-            Ok(PvecmCommand::Files((*flags).to_owned()))
+            Ok(PvecmCommand::DownloadFiles((*flags).to_owned()))
         }
         _ => bail!("this key is only valid for a single \"pvecm add --use_ssh\": the command {command:?} is not allowed"),
     }
@@ -105,8 +106,8 @@ fn are_allowed_flags(flags: &str) -> bool {
 }
 
 fn parse_addnode(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
-    let mut newcomer = NewNode { name: name.to_owned(), ..NewNode::default() };
-    let mut fallback = None;
+    let mut new_node = NewNode { name: name.to_owned(), ..NewNode::default() };
+    let mut fallback_address = None;
     let number = |value: &str| -> anyhow::Result<u32> {
         value.parse().with_context(|| format!("{value:?} is not a number"))
     };
@@ -121,20 +122,20 @@ fn parse_addnode(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
         match *option {
             // These options are ignored, because this admission never overwrites an existing node.
             "--force" | "--apiversion" => {}
-            "--nodeid" => newcomer.nodeid = Some(number(value)?),
-            "--votes" => newcomer.votes = Some(number(value)?),
-            "--new_node_ip" => fallback = Some(address(value)?),
+            "--nodeid" => new_node.nodeid = Some(number(value)?),
+            "--votes" => new_node.votes = Some(number(value)?),
+            "--new_node_ip" => fallback_address = Some(address(value)?),
             other => {
                 let link = other.strip_prefix("--link").and_then(|number| number.parse().ok());
                 let link = link.with_context(|| format!("option {other:?} is not allowed"))?;
-                newcomer.links.insert(link, address(value)?);
+                new_node.links.insert(link, address(value)?);
             }
         }
     }
-    if newcomer.links.is_empty() {
-        newcomer.links.extend(fallback.map(|address| (0, address)));
+    if new_node.links.is_empty() {
+        new_node.links.extend(fallback_address.map(|address| (0, address)));
     }
-    Ok(newcomer)
+    Ok(new_node)
 }
 
 #[cfg(test)]
@@ -154,13 +155,13 @@ mod tests {
             votes: Some(2),
         };
         assert_eq!(parse_command(line).unwrap(), PvecmCommand::Admission(expected));
-        let PvecmCommand::Admission(found) = parse_command("pvecm addnode pve2 --force 1 --new_node_ip 10.88.0.12").unwrap()
+        let PvecmCommand::Admission(new_node) = parse_command("pvecm addnode pve2 --force 1 --new_node_ip 10.88.0.12").unwrap()
         else {
             panic!()
         };
-        assert_eq!(found.links[&0], "10.88.0.12");
+        assert_eq!(new_node.links[&0], "10.88.0.12");
         let line = "rsync --server --sender -logpqe.LsfxCIvu . /etc/corosync/authkey /etc/pve/corosync.conf";
-        assert_eq!(parse_command(line).unwrap(), PvecmCommand::Files("-logpqe.LsfxCIvu".into()));
+        assert_eq!(parse_command(line).unwrap(), PvecmCommand::DownloadFiles("-logpqe.LsfxCIvu".into()));
     }
 
     #[test]

@@ -24,8 +24,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 /// Fails unless a join whose process was killed can be resumed or rolled back now.
 ///
 /// A member without quorum cannot finish its join, and a rollback would remove what may be the last copy of the
-/// cluster's configuration. That is intended when the node is to leave the cluster, unless it has guests, whose
-/// configuration must be specified explicitly.
+/// cluster's configuration. A rollback is nevertheless allowed if the node is being reset to leave the cluster. The
+/// exception is a node with guests, because their configuration must be specified explicitly.
 pub fn ensure_recoverable(node: &Node, journal: &Journal, is_leaving: bool) -> anyhow::Result<()> {
     let Some(cluster) = journal.marks.get(finish::MEMBER_MARK) else { return Ok(()) };
     let is_rolling_back = journal.marks.get("pmxcfs").is_some_and(|mark| mark == "restored");
@@ -47,8 +47,8 @@ pub fn ensure_recoverable(node: &Node, journal: &Journal, is_leaving: bool) -> a
     })
 }
 
-/// Finishes a join whose process was killed, if corosync has made the node a quorate member in the meantime. The other
-/// members already depend on it.
+/// Finishes a join whose process was killed, if corosync has made the node a quorate member in the meantime. In that
+/// case the other members already depend on the node.
 pub(super) fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
     let Some(cluster_name) = run.mark_value("cluster_name").map(str::to_owned) else { return Ok(None) };
     if run.mark_value("pvecm").is_some() {

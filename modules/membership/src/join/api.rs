@@ -17,9 +17,9 @@ use operation::snapshot::Snapshot;
 use secrecy::{ExposeSecret, SecretString};
 use tools::api::Peer;
 
-use super::expect::Dialogue;
+use super::expect::PromptResponder;
 use super::finish::{self, ApiRestart};
-use super::{ApiSecret, DATABASE, MAY_BE_LISTED, Request, backup, lock, watch};
+use super::{ApiSecret, DATABASE, LEFTOVER_ENTRY_HINT, Request, backup, lock, watch};
 use crate::admission::NewNode;
 use crate::create::link_value;
 
@@ -33,13 +33,13 @@ pub(super) struct Options {
 }
 
 /// Runs `pvecm add` until it exits or the cancellation flag is set.
-type Pvecm<'a> = dyn FnMut(&Run<'_>, &Arc<AtomicBool>) -> anyhow::Result<Output> + 'a;
+type PvecmRunner<'a> = dyn FnMut(&Run<'_>, &Arc<AtomicBool>) -> anyhow::Result<Output> + 'a;
 
 impl Options {
     /// Logs in to the member's API.
     pub fn login<'a>(&self, node: &'a Node, password: &SecretString) -> anyhow::Result<Peer<'a>> {
-        let what = if self.secret == ApiSecret::Ticket { "ticket" } else { "password" };
-        Peer::login(node, self.peer, self.fingerprint, password, what)
+        let secret_kind = if self.secret == ApiSecret::Ticket { "ticket" } else { "password" };
+        Peer::login(node, self.peer, self.fingerprint, password, secret_kind)
     }
 }
 
@@ -48,15 +48,15 @@ pub(super) fn run(
     request: &Request,
     options: &Options,
     password: &SecretString,
-    api: ApiRestart,
+    api_restart: ApiRestart,
 ) -> anyhow::Result<()> {
     let (name, links) = (request.node.clone(), by_number(&request.links));
     let peer = options.login(run.node, password)?;
     lock::acquire(run, request, &peer, &NewNode { name, links, nodeid: options.nodeid, votes: options.votes })?;
-    run.set_remote_leftovers(Some(MAY_BE_LISTED));
-    add(run, request, api, &mut |run, has_exited| call_join(run, request, options, password, has_exited))?;
+    run.set_remote_leftovers(Some(LEFTOVER_ENTRY_HINT));
+    add(run, request, api_restart, &mut |run, has_exited| run_pvecm_add(run, request, options, password, has_exited))?;
     run.step("end this node's turn", |_| {
-        // If this fails, the node releases the lock later as a member, which is merely slower.
+        // If this fails, the lock is released later, when the node is a member. That is merely slower.
         Ok((
             (),
             lock::release(&peer, &request.node)
@@ -65,13 +65,13 @@ pub(super) fn run(
     })
 }
 
-/// Copies the database, runs `pvecm add` through `call_join`, and monitors the join until the node is a complete
+/// Copies the database, runs `pvecm add` through `run_pvecm`, and monitors the join until the node is a complete
 /// member.
 pub(super) fn add(
     run: &mut Run<'_>,
     request: &Request,
-    api: ApiRestart,
-    call_join: &mut Pvecm<'_>,
+    api_restart: ApiRestart,
+    run_pvecm: &mut PvecmRunner<'_>,
 ) -> anyhow::Result<()> {
     run.step("copy the database", |run| {
         let id = run.id().to_owned();
@@ -82,7 +82,7 @@ pub(super) fn add(
     })?;
     run.step("pvecm add", |run| {
         run.mark("pvecm", "add")?;
-        let output = match watch::cancel_on_exit(run.node, |has_exited| call_join(run, has_exited)) {
+        let output = match watch::cancel_on_exit(run.node, |has_exited| run_pvecm(run, has_exited)) {
             Ok(output) => output,
             Err(error) => {
                 kill_unit_processes(run.node);
@@ -106,8 +106,8 @@ pub(super) fn add(
         run.mark(finish::MEMBER_MARK, &request.cluster_name)?;
         Ok(((), format!("config version {}", view.config_version)))
     })?;
-    match (finish::is_complete(run.node, &request.node), api) {
-        (false, _) => finish::complete(run, &request.node, api),
+    match (finish::is_complete(run.node, &request.node), api_restart) {
+        (false, _) => finish::complete(run, &request.node, api_restart),
         (true, _) if finish::restore_own_files(run, &request.node)? => finish::restart_api(run, &["pveproxy"]),
         (true, ApiRestart::Awaited) => finish::wait_for_api(run),
         (true, ApiRestart::Triggered) => Ok(()),
@@ -116,28 +116,28 @@ pub(super) fn add(
 
 /// Runs `pvecm add` and passes it the password, either on standard input or on a terminal. On a terminal, pvecm also
 /// prompts for confirmation of the fingerprint.
-fn call_join(
+fn run_pvecm_add(
     run: &Run<'_>,
     request: &Request,
     options: &Options,
     password: &SecretString,
     has_exited: &Arc<AtomicBool>,
 ) -> anyhow::Result<Output> {
-    let pin = match options.secret {
-        ApiSecret::Dialogue => Vec::new(),
+    let fingerprint_args = match options.secret {
+        ApiSecret::InteractivePassword => Vec::new(),
         _ => vec!["--fingerprint".to_owned(), options.fingerprint.to_string()],
     };
-    let args = pvecm_add_args(request, options.peer, &pin, options.nodeid, options.votes);
+    let args = pvecm_add_args(request, options.peer, &fingerprint_args, options.nodeid, options.votes);
     let cmd = Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited);
-    if options.secret != ApiSecret::Dialogue {
+    if options.secret != ApiSecret::InteractivePassword {
         let line = SecretString::from(format!("{}\n", password.expose_secret()));
         return Ok(run.node.run(&cmd.stdin(line))?);
     }
     let peer = options.peer.to_string();
-    let mut dialogue = Dialogue::new(&peer, options.fingerprint, password);
-    let output = run.node.run_interactive(&cmd, &mut |shown, is_silent| dialogue.respond(shown, is_silent))?;
-    match dialogue.abort_reason() {
-        Some(why) => anyhow::bail!("{why}"),
+    let mut responder = PromptResponder::new(&peer, options.fingerprint, password);
+    let output = run.node.run_interactive(&cmd, &mut |terminal_output, is_silent| responder.respond(terminal_output, is_silent))?;
+    match responder.abort_reason() {
+        Some(reason) => anyhow::bail!("{reason}"),
         None => Ok(output),
     }
 }
@@ -155,11 +155,11 @@ pub(super) fn pvecm_add_args(
     for link in &request.links {
         args.extend([format!("--link{}", link.number), link_value(link)]);
     }
-    let mut option = |name: &str, value: Option<u32>| {
+    let mut push_option = |name: &str, value: Option<u32>| {
         args.extend(value.into_iter().flat_map(|value| [name.to_owned(), value.to_string()]));
     };
-    option("--nodeid", nodeid);
-    option("--votes", votes);
+    push_option("--nodeid", nodeid);
+    push_option("--votes", votes);
     args
 }
 
@@ -167,14 +167,14 @@ pub(super) fn pvecm_add_args(
 /// valid if neither file changed while it was made. The shared-memory index is omitted, because SQLite recreates it.
 fn copy_idle_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Result<()> {
     let files = &DATABASE[..2];
-    let stamp = || -> Vec<Option<(u64, std::time::SystemTime)>> {
-        let of = |path: &&str| std::fs::metadata(run.node.path(path)).ok();
-        files.iter().map(|path| of(path).and_then(|meta| Some((meta.len(), meta.modified().ok()?)))).collect()
+    let sizes_and_mtimes = || -> Vec<Option<(u64, std::time::SystemTime)>> {
+        let metadata_of = |path: &&str| std::fs::metadata(run.node.path(path)).ok();
+        files.iter().map(|path| metadata_of(path).and_then(|meta| Some((meta.len(), meta.modified().ok()?)))).collect()
     };
     run.deadline.wait(run.node, "pmxcfs to be idle for a moment", Duration::from_millis(50), || {
-        let before = stamp();
+        let before = sizes_and_mtimes();
         snapshot.take(files)?;
-        match stamp() == before {
+        match sizes_and_mtimes() == before {
             true => Ok(Progress::Done(())),
             false => Ok(Progress::Pending("its database changed while it was being copied".to_owned())),
         }
@@ -184,15 +184,15 @@ fn copy_idle_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Res
 /// Kills all other processes in this operation's unit. This is necessary because PVE's worker leaves the process group
 /// of the `pvecm` that started it.
 pub(super) fn kill_unit_processes(node: &Node) {
-    let unit = node.read("/proc/self/cgroup").ok().flatten().unwrap_or_default();
-    let Some(group) = unit.lines().find_map(|line| line.strip_prefix("0::")) else { return };
+    let cgroups = node.read("/proc/self/cgroup").ok().flatten().unwrap_or_default();
+    let Some(group) = cgroups.lines().find_map(|line| line.strip_prefix("0::")) else { return };
     if !group.ends_with(operation::UNIT) {
         return;
     }
-    let own = std::process::id().to_string();
-    let listed = node.read(&format!("/sys/fs/cgroup{group}/cgroup.procs")).ok().flatten().unwrap_or_default();
-    let others = listed.lines().filter(|pid| *pid != own).map(str::to_owned);
-    let args: Vec<String> = ["-KILL".to_owned()].into_iter().chain(others).collect();
+    let own_pid = std::process::id().to_string();
+    let pids = node.read(&format!("/sys/fs/cgroup{group}/cgroup.procs")).ok().flatten().unwrap_or_default();
+    let other_pids = pids.lines().filter(|pid| *pid != own_pid).map(str::to_owned);
+    let args: Vec<String> = ["-KILL".to_owned()].into_iter().chain(other_pids).collect();
     if args.len() > 1 {
         // The error is ignored, because a process may have exited in the meantime.
         let _ = node.run(&Cmd::new("kill", args, Duration::from_secs(5)));
@@ -219,7 +219,7 @@ fn task_log(run: &Run<'_>) -> String {
             let fields: Vec<&str> = upid.split(':').collect();
             let start =
                 fields.get(4).and_then(|start| u64::from_str_radix(start, 16).ok()).unwrap_or_default();
-            let is_later = start >= started && latest.as_ref().is_none_or(|(known, _)| *known < start);
+            let is_later = start >= started && latest.as_ref().is_none_or(|(latest_start, _)| *latest_start < start);
             if fields.get(5) == Some(&"clusterjoin") && is_later {
                 latest = Some((start, format!("{dir}/{digit}/{upid}")));
             }

@@ -19,8 +19,8 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Writes a dump of the database and leaves the database in place. Returns a description of the backup.
 pub fn dump_database(node: &Node) -> anyhow::Result<String> {
-    let backup_path = new_backup_path(node)?;
-    let name = format!("{backup_path}.sql");
+    let backups = new_backup_path(node)?;
+    let dump_path = format!("{backups}.sql");
     let dump = node.run(&Cmd::new("sqlite3", [DATABASE[0], ".dump"], TOOL_TIMEOUT));
     let dump = dump.ok().filter(|output| output.is_success() && output.stdout.contains("COMMIT"));
     let Some(dump) = dump else {
@@ -28,25 +28,25 @@ pub fn dump_database(node: &Node) -> anyhow::Result<String> {
         // instead.
         for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES) {
             if let Some(bytes) = node.read_bytes(path)? {
-                node.write(&format!("{backup_path}{suffix}"), &bytes, FileMode::Private)?;
+                node.write(&format!("{backups}{suffix}"), &bytes, FileMode::Private)?;
             }
         }
         prune(node)?;
-        return Ok(format!("{backup_path}.db, a plain copy because sqlite3 cannot read the database"));
+        return Ok(format!("{backups}.db, a plain copy because sqlite3 cannot read the database"));
     };
-    node.write(&name, dump.stdout.as_bytes(), FileMode::Private)?;
-    node.run_ok(&Cmd::new("gzip", ["-f", name.as_str()], TOOL_TIMEOUT))?;
+    node.write(&dump_path, dump.stdout.as_bytes(), FileMode::Private)?;
+    node.run_ok(&Cmd::new("gzip", ["-f", dump_path.as_str()], TOOL_TIMEOUT))?;
     prune(node)?;
-    Ok(format!("{name}.gz"))
+    Ok(format!("{dump_path}.gz"))
 }
 
 /// Moves the database into the backup directory, which needs no free disk space.
 pub(super) fn move_database(node: &Node) -> anyhow::Result<()> {
-    let backup_path = new_backup_path(node)?;
+    let backups = new_backup_path(node)?;
     for (path, suffix) in DATABASE.iter().zip(FILE_SUFFIXES).filter(|(path, _)| node.exists(path)) {
-        let to = format!("{backup_path}{suffix}");
-        std::fs::rename(node.path(path), node.path(&to))
-            .with_context(|| format!("cannot move {path:?} to {to:?}"))?;
+        let destination = format!("{backups}{suffix}");
+        std::fs::rename(node.path(path), node.path(&destination))
+            .with_context(|| format!("cannot move {path:?} to {destination:?}"))?;
     }
     prune(node)
 }
@@ -97,9 +97,9 @@ mod tests {
             fake.write(&format!("{DIR}/config-17000000{second}.db"), "older");
         }
         dump_database(&node).unwrap();
-        let kept = node.list(DIR).unwrap();
-        assert_eq!(kept.iter().filter(|name| name.ends_with(".db")).count(), safety_copy::MAX_COPIES, "{kept:?}");
-        assert!(contents(&node).contains(&"everything that this node had".to_owned()), "{kept:?}");
+        let backups = node.list(DIR).unwrap();
+        assert_eq!(backups.iter().filter(|name| name.ends_with(".db")).count(), safety_copy::MAX_COPIES, "{backups:?}");
+        assert!(contents(&node).contains(&"everything that this node had".to_owned()), "{backups:?}");
     }
 
     #[test]

@@ -17,9 +17,9 @@ use crate::guests::staging;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, encrypted: &str, api: ApiRestart) -> anyhow::Result<()> {
-    let material = JoinData::open(run.node, &request.node, encrypted)?;
-    check::validate_join_data(&material, &request.cluster_name, &request.links)?;
+pub(super) fn run(run: &mut Run<'_>, request: &Request, encrypted: &str, api_restart: ApiRestart) -> anyhow::Result<()> {
+    let join_data = JoinData::open(run.node, &request.node, encrypted)?;
+    check::validate_join_data(&join_data, &request.cluster_name, &request.links)?;
     // knet needs two seconds to find the other nodes, and pmxcfs takes almost as long to stop, so the two overlap. This
     // is safe because a standalone pmxcfs never connects to corosync. A node with guests uses the opposite order: its
     // database may survive an interrupted join, and the node must not boot with both that database and the cluster's
@@ -27,10 +27,10 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, encrypted: &str, api: Ap
     if request.with_guests {
         staging::export(run, &request.node)?;
         clear_database(run)?;
-        install_configuration(run, material)?;
+        install_configuration(run, join_data)?;
     } else {
         ensure_no_guests(run.node, &request.node)?;
-        install_configuration(run, material)?;
+        install_configuration(run, join_data)?;
         clear_database(run)?;
     }
     // corosync is started first, contrary to the unit ordering, because a pmxcfs that cannot reach corosync only
@@ -38,7 +38,7 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, encrypted: &str, api: Ap
     run.step("start corosync", |run| {
         let node = run.node;
         services::systemctl(node, &["start", "corosync"], run.deadline.remaining(node))
-            .map_err(|error| watch::exited(node).context(format!("{error:#}")))?;
+            .map_err(|error| watch::exit_error(node).context(format!("{error:#}")))?;
         Ok(((), String::new()))
     })?;
     run.step("start pve-cluster", |run| {
@@ -46,18 +46,18 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, encrypted: &str, api: Ap
         Ok(((), String::new()))
     })?;
     finish::wait_for_membership(run, &request.cluster_name, &request.node)?;
-    finish::complete(run, &request.node, api)
+    finish::complete(run, &request.node, api_restart)
 }
 
 /// Writes corosync's configuration and authkey, and starts corosync without waiting for it.
-fn install_configuration(run: &mut Run<'_>, material: JoinData) -> anyhow::Result<()> {
+fn install_configuration(run: &mut Run<'_>, join_data: JoinData) -> anyhow::Result<()> {
     run.step("place corosync's configuration", |run| {
         run.mark("pmxcfs", "stopped")?;
         run.node.create_public_dir("/etc/corosync")?;
-        run.node.write(AUTHKEY, material.authkey.expose(), FileMode::PrivateReadOnly)?;
-        run.node.write(LOCAL_CONF, material.corosync_conf.as_bytes(), FileMode::Public)?;
+        run.node.write(AUTHKEY, join_data.authkey.expose(), FileMode::PrivateReadOnly)?;
+        run.node.write(LOCAL_CONF, join_data.corosync_conf.as_bytes(), FileMode::Public)?;
         services::systemctl(run.node, &["start", "--no-block", "corosync"], SERVICE_TIMEOUT)?;
-        Ok(((), format!("config version {}", material.config_version)))
+        Ok(((), format!("config version {}", join_data.config_version)))
     })
 }
 

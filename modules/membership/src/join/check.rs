@@ -33,7 +33,7 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
         let ids: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         problems.push(format!(
             "this node has guests ({}), and joining would replace their configuration with the cluster's: import \
-             them (with_guests), or move them to another node",
+             them with the option \"with_guests\", or move them to another node",
             ids.join(", ")
         ));
     }
@@ -48,10 +48,10 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
         problems.push("corosync is running although this node is not in a cluster: stop corosync".to_owned());
     }
     problems.extend(link_problems(facts, links));
-    let is_own =
-        |address: &&String| facts.addresses.iter().any(|own| network::addresses_equal(&own.address, address));
-    let usable = facts.name_addresses.iter().find(is_own);
-    if usable.is_none() || facts.name_addresses.iter().any(|address| is_loopback(address)) {
+    let is_own_address =
+        |address: &&String| facts.addresses.iter().any(|own_address| network::addresses_equal(&own_address.address, address));
+    let usable_address = facts.name_addresses.iter().find(is_own_address);
+    if usable_address.is_none() || facts.name_addresses.iter().any(|address| is_loopback(address)) {
         problems.push(format!(
             "the node name {name:?} resolves to [{}], but must resolve to a non-loopback address of this node: \
              correct /etc/hosts, and do not use 127.0.1.1",
@@ -76,11 +76,11 @@ pub fn link_problems(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
                 formats::corosync_conf::MAX_LINK
             ));
         }
-        if !facts.addresses.iter().any(|own| network::addresses_equal(&own.address, &link.address)) {
+        if !facts.addresses.iter().any(|own_address| network::addresses_equal(&own_address.address, &link.address)) {
             problems.push(format!(
                 "address {} of link {number} is not configured on any interface of this node, whose addresses are {}",
                 link.address,
-                facts.addresses.iter().map(|own| own.address.as_str()).collect::<Vec<_>>().join(", ")
+                facts.addresses.iter().map(|own_address| own_address.address.as_str()).collect::<Vec<_>>().join(", ")
             ));
         }
         let is_used = |other: &LinkAddress| network::addresses_equal(&other.address, &link.address);
@@ -94,24 +94,24 @@ pub fn link_problems(facts: &NodeFacts, links: &[LinkAddress]) -> Vec<String> {
 }
 
 /// Fails unless the join data is for this cluster and lists this node with the given links.
-pub fn validate_join_data(material: &JoinData, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
-    let conf = CorosyncConf::parse(&material.corosync_conf).context("cannot parse corosync.conf in the join data")?;
+pub fn validate_join_data(join_data: &JoinData, cluster_name: &str, links: &[LinkAddress]) -> anyhow::Result<()> {
+    let conf = CorosyncConf::parse(&join_data.corosync_conf).context("cannot parse corosync.conf in the join data")?;
     ensure!(
-        material.cluster_name == cluster_name && conf.cluster_name() == Some(cluster_name),
+        join_data.cluster_name == cluster_name && conf.cluster_name() == Some(cluster_name),
         "the join data is for cluster {:?}, not {cluster_name:?}: request it from a member of the correct cluster",
-        material.cluster_name
+        join_data.cluster_name
     );
-    let findings = conf.problems();
-    ensure!(findings.is_empty(), "the cluster's corosync.conf is invalid: {}", findings.join("; "));
-    let listed = conf.node(&material.node).with_context(|| {
-        format!("the join data does not list node {:?}: request new join data with pve_cluster_member", material.node)
+    let problems = conf.problems();
+    ensure!(problems.is_empty(), "the cluster's corosync.conf is invalid: {}", problems.join("; "));
+    let entry = conf.node(&join_data.node).with_context(|| {
+        format!("the join data does not list node {:?}: request new join data with pve_cluster_member", join_data.node)
     })?;
-    let requested = corosync_conf::by_number(links);
+    let requested_links = corosync_conf::by_number(links);
     ensure!(
-        listed.links == requested,
-        "the cluster lists this node with links {:?}, but {requested:?} were specified: remove the node from the \
+        entry.links == requested_links,
+        "the cluster lists this node with links {:?}, but {requested_links:?} were specified: remove the node from the \
          cluster with pve_cluster_member state=absent, or correct the links",
-        listed.links
+        entry.links
     );
     Ok(())
 }
@@ -148,7 +148,7 @@ pub fn readiness(
     peer: IpAddr,
     cluster: Option<&PeerCluster>,
     cluster_name: &str,
-    newcomer: &NewNode,
+    new_node: &NewNode,
 ) -> anyhow::Result<Readiness> {
     let Some(cluster) = cluster else {
         bail!("peer {peer} is not in a cluster: create {cluster_name:?} there first, or specify a member of that \
@@ -176,9 +176,9 @@ pub fn readiness(
         has_qdevice: cluster.has_qdevice,
         ..MembershipState::default()
     };
-    let name = &newcomer.name;
+    let name = &new_node.name;
     let decide = |membership: &MembershipState| {
-        admission::decide(membership, std::slice::from_ref(newcomer))
+        admission::decide(membership, std::slice::from_ref(new_node))
             .map_err(|problems| anyhow::anyhow!(problems.join("; ")))
     };
     if cluster.has_node(name) {
@@ -189,14 +189,14 @@ pub fn readiness(
         ensure_removable(peer, cluster, name)
             .with_context(|| format!("node {name:?} is already in the node list of {cluster_name:?}"))?;
     }
-    let holders = cluster.join_locks.iter().filter(|turn| turn.blocks(name, cluster.now)).map(|turn| &turn.node);
-    let mut ahead: Vec<String> = holders.cloned().collect();
-    if ahead.is_empty() {
-        ahead.extend(membership.pending.iter().filter(|pending| *pending != name).cloned());
+    let lock_holders = cluster.join_locks.iter().filter(|lock| lock.blocks(name, cluster.now)).map(|lock| &lock.node);
+    let mut blocking_nodes: Vec<String> = lock_holders.cloned().collect();
+    if blocking_nodes.is_empty() {
+        blocking_nodes.extend(membership.pending.iter().filter(|pending| *pending != name).cloned());
     }
-    decide(&membership.after_joining(&ahead))?;
-    Ok(match (ahead.is_empty(), cluster.has_node(name)) {
-        (false, _) => Readiness::WaitingFor(ahead),
+    decide(&membership.after_joining(&blocking_nodes))?;
+    Ok(match (blocking_nodes.is_empty(), cluster.has_node(name)) {
+        (false, _) => Readiness::WaitingFor(blocking_nodes),
         (true, true) => Readiness::StaleEntry,
         (true, false) => Readiness::Ready,
     })
@@ -213,9 +213,9 @@ pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) 
         "the cluster has no quorum without this node, so the node cannot be removed through the API: on {peer} run \
          \"pvecm expected 1\" and \"pvecm delnode {name}\", then run the join again"
     );
-    // PVE tells corosync to kill the node by its ID, which would also hit another node with the same ID.
+    // PVE tells corosync to kill the node by its ID, which would also affect any other node with the same ID.
     let ids = || cluster.nodes.iter().map(|node| (node.name == name, node.nodeid));
-    let shares_id = ids().any(|(is_own, id)| is_own && ids().any(|other| other == (false, id)));
+    let shares_id = ids().any(|(is_this_node, id)| is_this_node && ids().any(|other| other == (false, id)));
     ensure!(
         cluster.is_quorate && was_never_online && are_others_online && !shares_id,
         "only a member can check whether the node may be removed: use sddc.pve.remove -e pve_remove={name}, or \
@@ -226,16 +226,16 @@ pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) 
 
 /// Derives this node's links from a member's. Each link gets this node's address in the same network. Returns `None`
 /// unless every link has exactly one such address.
-pub fn matching_links(member: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
-    let link = |(number, member_address): (&u8, &String)| {
-        let is_in_same_network = |own: &&Address| {
-            Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(member_address))
+pub fn matching_links(member_links: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
+    let matching_link = |(number, member_address): (&u8, &String)| {
+        let is_in_same_network = |own_address: &&Address| {
+            Network::containing(&own_address.address, own_address.prefix).is_some_and(|network| network.contains(member_address))
         };
         let candidates: Vec<&Address> = facts.addresses.iter().filter(is_in_same_network).collect();
-        let [own] = candidates[..] else { return None };
-        Some(LinkAddress { number: *number, address: own.address.clone(), priority: None })
+        let [own_address] = candidates[..] else { return None };
+        Some(LinkAddress { number: *number, address: own_address.address.clone(), priority: None })
     };
-    member.iter().map(link).collect::<Option<Vec<_>>>().filter(|links| !links.is_empty())
+    member_links.iter().map(matching_link).collect::<Option<Vec<_>>>().filter(|links| !links.is_empty())
 }
 
 fn is_loopback(address: &str) -> bool {

@@ -20,57 +20,57 @@ static FINGERPRINT: LazyLock<Regex> =
 /// Output that has no trailing newline but is not a prompt (`PVE::Cluster::Setup`).
 const NOT_PROMPTS: [&str; 1] = ["waiting for quorum..."];
 
-/// The state of one interactive `pvecm add`.
-pub struct Dialogue<'a> {
+/// Answers the prompts of one interactive `pvecm add`.
+pub struct PromptResponder<'a> {
     peer: &'a str,
     pin: Fingerprint,
     password: &'a SecretString,
     has_typed_password: bool,
-    /// The reason why the dialogue was aborted.
+    /// The reason why the session was aborted.
     abort_reason: Option<String>,
 }
 
-impl<'a> Dialogue<'a> {
-    /// Creates the dialogue for a join through `peer`.
+impl<'a> PromptResponder<'a> {
+    /// Creates a responder for a join through `peer`.
     pub fn new(peer: &'a str, pin: Fingerprint, password: &'a SecretString) -> Self {
         Self { peer, pin, password, has_typed_password: false, abort_reason: None }
     }
 
     /// Decides how to respond to the output since the last answer.
-    pub fn respond(&mut self, shown: &str, is_silent: bool) -> PromptAction {
-        let last = shown.rsplit('\n').next().unwrap_or_default();
-        let asks_for_password = PASSWORD.captures(last).is_some_and(|prompt| &prompt[1] == self.peer);
+    pub fn respond(&mut self, output: &str, is_silent: bool) -> PromptAction {
+        let last_line = output.rsplit('\n').next().unwrap_or_default();
+        let asks_for_password = PASSWORD.captures(last_line).is_some_and(|prompt| &prompt[1] == self.peer);
         if asks_for_password && !self.has_typed_password {
             self.has_typed_password = true;
             return PromptAction::Answer(self.password.expose_secret().into());
         }
-        if YES_OR_NO.is_match(last) {
-            return match self.verify_fingerprint(shown) {
+        if YES_OR_NO.is_match(last_line) {
+            return match self.verify_fingerprint(output) {
                 Ok(()) => PromptAction::Answer("yes".into()),
                 Err(error) => self.abort(format!("{error:#}")),
             };
         }
-        let is_prompt = last.ends_with(": ") || last.ends_with("? ") || !last.trim().is_empty();
-        if is_silent && is_prompt && !NOT_PROMPTS.contains(&last.trim()) {
-            let question = last.trim().to_owned();
-            return self.abort(format!("pvecm add shows an unexpected prompt: {question:?}"));
+        let is_prompt = last_line.ends_with(": ") || last_line.ends_with("? ") || !last_line.trim().is_empty();
+        if is_silent && is_prompt && !NOT_PROMPTS.contains(&last_line.trim()) {
+            let prompt_text = last_line.trim().to_owned();
+            return self.abort(format!("pvecm add shows an unexpected prompt: {prompt_text:?}"));
         }
         PromptAction::Wait
     }
 
-    /// Returns the reason why the dialogue was aborted, if it was.
+    /// Returns the reason why the session was aborted, if it was.
     pub fn abort_reason(&self) -> Option<&str> {
         self.abort_reason.as_deref()
     }
 
-    fn verify_fingerprint(&self, shown: &str) -> anyhow::Result<()> {
-        let Some(found) = FINGERPRINT.captures(shown) else {
+    fn verify_fingerprint(&self, output: &str) -> anyhow::Result<()> {
+        let Some(captures) = FINGERPRINT.captures(output) else {
             bail!("pvecm add asks for confirmation without showing a fingerprint");
         };
-        match found[1].parse::<Fingerprint>() {
-            Ok(shown) if shown == self.pin => Ok(()),
-            Ok(shown) => bail!(
-                "{} presented certificate {shown}, not the expected {}: the password was not sent to it",
+        match captures[1].parse::<Fingerprint>() {
+            Ok(fingerprint) if fingerprint == self.pin => Ok(()),
+            Ok(fingerprint) => bail!(
+                "{} presented certificate {fingerprint}, not the expected {}: the password was not sent to it",
                 self.peer,
                 self.pin
             ),
@@ -78,8 +78,8 @@ impl<'a> Dialogue<'a> {
         }
     }
 
-    fn abort(&mut self, why: String) -> PromptAction {
-        self.abort_reason = Some(why);
+    fn abort(&mut self, reason: String) -> PromptAction {
+        self.abort_reason = Some(reason);
         PromptAction::Kill
     }
 }
@@ -96,8 +96,8 @@ mod tests {
                          established.\nX509 SHA256 key fingerprint is ";
     const AFTER_FINGERPRINT: &str = ".\nAre you sure you want to continue connecting (yes/no)? ";
 
-    fn typed(turn: &PromptAction) -> Option<&str> {
-        match turn {
+    fn typed_text(action: &PromptAction) -> Option<&str> {
+        match action {
             PromptAction::Answer(text) => Some(text.expose_secret()),
             _ => None,
         }
@@ -106,30 +106,30 @@ mod tests {
     #[test]
     fn prompts_of_pvecm_add_are_answered_in_order() {
         let (pin, password) = (Fingerprint([7; 32]), SecretString::from("geheim"));
-        let mut dialogue = Dialogue::new("10.88.0.11", pin, &password);
-        assert!(matches!(dialogue.respond("", true), PromptAction::Wait));
+        let mut responder = PromptResponder::new("10.88.0.11", pin, &password);
+        assert!(matches!(responder.respond("", true), PromptAction::Wait));
         let prompt = "Please enter superuser (root) password for '10.88.0.11': ";
-        assert_eq!(typed(&dialogue.respond(prompt, false)), Some("geheim"));
-        assert!(matches!(dialogue.respond("******\n", false), PromptAction::Wait));
-        assert_eq!(typed(&dialogue.respond(&format!("******\n{BEFORE_FINGERPRINT}{pin}{AFTER_FINGERPRINT}"), false)), Some("yes"));
-        assert!(matches!(dialogue.respond("Login succeeded.\nwaiting for quorum...", true), PromptAction::Wait));
+        assert_eq!(typed_text(&responder.respond(prompt, false)), Some("geheim"));
+        assert!(matches!(responder.respond("******\n", false), PromptAction::Wait));
+        assert_eq!(typed_text(&responder.respond(&format!("******\n{BEFORE_FINGERPRINT}{pin}{AFTER_FINGERPRINT}"), false)), Some("yes"));
+        assert!(matches!(responder.respond("Login succeeded.\nwaiting for quorum...", true), PromptAction::Wait));
         // A second prompt means that the password was rejected, so typing it again is pointless.
-        assert!(matches!(dialogue.respond(prompt, true), PromptAction::Kill));
+        assert!(matches!(responder.respond(prompt, true), PromptAction::Kill));
     }
 
     #[test]
-    fn wrong_fingerprint_or_unexpected_prompt_aborts_the_dialogue() {
+    fn wrong_fingerprint_or_unexpected_prompt_aborts_the_session() {
         let (pin, password) = (Fingerprint([7; 32]), SecretString::from("geheim"));
-        for (shown, reason) in [
+        for (output, reason) in [
             (format!("{BEFORE_FINGERPRINT}{}{AFTER_FINGERPRINT}", Fingerprint([8; 32])), "not the expected 07:07"),
             (format!("{BEFORE_FINGERPRINT}nonsense{AFTER_FINGERPRINT}"), "an invalid fingerprint"),
             ("Really (yes/no)? ".to_owned(), "without showing a fingerprint"),
             ("Enter OTP code for user root@pam: ".to_owned(), "unexpected prompt: \"Enter OTP code"),
             ("Please enter superuser (root) password for '10.66.6.6': ".to_owned(), "10.66.6.6"),
         ] {
-            let mut dialogue = Dialogue::new("10.88.0.11", pin, &password);
-            assert!(matches!(dialogue.respond(&shown, true), PromptAction::Kill), "{shown}");
-            assert!(dialogue.abort_reason().unwrap().contains(reason), "{:?}", dialogue.abort_reason());
+            let mut responder = PromptResponder::new("10.88.0.11", pin, &password);
+            assert!(matches!(responder.respond(&output, true), PromptAction::Kill), "{output}");
+            assert!(responder.abort_reason().unwrap().contains(reason), "{:?}", responder.abort_reason());
         }
     }
 }

@@ -14,8 +14,8 @@ use super::{root_keys, watch};
 use crate::local_config;
 use crate::guests::staging;
 
-/// How often `pvecm updatecerts` is attempted. It can lose a race with other nodes on /etc/pve/priv/authorized_keys,
-/// and then leaves the member without a certificate.
+/// Maximum number of attempts to run `pvecm updatecerts`. The command can lose a race with other nodes on
+/// /etc/pve/priv/authorized_keys, and then leaves the member without a certificate.
 const CERTIFICATE_ATTEMPTS: u32 = 3;
 /// The units that are restarted once the node is a member. The second one serves the certificate.
 pub(super) const API_UNITS: [&str; 2] = ["pvedaemon", "pveproxy"];
@@ -40,26 +40,26 @@ pub(super) enum ApiRestart {
 
 /// Returns whether a member has imported its guests and has the files that the last step of PVE's own join creates.
 pub fn is_complete(node: &Node, name: &str) -> bool {
-    let own = format!("/etc/pve/nodes/{name}");
+    let node_dir = format!("/etc/pve/nodes/{name}");
     // updatecerts writes the certificate first and the known hosts last (`updatecerts_and_ssh`). PVE 7 has no per-node
     // ssh_known_hosts, so only the certificate is checked there.
-    let has_others = node
+    let others_have_known_hosts = node
         .list("/etc/pve/nodes")
         .unwrap_or_default()
         .iter()
         .any(|other| other != name && node.exists(&format!("/etc/pve/nodes/{other}/ssh_known_hosts")));
-    node.exists(&format!("{own}/pve-ssl.pem"))
+    node.exists(&format!("{node_dir}/pve-ssl.pem"))
         && !staging::is_pending(node)
-        && (!has_others || node.exists(&format!("{own}/ssh_known_hosts")))
+        && (!others_have_known_hosts || node.exists(&format!("{node_dir}/ssh_known_hosts")))
 }
 
 /// Waits until this node is a quorate member and has the cluster's files.
 pub(super) fn wait_for_membership(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<()> {
     run.step("wait for quorum", |run| {
         let view = wait_until_quorate(run.node, cluster_name, run.deadline)?;
-        let others = wait_for_files(run, name)?;
+        let other_nodes = wait_for_files(run, name)?;
         run.mark(MEMBER_MARK, cluster_name)?;
-        Ok(((), format!("config version {}, files of {}", view.config_version, others.join(", "))))
+        Ok(((), format!("config version {}, received the files of {}", view.config_version, other_nodes.join(", "))))
     })?;
     root_keys::unblock(run)
 }
@@ -73,47 +73,47 @@ pub(super) fn wait_until_quorate(
     watch::while_running(node, deadline, |short_deadline| observe::wait_until_quorate(node, cluster_name, &[], short_deadline))
 }
 
-fn wait_for_files(run: &Run<'_>, own: &str) -> anyhow::Result<Vec<String>> {
+fn wait_for_files(run: &Run<'_>, own_name: &str) -> anyhow::Result<Vec<String>> {
     let node = run.node;
     run.deadline.wait(node, "the cluster's files to appear in /etc/pve", Duration::from_millis(100), || {
         // Nodes that join together may briefly have quorum among themselves, with no file other than corosync.conf.
         if let Some(missing) = [SHARED_CONF, ROOT_CA].into_iter().find(|path| !node.exists(path)) {
             return Ok(Progress::Pending(format!("{missing} is missing")));
         }
-        let mut others = node.list("/etc/pve/nodes")?;
-        others.retain(|name| name != own);
-        match others.is_empty() {
+        let mut other_nodes = node.list("/etc/pve/nodes")?;
+        other_nodes.retain(|name| name != own_name);
+        match other_nodes.is_empty() {
             true => Ok(Progress::Pending("no other node in /etc/pve/nodes".to_owned())),
-            false => Ok(Progress::Done(others)),
+            false => Ok(Progress::Done(other_nodes)),
         }
     })
 }
 
 /// Imports the member's guests, creates its certificate and keys, and restarts the API with the new certificate.
-pub(super) fn complete(run: &mut Run<'_>, name: &str, api: ApiRestart) -> anyhow::Result<()> {
+pub(super) fn complete(run: &mut Run<'_>, name: &str, api_restart: ApiRestart) -> anyhow::Result<()> {
     staging::import(run)?;
     let known_hosts = linked_known_hosts(run.node)?;
     // pvedaemon does not serve a certificate, so it can be reloaded before there is one. If that fails, it is retried
     // along with pveproxy.
     run.mark("api", "restarted")?;
-    let is_triggered = trigger_reload(run.node, "pvedaemon").is_ok();
+    let is_pvedaemon_reloaded = trigger_reload(run.node, "pvedaemon").is_ok();
     run.step("pvecm updatecerts --force", |run| {
-        let mut last = String::new();
+        let mut last_output = String::new();
         for attempt in 1..=CERTIFICATE_ATTEMPTS {
             observe::wait_until_writable(run.node, run.deadline)?;
             let cmd = Cmd::new("pvecm", ["updatecerts", "--force"], run.deadline.remaining(run.node));
             let output = run.node.run(&cmd)?;
-            last = output.tail().replace('\n', " | ");
+            last_output = output.tail().replace('\n', " | ");
             if is_complete(run.node, name) && output.is_success() {
-                return Ok(((), format!("attempt {attempt}: {last}")));
+                return Ok(((), format!("attempt {attempt}: {last_output}")));
             }
         }
         ensure!(
             is_complete(run.node, name),
             "this node still has no certificate from the cluster's CA after {CERTIFICATE_ATTEMPTS} runs of \"pvecm \
-             updatecerts --force\": {last}"
+             updatecerts --force\": {last_output}"
         );
-        Ok(((), last))
+        Ok(((), last_output))
     })?;
     if let Some(text) = known_hosts {
         // PVE removes its symlink (`ssh_unmerge_known_hosts`), so the known hosts become a local file again.
@@ -121,8 +121,8 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api: ApiRestart) -> anyhow
         run.node.write(KNOWN_HOSTS, text.as_bytes(), FileMode::Public)?;
     }
     restore_own_files(run, name)?;
-    let units = if is_triggered { &API_UNITS[1..] } else { &API_UNITS };
-    match api {
+    let units = if is_pvedaemon_reloaded { &API_UNITS[1..] } else { &API_UNITS };
+    match api_restart {
         ApiRestart::Awaited => restart_api(run, units),
         ApiRestart::Triggered => trigger_restart(run, units),
     }

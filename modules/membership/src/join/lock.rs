@@ -26,19 +26,19 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between queries of the full cluster state while another node holds the lock. In between, only the lock is
 /// polled.
 const FULL_QUERY_INTERVAL: Duration = Duration::from_secs(10);
-/// How often creating the lock's group is attempted. It can fail briefly while the membership changes, but a lasting
-/// failure is an error.
+/// Maximum number of attempts to create the lock's group. An attempt can fail while the membership changes, but a
+/// persistent failure is an error.
 const MAX_ATTEMPTS: u32 = 5;
 
 /// The state of one node's wait for the join lock.
 struct LockWaiter<'a> {
     peer: &'a Peer<'a>,
     cluster_name: &'a str,
-    newcomer: &'a NewNode,
+    new_node: &'a NewNode,
     /// How long the join may take.
     join_timeout: Duration,
     last_full_query: Duration,
-    /// The nodes whose join may have been abandoned, and the time when that was first seen.
+    /// The nodes whose join may have been abandoned, and the time when they were first seen in that state.
     stalled: Option<(Vec<String>, Duration)>,
     failed_attempts: u32,
 }
@@ -48,23 +48,23 @@ pub(super) fn acquire(
     run: &mut Run<'_>,
     request: &Request,
     peer: &Peer<'_>,
-    newcomer: &NewNode,
+    new_node: &NewNode,
 ) -> anyhow::Result<()> {
-    let (readiness, nodes) = run.step("wait for this node's turn", |run| {
+    let (readiness, node_count) = run.step("wait for this node's turn", |run| {
         let (cluster_name, join_timeout) = (request.cluster_name.as_str(), run.deadline.remaining(run.node));
         let last_full_query = run.node.monotonic();
         let mut waiter =
-            LockWaiter { peer, cluster_name, newcomer, join_timeout, last_full_query, stalled: None, failed_attempts: 0 };
-        let (readiness, nodes) = run.wait_for_other_nodes(|run| waiter.poll(run))?;
-        Ok(((readiness, nodes), format!("the cluster lists {nodes} nodes")))
+            LockWaiter { peer, cluster_name, new_node, join_timeout, last_full_query, stalled: None, failed_attempts: 0 };
+        let (readiness, node_count) = run.wait_for_other_nodes(|run| waiter.poll(run))?;
+        Ok(((readiness, node_count), format!("the cluster's node list has {node_count} nodes")))
     })?;
-    let is_listed = readiness == Readiness::StaleEntry;
-    if is_listed {
+    let has_stale_entry = readiness == Readiness::StaleEntry;
+    if has_stale_entry {
         run.step("remove the entry of an earlier join", |_| {
             Ok((peer.remove_node(&request.node)?, String::new()))
         })?;
     }
-    run.mark("nodes_before", &(nodes - usize::from(is_listed)).to_string())
+    run.mark("nodes_before", &(node_count - usize::from(has_stale_entry)).to_string())
 }
 
 /// Releases the lock, so that the next node can join.
@@ -74,7 +74,7 @@ pub(super) fn release(peer: &Peer<'_>, name: &str) -> anyhow::Result<()> {
 
 impl LockWaiter<'_> {
     fn poll(&mut self, run: &mut Run<'_>) -> anyhow::Result<Progress<(Readiness, usize)>> {
-        let (peer, name, now) = (self.peer, &self.newcomer.name, run.node.monotonic());
+        let (peer, name, now) = (self.peer, &self.new_node.name, run.node.monotonic());
         let locks = peer.join_locks()?;
         if let Some(lock) = locks.iter().find(|lock| lock.blocks(name, peer.now()))
             && now < self.last_full_query + FULL_QUERY_INTERVAL
@@ -83,24 +83,24 @@ impl LockWaiter<'_> {
         }
         self.last_full_query = now;
         let (readiness, cluster) = self.readiness(run.node)?;
-        if let Readiness::WaitingFor(ahead) = readiness {
-            self.ensure_not_stalled(&cluster, &ahead, now)?;
-            return Ok(waiting_for(&ahead));
+        if let Readiness::WaitingFor(blocking_nodes) = readiness {
+            self.ensure_not_stalled(&cluster, &blocking_nodes, now)?;
+            return Ok(waiting_for(&blocking_nodes));
         }
         ensure_no_guests(run.node, name)?;
         run.mark(ACQUIRED_MARK, &peer.address().to_string())?;
-        let own = JoinLock::after(&cluster.join_locks, name, peer.now() + (self.join_timeout + ROLLBACK_MARGIN).as_secs());
-        if let Err(error) = peer.add_join_lock(&own) {
+        let own_lock = JoinLock::after(&cluster.join_locks, name, peer.now() + (self.join_timeout + ROLLBACK_MARGIN).as_secs());
+        if let Err(error) = peer.add_join_lock(&own_lock) {
             return self.handle_add_failure(error);
         }
         // If two nodes added different groups concurrently, at least one of them sees the other's group now.
         let (readiness, cluster) = self.readiness(run.node)?;
-        if let Readiness::WaitingFor(ahead) = readiness {
+        if let Readiness::WaitingFor(blocking_nodes) = readiness {
             // Without quorum the group cannot be removed, and this node reuses it later.
-            let _ = peer.remove_join_lock(&own);
-            return Ok(waiting_for(&ahead));
+            let _ = peer.remove_join_lock(&own_lock);
+            return Ok(waiting_for(&blocking_nodes));
         }
-        for obsolete in cluster.join_locks.iter().filter(|lock| **lock != own) {
+        for obsolete in cluster.join_locks.iter().filter(|lock| **lock != own_lock) {
             if let Err(error) = peer.remove_join_lock(obsolete) {
                 run.warn(format!("cannot remove the obsolete group {}: {error:#}", obsolete.group()));
             }
@@ -111,13 +111,13 @@ impl LockWaiter<'_> {
     fn readiness(&self, node: &Node) -> anyhow::Result<(Readiness, PeerCluster)> {
         let address = self.peer.address();
         let cluster = check::stable_cluster(node, self.peer)?;
-        let readiness = check::readiness(address, cluster.as_ref(), self.cluster_name, self.newcomer)?;
+        let readiness = check::readiness(address, cluster.as_ref(), self.cluster_name, self.new_node)?;
         Ok((readiness, cluster.context("the peer has left its cluster")?))
     }
 
     fn handle_add_failure<T>(&mut self, error: anyhow::Error) -> anyhow::Result<Progress<T>> {
         let locks = self.peer.join_locks()?;
-        if let Some(lock) = locks.iter().find(|lock| lock.blocks(&self.newcomer.name, self.peer.now())) {
+        if let Some(lock) = locks.iter().find(|lock| lock.blocks(&self.new_node.name, self.peer.now())) {
             return Ok(waiting_for(std::slice::from_ref(&lock.node)));
         }
         self.failed_attempts += 1;
@@ -134,27 +134,27 @@ impl LockWaiter<'_> {
     fn ensure_not_stalled(
         &mut self,
         cluster: &PeerCluster,
-        ahead: &[String],
+        blocking_nodes: &[String],
         now: Duration,
     ) -> anyhow::Result<()> {
-        let is_lock_held = cluster.join_locks.iter().any(|lock| lock.blocks(&self.newcomer.name, cluster.now));
-        let earlier = self.stalled.take().filter(|(names, _)| names == ahead);
+        let is_lock_held = cluster.join_locks.iter().any(|lock| lock.blocks(&self.new_node.name, cluster.now));
+        let previous_stall = self.stalled.take().filter(|(names, _)| names == blocking_nodes);
         if is_lock_held && cluster.is_quorate {
             return Ok(());
         }
-        let since = earlier.map_or(now, |(_, since)| since);
-        self.stalled = Some((ahead.to_vec(), since));
+        let since = previous_stall.map_or(now, |(_, since)| since);
+        self.stalled = Some((blocking_nodes.to_vec(), since));
         if now < since + START_TIMEOUT {
             return Ok(());
         }
         bail!(
             "the join of {} has stalled: that node is in the cluster's node list but is not online. Investigate on \
              that node, or run sddc.pve.recover for advice, then run the join again",
-            ahead.join(", ")
+            blocking_nodes.join(", ")
         )
     }
 }
 
-fn waiting_for<T>(ahead: &[String]) -> Progress<T> {
-    Progress::Pending(format!("{} is joining", ahead.join(", ")))
+fn waiting_for<T>(blocking_nodes: &[String]) -> Progress<T> {
+    Progress::Pending(format!("{} is joining", blocking_nodes.join(", ")))
 }

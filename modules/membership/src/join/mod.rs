@@ -41,10 +41,10 @@ use crate::{admission, local_config, side_effects};
 use finish::ApiRestart;
 pub use finish::is_complete;
 pub use ssh::{SshJoin, check_user_key};
-pub use token::{TokenJoin, question};
+pub use token::{TokenJoin, peer_request};
 
 /// Describes what a failed join may leave in the cluster once the admission has been requested from a member.
-const MAY_BE_LISTED: &str = "the cluster may still list this node: run the join again, or remove the node by running pve_cluster_member \
+const LEFTOVER_ENTRY_HINT: &str = "the cluster may still list this node: run the join again, or remove the node by running pve_cluster_member \
      state=absent on a member";
 
 /// The pmxcfs database, with SQLite's write-ahead log and shared-memory index.
@@ -84,7 +84,7 @@ pub struct Request {
     #[serde(default)]
     pub with_guests: bool,
     /// The join method and its parameters.
-    pub how: JoinMethod,
+    #[serde(rename = "how")] pub method: JoinMethod,
 }
 
 /// The methods by which a node can join a cluster.
@@ -131,12 +131,12 @@ pub enum ApiSecret {
     /// A ticket, passed in place of the password.
     Ticket,
     /// Root's password, typed at the prompt on a terminal.
-    Dialogue,
+    #[serde(rename = "dialogue")] InteractivePassword,
 }
 
 impl JoinMethod {
     /// Returns the options and the password or ticket of a join through the API, or `None` for other methods.
-    fn api(&self) -> Option<(api::Options, &SecretString)> {
+    fn api_options(&self) -> Option<(api::Options, &SecretString)> {
         let Self::Api { secret, peer, fingerprint, ref password, nodeid, votes, .. } = *self else {
             return None;
         };
@@ -147,23 +147,23 @@ impl JoinMethod {
 impl Request {
     /// Returns the ID of the credential that this join uses, for the audit log.
     pub fn credential(&self) -> Option<String> {
-        match &self.how {
-            JoinMethod::Token(how) => crate::credential::token::Token::parse(&how.token).ok().map(|token| token.id),
-            JoinMethod::Ssh(how) => how.credential(),
+        match &self.method {
+            JoinMethod::Token(join_method) => crate::credential::token::Token::parse(&join_method.token).ok().map(|token| token.id),
+            JoinMethod::Ssh(join_method) => join_method.credential(),
             JoinMethod::Api { credential, .. } => credential.clone(),
             _ => None,
         }
     }
 
     /// Returns the name of the join method, as recorded in the audit log.
-    pub fn method(&self) -> &'static str {
-        match self.how {
+    pub fn method_name(&self) -> &'static str {
+        match self.method {
             JoinMethod::Brokered { .. } => "brokered",
             JoinMethod::Token(_) => "token",
             JoinMethod::Ssh(_) => "ssh",
             JoinMethod::Api { secret: ApiSecret::Password, .. } => "api",
             JoinMethod::Api { secret: ApiSecret::Ticket, .. } => "ticket",
-            JoinMethod::Api { secret: ApiSecret::Dialogue, .. } => "expect",
+            JoinMethod::Api { secret: ApiSecret::InteractivePassword, .. } => "expect",
             JoinMethod::Finish => "finish",
         }
     }
@@ -187,7 +187,7 @@ impl Operation for Request {
 
     fn audit_entry(&self) -> Entry {
         let entry = Entry::for_cluster(&self.cluster_name, vec![self.node.clone()]);
-        Entry { method: Some(self.method().to_owned()), credential: self.credential(), ..entry }
+        Entry { method: Some(self.method_name().to_owned()), credential: self.credential(), ..entry }
     }
 
     fn stop_conflicting(node: &Node) -> anyhow::Result<()> {
@@ -195,7 +195,7 @@ impl Operation for Request {
     }
 
     fn remote_rollback(&self) -> Option<RemoteRollback> {
-        let withdrawal = withdraw::Withdrawal::of(self)?;
+        let withdrawal = withdraw::Withdrawal::for_request(self)?;
         Some(Box::new(move |run| withdrawal.run(run)))
     }
 
@@ -207,16 +207,16 @@ impl Operation for Request {
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        if matches!(self.how, JoinMethod::Brokered { .. }) {
-            run.set_remote_leftovers(Some(withdraw::IS_LISTED));
+        if matches!(self.method, JoinMethod::Brokered { .. }) {
+            run.set_remote_leftovers(Some(withdraw::STILL_LISTED_HINT));
         }
         run.mark("nodes_before", &self.nodes_before.to_string())?;
         run.mark("cluster_name", &self.cluster_name)?;
         if self.with_guests {
             run.mark("with_guests", "yes")?;
         }
-        let api = if self.wait_for_api { ApiRestart::Awaited } else { ApiRestart::Triggered };
-        if !matches!(self.how, JoinMethod::Finish) {
+        let api_restart = if self.wait_for_api { ApiRestart::Awaited } else { ApiRestart::Triggered };
+        if !matches!(self.method, JoinMethod::Finish) {
             run.step("take a snapshot", |run| {
                 let id = run.id().to_owned();
                 // The snapshot is recorded before it exists, so that it is removed no matter when the join is
@@ -236,17 +236,17 @@ impl Operation for Request {
                 Ok(((), sshd::keep_own_keys(run.node)?))
             })?;
         }
-        match &self.how {
-            JoinMethod::Brokered { material } => brokered::run(run, &self, material, api)?,
-            JoinMethod::Token(how) => token::run(run, &self, how, api)?,
-            JoinMethod::Ssh(how) => ssh::run(run, &self, how, api)?,
-            how @ JoinMethod::Api { .. } => {
-                let (options, password) = how.api().context("this join does not use the API")?;
-                api::run(run, &self, &options, password, api)?;
+        match &self.method {
+            JoinMethod::Brokered { material } => brokered::run(run, &self, material, api_restart)?,
+            JoinMethod::Token(join_method) => token::run(run, &self, join_method, api_restart)?,
+            JoinMethod::Ssh(join_method) => ssh::run(run, &self, join_method, api_restart)?,
+            join_method @ JoinMethod::Api { .. } => {
+                let (options, password) = join_method.api_options().context("this join does not use the API")?;
+                api::run(run, &self, &options, password, api_restart)?;
             }
             JoinMethod::Finish => {
                 finish::wait_for_membership(run, &self.cluster_name, &self.node)?;
-                finish::complete(run, &self.node, api)?;
+                finish::complete(run, &self.node, api_restart)?;
             }
         }
         conclude(run, &self.cluster_name, &self.node)
@@ -257,7 +257,7 @@ impl Operation for Request {
     }
 
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
-        let is_rolled_back = rollback::undo(run)?;
+        let is_rolled_back = rollback::roll_back(run)?;
         restart::after_reboot(run);
         Ok(is_rolled_back)
     }
@@ -354,13 +354,13 @@ pub fn stopped_evidence(node: &Node, name: &str) -> anyhow::Result<StoppedEviden
 /// Returns the number of nodes that the cluster had before the join that has just failed on this node, according to its
 /// journal.
 pub fn nodes_before(node: &Node, name: &str) -> Option<usize> {
-    let last = Journal::all(node).ok()?.pop()?;
-    let is_this_join = last.kind == Request::KIND && last.target.starts_with(&format!("{name} into "));
-    last.marks.get("nodes_before").filter(|_| is_this_join)?.parse().ok().filter(|count| *count > 0)
+    let last_journal = Journal::all(node).ok()?.pop()?;
+    let is_this_join = last_journal.kind == Request::KIND && last_journal.target.starts_with(&format!("{name} into "));
+    last_journal.marks.get("nodes_before").filter(|_| is_this_join)?.parse().ok().filter(|count| *count > 0)
 }
 
-/// Serialises a secret in clear text. It is written only to the file that root alone can read and that the unit removes
-/// immediately.
+/// Serialises a secret in clear text. The secret is only written to a file that is readable by root alone, and the unit
+/// removes that file immediately.
 fn expose<S: serde::Serializer>(secret: &SecretString, serializer: S) -> Result<S::Ok, S::Error> {
     use secrecy::ExposeSecret;
     serializer.serialize_str(secret.expose_secret())

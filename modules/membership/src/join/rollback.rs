@@ -18,7 +18,7 @@ use crate::guests::staging;
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Rolls back the join of this operation. Returns `true` if the node is back in its original state.
-pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
+pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let id = run.mark_value("snapshot").unwrap_or_default().to_owned();
     if id.is_empty() {
         // There is no snapshot if the join only had to be completed, and such a node remains a member.
@@ -94,9 +94,9 @@ pub fn undo(run: &mut Run<'_>) -> anyhow::Result<bool> {
 /// Returns this node's guests, or none if pmxcfs is not mounted. The join itself stops pmxcfs, so that must not prevent
 /// the rollback. If the rollback replaces a database, it keeps a backup.
 fn guests_if_mounted(node: &host::Node) -> anyhow::Result<Vec<u32>> {
-    let Some(list) = node.read("/etc/pve/.vmlist")? else { return Ok(Vec::new()) };
-    let own = formats::pmxcfs::guests_by_node(&list)?.remove(&names::own_name(node)?);
-    Ok(own.unwrap_or_default().iter().map(|guest| guest.vmid).collect())
+    let Some(vmlist) = node.read("/etc/pve/.vmlist")? else { return Ok(Vec::new()) };
+    let own_guests = formats::pmxcfs::guests_by_node(&vmlist)?.remove(&names::own_name(node)?);
+    Ok(own_guests.unwrap_or_default().iter().map(|guest| guest.vmid).collect())
 }
 
 fn restore_pmxcfs(run: &mut Run<'_>, snapshot: &Snapshot<'_>) -> anyhow::Result<()> {

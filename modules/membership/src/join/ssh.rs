@@ -72,7 +72,7 @@ impl SshJoin {
 
     /// Builds the request to the member, with the default action. In check mode, the key for the join data is only
     /// simulated.
-    pub fn question(
+    pub fn peer_request(
         &self,
         node: &Node,
         cluster_name: &str,
@@ -98,43 +98,44 @@ impl SshJoin {
 pub fn check_user_key(node: &Node, key: &str) -> anyhow::Result<()> {
     ensure!(
         node.exists(key) && node.is_private(key)?,
-        "ssh_key {key:?} is missing or readable by users other than root: run the role cluster_admin on this node"
+        "the private key {key:?} (option \"ssh_key\") is missing or readable by users other than root: run the role \
+         cluster_admin on this node"
     );
     ssh_keys::repaired_private_key(node, key).map(drop)
 }
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiRestart) -> anyhow::Result<()> {
-    match how.user {
-        None => with_pvecm(run, request, how, api),
-        Some(_) => with_sudo(run, request, how, api),
+pub(super) fn run(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+    match ssh_join.user {
+        None => with_pvecm(run, request, ssh_join, api_restart),
+        Some(_) => with_sudo(run, request, ssh_join, api_restart),
     }
 }
 
-fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiRestart) -> anyhow::Result<()> {
-    let access = how.ssh_access()?;
-    // pvecm cannot wait for the join lock, so the node is admitted first. pvecm then finds it in the node list, which
-    // its key permits.
+fn with_pvecm(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+    let access = ssh_join.ssh_access()?;
+    // pvecm cannot wait for the join lock, so the node is admitted first. pvecm then finds the node already in the node
+    // list, which the key for pvecm allows.
     run.step("ask a member over ssh", |run| {
-        let base_request = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
-        let question = Question { lists_for_pvecm: true, ..base_request };
-        let reply = token::request_admission(run, &access, &question, &how.credential().unwrap_or_default())?;
+        let base_request = ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let peer_request = Question { lists_for_pvecm: true, ..base_request };
+        let reply = token::request_admission(run, &access, &peer_request, &ssh_join.credential().unwrap_or_default())?;
         Ok(((), format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
-    api::add(run, request, api, &mut |run, has_exited| {
+    api::add(run, request, api_restart, &mut |run, has_exited| {
         // The key files and the section are removed when pvecm exits. If this process is killed, the next run removes
         // them with the help of the snapshot.
         let mut files = SshFiles::write(run.node, "ssh", &access)?;
         access.members.iter().try_for_each(|member| files.trust_member(member))?;
-        let section = Section::write(run.node, how.peer, &files.options())?;
-        let extra = ["--use_ssh".to_owned(), "1".to_owned()];
-        let args = api::pvecm_add_args(request, how.peer, &extra, how.nodeid, how.votes);
+        let section = Section::write(run.node, ssh_join.peer, &files.options())?;
+        let extra_args = ["--use_ssh".to_owned(), "1".to_owned()];
+        let args = api::pvecm_add_args(request, ssh_join.peer, &extra_args, ssh_join.nodeid, ssh_join.votes);
         let output =
             run.node.run(&Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited));
         section.remove()?;
         Ok(output?)
     })?;
     run.step("forget the key", |run| {
-        let ids: Vec<String> = how.credential().into_iter().collect();
+        let ids: Vec<String> = ssh_join.credential().into_iter().collect();
         // A failure is harmless: the key is only valid for this node, which no longer needs it, and it expires
         // automatically.
         let detail = issue::revoke_in(run, &ids);
@@ -142,16 +143,16 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiResta
     })
 }
 
-fn with_sudo(run: &mut Run<'_>, request: &Request, how: &SshJoin, api: ApiRestart) -> anyhow::Result<()> {
-    let material = run.step("ask a member over ssh", |run| {
-        let base_request = how.question(run.node, &request.cluster_name, &request.node, &request.links, false)?;
-        let question = Question { action: Action::Join, ..base_request };
+fn with_sudo(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+    let join_data = run.step("ask a member over ssh", |run| {
+        let base_request = ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
+        let peer_request = Question { action: Action::Join, ..base_request };
         // There is no credential ID, because the user has a permanent key that a join does not spend.
-        let reply = token::request_admission(run, &how.ssh_access()?, &question, "")?;
-        let material = reply.material.context("the member did not return any join data")?;
-        Ok((material, format!("admitted to a cluster of {} nodes", reply.nodes)))
+        let reply = token::request_admission(run, &ssh_join.ssh_access()?, &peer_request, "")?;
+        let join_data = reply.material.context("the member did not return any join data")?;
+        Ok((join_data, format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
-    brokered::run(run, request, &material, api)
+    brokered::run(run, request, &join_data, api_restart)
 }
 
 /// The temporary section that a join adds to root's SSH configuration.
@@ -163,11 +164,11 @@ impl<'a> Section<'a> {
     /// Inserts the section at the top of the file, because `ssh` uses the first value that it finds (ssh_config(5)).
     fn write(node: &'a Node, peer: IpAddr, options: &[String]) -> anyhow::Result<Self> {
         remove_config_section(node)?;
-        let before = node.read(CONFIG)?;
+        let existing = node.read(CONFIG)?;
         let mut text = format!("{BEGIN}\nHost {peer}\n");
         options.iter().for_each(|option| text.extend([option.as_str(), "\n"]));
         // The existing content must continue to apply to all hosts.
-        text.extend(["Host *\n", END, "\n", before.as_deref().unwrap_or_default()]);
+        text.extend(["Host *\n", END, "\n", existing.as_deref().unwrap_or_default()]);
         node.create_private_dir("/root/.ssh")?;
         rewrite(node, &text)?;
         Ok(Self { node })

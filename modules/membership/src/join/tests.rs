@@ -47,24 +47,24 @@ fn healthy_node_may_join_and_every_problem_is_reported() {
 fn join_data_must_match_the_cluster_and_list_the_node_with_its_links() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-    let material = |name: &str| {
+    let join_data = |name: &str| {
         let key = AuthKey::new(vec![7; 256]).unwrap();
         JoinData::new(&fake.node(), "oracle", name, &conf, 3, key)
     };
     let links = [link(0, "10.88.0.12")];
-    assert!(check::validate_join_data(&material("pve2"), "oracle", &links).is_ok());
-    let error_of = |material: &JoinData, cluster: &str, links: &[LinkAddress]| {
-        check::validate_join_data(material, cluster, links).unwrap_err().to_string()
+    assert!(check::validate_join_data(&join_data("pve2"), "oracle", &links).is_ok());
+    let error_of = |join_data: &JoinData, cluster: &str, links: &[LinkAddress]| {
+        check::validate_join_data(join_data, cluster, links).unwrap_err().to_string()
     };
-    assert!(error_of(&material("pve2"), "prod", &links).contains("is for cluster \"oracle\", not \"prod\""));
-    assert!(error_of(&material("pve9"), "oracle", &links).contains("does not list node \"pve9\""));
-    let other = [link(0, "10.88.0.12"), link(1, "10.89.0.12")];
-    assert!(error_of(&material("pve2"), "oracle", &other).contains("lists this node with links"));
+    assert!(error_of(&join_data("pve2"), "prod", &links).contains("is for cluster \"oracle\", not \"prod\""));
+    assert!(error_of(&join_data("pve9"), "oracle", &links).contains("does not list node \"pve9\""));
+    let other_links = [link(0, "10.88.0.12"), link(1, "10.89.0.12")];
+    assert!(error_of(&join_data("pve2"), "oracle", &other_links).contains("lists this node with links"));
 }
 
 #[test]
 fn password_is_serialised_for_the_unit_but_hidden_from_debug_output() {
-    let how = JoinMethod::Api {
+    let method = JoinMethod::Api {
         credential: None,
         secret: ApiSecret::Password,
         peer: "10.88.0.11".parse().unwrap(),
@@ -73,8 +73,8 @@ fn password_is_serialised_for_the_unit_but_hidden_from_debug_output() {
         nodeid: None,
         votes: None,
     };
-    assert!(!format!("{how:?}").contains("Very-Secret"));
-    let text = serde_json::to_string(&how).unwrap();
+    assert!(!format!("{method:?}").contains("Very-Secret"));
+    let text = serde_json::to_string(&method).unwrap();
     assert!(text.contains("Very-Secret-9!"));
     let JoinMethod::Api { password, .. } = serde_json::from_str(&text).unwrap() else { panic!() };
     assert_eq!(secrecy::ExposeSecret::expose_secret(&password), "Very-Secret-9!");

@@ -9,7 +9,7 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 
 use super::finish::ApiRestart;
-use super::{MAY_BE_LISTED, Request, brokered, ensure_no_guests, expose};
+use super::{LEFTOVER_ENTRY_HINT, Request, brokered, ensure_no_guests, expose};
 use crate::credential::client::{PendingRequest, SshAccess};
 use crate::credential::question::{Action, Question, Reply};
 use crate::credential::token::Token;
@@ -32,7 +32,7 @@ pub struct TokenJoin {
 }
 
 /// Builds the request that a node sends with a token. In check mode, a key that does not exist yet is only simulated.
-pub fn question(
+pub fn peer_request(
     node: &Node,
     token: &Token,
     name: &str,
@@ -51,20 +51,20 @@ pub fn question(
     })
 }
 
-pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: ApiRestart) -> anyhow::Result<()> {
-    let token = Token::parse(&how.token)?;
+pub(super) fn run(run: &mut Run<'_>, request: &Request, token_join: &TokenJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
+    let token = Token::parse(&token_join.token)?;
     let question = Question {
         action: Action::Join,
-        nodeid: how.nodeid,
-        votes: how.votes,
-        ..question(run.node, &token, &request.node, &request.links, false)?
+        nodeid: token_join.nodeid,
+        votes: token_join.votes,
+        ..peer_request(run.node, &token, &request.node, &request.links, false)?
     };
-    let material = run.step("ask a member with the token", |run| {
+    let join_data = run.step("ask a member with the token", |run| {
         let reply = request_admission(run, &SshAccess::from_token(&token), &question, &token.id)?;
-        let material = reply.material.context("the member did not return any join data")?;
-        Ok((material, format!("token {}: admitted to a cluster of {} nodes", token.id, reply.nodes)))
+        let join_data = reply.material.context("the member did not return any join data")?;
+        Ok((join_data, format!("token {}: admitted to a cluster of {} nodes", token.id, reply.nodes)))
     })?;
-    brokered::run(run, request, &material, api)?;
+    brokered::run(run, request, &join_data, api_restart)?;
     revoke_spent(run)
 }
 
@@ -73,15 +73,15 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, how: &TokenJoin, api: Ap
 pub(super) fn request_admission(
     run: &mut Run<'_>,
     access: &SshAccess,
-    question: &Question,
+    peer_request: &Question,
     id: &str,
 ) -> anyhow::Result<Reply> {
-    run.set_remote_leftovers(Some(MAY_BE_LISTED));
+    run.set_remote_leftovers(Some(LEFTOVER_ENTRY_HINT));
     run.mark(REQUESTED_MARK, id)?;
-    let mut requester = PendingRequest::begin(run.node, access, question)?;
+    let mut pending_request = PendingRequest::begin(run.node, access, peer_request)?;
     let mut reply = run.wait_for_other_nodes(|run| {
-        ensure_no_guests(run.node, &question.node)?;
-        requester.try_members(run.deadline)
+        ensure_no_guests(run.node, &peer_request.node)?;
+        pending_request.try_members(run.deadline)
     })?;
     run.mark("nodes_before", &reply.nodes.to_string())?;
     reply.warnings.drain(..).for_each(|warning| run.warn(warning));

@@ -28,7 +28,7 @@ pub(super) fn while_running<T>(
         match wait(deadline.within(node, POLL_INTERVAL)).map_err(anyhow::Error::downcast::<Expired>) {
             Ok(value) => Ok(Progress::Done(value)),
             Err(Err(error)) => Err(error),
-            Err(Ok(_)) if ended_run(node).is_some() => Err(exited(node)),
+            Err(Ok(_)) if last_start_if_stopped(node).is_some() => Err(exit_error(node)),
             Err(Ok(expired)) => Ok(Progress::Pending(expired.last_state)),
         }
     })
@@ -40,25 +40,25 @@ pub(super) fn cancel_on_exit<T>(
     node: &Node,
     program: impl FnOnce(&Arc<AtomicBool>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let (before, has_exited) = (ended_run(node), Arc::new(AtomicBool::new(false)));
+    let (previous_start, has_exited) = (last_start_if_stopped(node), Arc::new(AtomicBool::new(false)));
     let watch = |is_running: &dyn Fn() -> bool| {
         while is_running() {
-            if node.exists(AUTHKEY) && ended_run(node).is_some_and(|run| run != 0 && Some(run) != before) {
+            if node.exists(AUTHKEY) && last_start_if_stopped(node).is_some_and(|start| start != 0 && Some(start) != previous_start) {
                 return has_exited.store(true, Ordering::SeqCst);
             }
         }
     };
     let (outcome, ()) = node.run_with_watcher(POLL_INTERVAL, watch, || program(&has_exited));
-    if has_exited.load(Ordering::SeqCst) { Err(exited(node)) } else { outcome }
+    if has_exited.load(Ordering::SeqCst) { Err(exit_error(node)) } else { outcome }
 }
 
 /// Returns an error that reports that corosync has exited, and why.
-pub(super) fn exited(node: &Node) -> anyhow::Error {
+pub(super) fn exit_error(node: &Node) -> anyhow::Error {
     Exited(corosync_log::exit_reason(node, TOOL_TIMEOUT)).into()
 }
 
-/// Identifies corosync's last run if that run has ended. If systemd does not respond, this returns `None`, and the
-/// deadline still ends the wait.
-fn ended_run(node: &Node) -> Option<u64> {
+/// Returns a value that identifies corosync's last start, if corosync has stopped since. If systemd does not respond,
+/// this returns `None`, and the deadline still ends the wait.
+fn last_start_if_stopped(node: &Node) -> Option<u64> {
     services::last_start_if_stopped(node, "corosync", TOOL_TIMEOUT).ok().flatten()
 }

@@ -20,7 +20,7 @@ use crate::credential::token::Token;
 
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Describes what a failed join leaves in the cluster if a member admitted the node before the join began.
-pub(super) const IS_LISTED: &str = "the cluster still lists this node: join with new join data, or remove the node by running pve_cluster_member \
+pub(super) const STILL_LISTED_HINT: &str = "the cluster still lists this node: join with new join data, or remove the node by running pve_cluster_member \
      state=absent on a member";
 
 /// The data that is needed to withdraw an admission.
@@ -40,30 +40,30 @@ enum Channel {
 
 impl Withdrawal {
     /// Returns `None` if the join method gives the node no access to a member.
-    pub(crate) fn of(request: &Request) -> Option<Self> {
-        let how = match &request.how {
-            JoinMethod::Token(how) => Channel::Token(how.clone()),
-            JoinMethod::Ssh(how) => Channel::Ssh(how.clone()),
-            how => how.api().map(|(options, password)| Channel::Api(options, password.clone()))?,
+    pub(crate) fn for_request(request: &Request) -> Option<Self> {
+        let method = match &request.method {
+            JoinMethod::Token(method) => Channel::Token(method.clone()),
+            JoinMethod::Ssh(method) => Channel::Ssh(method.clone()),
+            method => method.api_options().map(|(options, password)| Channel::Api(options, password.clone()))?,
         };
         let (cluster_name, node) = (request.cluster_name.clone(), request.node.clone());
-        Some(Self { cluster_name, node, links: request.links.clone(), channel: how })
+        Some(Self { cluster_name, node, links: request.links.clone(), channel: method })
     }
 
     /// Withdraws the admission, if one was requested. Returns a note for the result if the node is not in the node list
     /// afterwards.
     pub(crate) fn run(&self, run: &mut Run<'_>) -> Option<String> {
         run.mark_value(token::REQUESTED_MARK).or(run.mark_value(lock::ACQUIRED_MARK))?;
-        let withdrawn = run.step("undo the admission", |run| {
+        let outcome = run.step("undo the admission", |run| {
             let (node, name) = (run.node, self.node.as_str());
             let deadline = run.deadline.within(node, WITHDRAWAL_TIMEOUT);
             let (access, base_request) = match &self.channel {
-                Channel::Token(how) => {
-                    let token = Token::parse(&how.token)?;
-                    (SshAccess::from_token(&token), token::question(node, &token, name, &self.links, false)?)
+                Channel::Token(method) => {
+                    let token = Token::parse(&method.token)?;
+                    (SshAccess::from_token(&token), token::peer_request(node, &token, name, &self.links, false)?)
                 }
-                Channel::Ssh(how) => {
-                    (how.ssh_access()?, how.question(node, &self.cluster_name, name, &self.links, false)?)
+                Channel::Ssh(method) => {
+                    (method.ssh_access()?, method.peer_request(node, &self.cluster_name, name, &self.links, false)?)
                 }
                 Channel::Api(options, password) => {
                     let peer = options.login(node, password)?;
@@ -72,12 +72,12 @@ impl Withdrawal {
             };
             let evidence = stopped_evidence(node, name)?;
             let is_stopped = evidence.is_corosync_stopped && evidence.is_configuration_gone;
-            let question = Question { action: Action::Withdraw, is_stopped, ..base_request };
-            let reply = client::send(node, &access, &question, deadline)?;
+            let peer_request = Question { action: Action::Withdraw, is_stopped, ..base_request };
+            let reply = client::send(node, &access, &peer_request, deadline)?;
             reply.warnings.into_iter().for_each(|warning| run.warn(warning));
             Ok(((), String::new()))
         });
-        match withdrawn {
+        match outcome {
             Ok(()) => {
                 run.set_remote_leftovers(None);
                 Some("the cluster does not list this node".to_owned())

@@ -46,7 +46,7 @@ fn join_request(node: &Node, token: &Token, name: &str) -> Question {
         address: format!("10.9{number}.0.1{}", name.trim_start_matches("pve")),
         priority: None,
     };
-    let request = join::question(node, token, name, &[address(0), address(1)], false).unwrap();
+    let request = join::peer_request(node, token, name, &[address(0), address(1)], false).unwrap();
     Question { action: Action::Join, ..request }
 }
 
@@ -96,7 +96,7 @@ fn token_admits_its_node() {
     assert!(line.contains(&token.public_key()));
     assert!(line.contains(&format!("/pve {} {UNUSED}\"", question::COMMAND)), "{line}");
     let question = serde_json::to_string(&join_request(&node, &token, "pve4")).unwrap();
-    let reply = answer::answer(&member.node(), UNUSED, &question);
+    let reply = answer::respond_to_token_request(&member.node(), UNUSED, &question);
     assert!(has_join_data(&node, "pve4", &reply));
 }
 
@@ -106,13 +106,13 @@ fn used_token_can_be_repeated_only_by_the_same_node() {
     let (node, token) = (joiner.node(), token("/root/join-token.used"));
     let request = join_request(&node, &token, "pve3");
     assert!(admission::was_requested_by(&member.node(), "pve3", &request.public_key).unwrap());
-    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&request).unwrap());
+    let reply = answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(has_join_data(&node, "pve3", &reply));
 
     let stranger = Fake::standalone("pve3", "10.90.0.13");
     stranger.machine().booted = joiner.machine().booted;
     let request = join_request(&stranger.node(), &token, "pve3");
-    let reply = answer::answer(&member.node(), USED, &serde_json::to_string(&request).unwrap());
+    let reply = answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(reply.error.unwrap().contains("was used already, by node \"pve3\""));
 }
 

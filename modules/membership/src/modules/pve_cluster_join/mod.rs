@@ -60,16 +60,16 @@ fn request(node: &Node, is_check: bool, audit: AuditPolicy) -> Result<Outcome, F
 
 /// Resumes or rolls back an interrupted join, so that the play continues with a node in a known state.
 fn recover(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
-    let target = |own: &str| join::target(own, &args.cluster_name);
+    let target = |own_name: &str| join::target(own_name, &args.cluster_name);
     let started = Session::begin(node, args.timeout, is_check, Request::KIND, target);
     let mut session = started.map_err(|failure| match names::own_name(node) {
         Ok(name) => with_corosync_state(node, &name, failure),
         Err(_) => failure,
     })?;
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text));
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message));
     }
-    // The join failed when some of the node's guests were already in the cluster.
+    // The join failed after some of the node's guests had already been imported into the cluster.
     let has_pending_import = session.facts.state == ClusterState::Member && staging::is_pending(node);
     if has_pending_import && !is_check {
         session.audit = args.audit;
@@ -80,7 +80,7 @@ fn recover(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure>
             nodes_before: 0,
             wait_for_api: true,
             with_guests: false,
-            how: JoinMethod::Finish,
+            method: JoinMethod::Finish,
         })?;
     }
     let changed = has_pending_import || session.attached.is_some() || !session.warnings.is_empty();
@@ -96,11 +96,11 @@ fn recover(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure>
 
 fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name.clone();
-    let target = |own: &str| join::target(own, &cluster);
+    let target = |own_name: &str| join::target(own_name, &cluster);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
     session.audit = args.audit;
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text));
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message));
     }
     let name = session.facts.node.clone();
     session.describe_attempt(&cluster, json!(args.method.value).as_str(), vec![name.clone()]);
@@ -110,7 +110,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let with_guests = args.with_guests && !session.facts.guests.is_empty();
     let plan = plan::plan(&session.facts, &cluster, &links, is_complete(node, &name), with_guests)
         .map_err(|problems| session.refusal(&summary, &problems))?;
-    if plan == Plan::Keep {
+    if plan == Plan::Unchanged {
         let msg = format!("node {name:?} is a member of cluster {cluster:?}");
         let observed = observed_membership(&session);
         return Ok(with_membership(session.outcome(session.attached.is_some(), msg), &observed));
@@ -121,32 +121,32 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         }
         false => GuestImport::default(),
     };
-    let (how, preview) = match plan {
+    let (method, preview) = match plan {
         Plan::Finish => (Some(JoinMethod::Finish), precheck::Preview::default()),
         _ => precheck::check(&mut session, is_check, args, &mut links, &summary)
             .map_err(|failure| with_corosync_state(node, &name, failure))?,
     };
-    let (own, references) = match plan {
+    let (own_settings, references) = match plan {
         Plan::Finish => (Settings::new(), References::new()),
         _ => (import.left_behind(&local_config::settings_with_digests(node)?), local_config::references(node)?),
     };
-    let diffs = |outcome: Outcome| match outcome.diff(preview.diff(&name, &cluster)) {
+    let with_diffs = |outcome: Outcome| match outcome.diff(preview.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
         outcome => outcome.diff(Diff::text(SIDE_EFFECTS, "", side_effects::ON_JOIN.concat())),
     };
-    let Some(how) = how.filter(|_| !is_check) else {
+    let Some(method) = method.filter(|_| !is_check) else {
         let msg = match plan {
             Plan::Finish => format!("node {name:?} is already a member of {cluster:?}, and its join would be completed"),
             _ => {
-                let lost = local_config::lost(&own, None)
+                let lost = local_config::lost(&own_settings, None)
                     .map(|lost| format!(" and lose {lost}; a copy would be kept in {BACKUP_DIR}"));
-                let first =
+                let headline =
                     format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default());
-                let consequences = local_config::consequences(&own, None, &references).into_iter();
-                Vec::from_iter([first].into_iter().chain(consequences).chain(import.warnings)).join("; ")
+                let consequences = local_config::consequences(&own_settings, None, &references).into_iter();
+                Vec::from_iter([headline].into_iter().chain(consequences).chain(import.warnings)).join("; ")
             }
         };
-        return Ok(diffs(session.outcome(true, msg)).with("cluster", cluster));
+        return Ok(with_diffs(session.outcome(true, msg)).with("cluster", cluster));
     };
     let request = Request {
         cluster_name: cluster.clone(),
@@ -155,7 +155,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         nodes_before: preview.nodes_before,
         wait_for_api,
         with_guests: !import.guests.is_empty(),
-        how,
+        method,
     };
     let result = session.perform(request).map_err(|failure| with_corosync_state(node, &name, failure))?;
     let msg = match plan {
@@ -167,16 +167,16 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     // If guests are imported, the import produces this report itself.
     if import.guests.is_empty() {
-        session.warnings.extend(local_config::report(node, &name, &own, &references));
+        session.warnings.extend(local_config::report(node, &name, &own_settings, &references));
     }
-    Ok(with_membership(diffs(session.outcome(true, msg)), &result))
+    Ok(with_membership(with_diffs(session.outcome(true, msg)), &result))
 }
 
 /// Determines what is imported with the node's guests. Fails if the node's own state prevents the import.
 fn guest_import(session: &mut Session<'_>, args: &Args, summary: &str) -> Result<GuestImport, Failure> {
     let name = session.facts.node.clone();
     let mut import =
-        session.inspect("list what the guests need", |node| GuestImport::read(node, &name, Scope::Local))?;
+        session.inspect("determine what to import with the guests", |node| GuestImport::read(node, &name, Scope::Local))?;
     if !matches!(args.method.value, Method::Brokered) {
         import.faults.push("guests can only be imported with method=brokered: use that method".to_owned());
     }
@@ -190,12 +190,12 @@ fn with_corosync_state(node: &Node, name: &str, failure: Failure) -> Failure {
 /// Returns the result fields that describe corosync's state after a join, for the task that has to remove the node from
 /// the cluster's node list.
 fn corosync_state(node: &Node, name: &str) -> Vec<(&'static str, Value)> {
-    let before = join::nodes_before(node, name).map(|count| ("nodes_before", json!(count)));
+    let nodes_before_field = join::nodes_before(node, name).map(|count| ("nodes_before", json!(count)));
     let evidence = stopped_evidence(node, name).ok();
     let is_stopped =
         evidence.as_ref().is_some_and(|evidence| evidence.is_corosync_stopped && evidence.is_configuration_gone);
     let evidence = evidence.map(|evidence| ("stopped_proof", json!(evidence)));
-    before.into_iter().chain([("stopped", json!(is_stopped))]).chain(evidence).collect()
+    nodes_before_field.into_iter().chain([("stopped", json!(is_stopped))]).chain(evidence).collect()
 }
 
 fn observed_membership(session: &Session<'_>) -> Value {

@@ -9,7 +9,7 @@ use crate::join::check;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Plan {
     /// The node is already a complete member.
-    Keep,
+    Unchanged,
     /// The node is a member but lacks its certificate or keys, because an earlier join was interrupted late.
     Finish,
     /// The node joins the cluster.
@@ -29,7 +29,7 @@ pub(super) fn plan(
             "it is a member of another cluster, {:?}: remove it from that cluster and reset it first",
             cluster.name
         )]),
-        Some(_) if facts.state == ClusterState::Member && is_complete => Ok(Plan::Keep),
+        Some(_) if facts.state == ClusterState::Member && is_complete => Ok(Plan::Unchanged),
         Some(_) if facts.state == ClusterState::Member => Ok(Plan::Finish),
         Some(_) if facts.state == ClusterState::NoQuorum => Err(vec![
             "it is already in this cluster but has no quorum: start the other members, and see \"journalctl -u \

@@ -39,46 +39,46 @@ pub(super) fn check(
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
     match args.method.value {
-        Method::Brokered => brokered(session, is_check, args, links, summary),
-        Method::Api => password(session, is_check, args, links, summary, ApiSecret::Password),
-        Method::Expect => password(session, is_check, args, links, summary, ApiSecret::Dialogue),
-        Method::Ticket => ticket(session, is_check, args, links, summary),
-        Method::Token => token(session, is_check, args, links, summary),
-        Method::Ssh => ssh(session, is_check, args, links, summary),
+        Method::Brokered => check_brokered(session, is_check, args, links, summary),
+        Method::Api => check_password(session, is_check, args, links, summary, ApiSecret::Password),
+        Method::Expect => check_password(session, is_check, args, links, summary, ApiSecret::InteractivePassword),
+        Method::Ticket => check_ticket(session, is_check, args, links, summary),
+        Method::Token => check_token(session, is_check, args, links, summary),
+        Method::Ssh => check_ssh(session, is_check, args, links, summary),
     }
 }
 
-fn brokered(
+fn check_brokered(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
-    let selector = LinkSelector::of(session, &args);
+    let selector = LinkSelector::new(session, &args);
     let Some(material) = args.material.filter(|text| !text.is_empty()) else {
         if is_check {
             return Ok((None, Preview::default()));
         }
-        let problem = "method brokered needs material: run pve_cluster_member on a member with this node's public_key, and \
-             pass the join_material that it returns for this node";
+        let problem = "method=brokered requires the option \"material\": run pve_cluster_member on a member with this node's \
+             public_key, and pass the join_material that it returns for this node";
         return Err(session.refusal(summary, &[problem.to_owned()]));
     };
     let name = session.facts.node.clone();
     let cluster_name = args.cluster_name;
-    let preview = session.inspect("open the join material", |node| {
-        let opened = JoinData::open(node, &name, &material)?;
-        let conf = CorosyncConf::parse(&opened.corosync_conf)?;
+    let preview = session.inspect("decrypt the join data", |node| {
+        let join_data = JoinData::open(node, &name, &material)?;
+        let conf = CorosyncConf::parse(&join_data.corosync_conf)?;
         selector.adapt(links, &conf.node(&name).unwrap_or_default().links);
-        check::validate_join_data(&opened, &cluster_name, links)?;
+        check::validate_join_data(&join_data, &cluster_name, links)?;
         let nodes_before = conf.nodes().len().saturating_sub(1);
-        Ok(Preview { corosync_conf: Some(opened.corosync_conf), nodes_before })
+        Ok(Preview { corosync_conf: Some(join_data.corosync_conf), nodes_before })
     })?;
     Ok((Some(JoinMethod::Brokered { material }), preview))
 }
 
 /// Checks a join with root's password, which is either passed directly or encrypted in a credential for a single join.
-fn password(
+fn check_password(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
@@ -89,17 +89,17 @@ fn password(
     let (password, id) = match (args.password.clone(), non_empty(&args.credential)) {
         (Some(password), _) => (password, None),
         (None, Some(encrypted)) => {
-            let opened = decrypt_credential(session, credential::Kind::TemporaryPassword, &args.cluster_name, &encrypted)?;
-            (opened.secret, Some(opened.id))
+            let decrypted = decrypt_credential(session, credential::Kind::TemporaryPassword, &args.cluster_name, &encrypted)?;
+            (decrypted.secret, Some(decrypted.id))
         }
         (None, None) => {
-            return missing_credential(session, is_check, summary, "this method needs the option password or credential");
+            return missing_credential(session, is_check, summary, "this method requires the option \"password\" or \"credential\"");
         }
     };
-    over_api(session, is_check, args, links, secret, Login { password, credential: id })
+    check_api_login(session, is_check, args, links, secret, Login { password, credential: id })
 }
 
-fn ticket(
+fn check_ticket(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
@@ -111,11 +111,11 @@ fn ticket(
             session,
             is_check,
             summary,
-            "method ticket needs credential: pass the credential returned by pve_join_credential",
+            "method=ticket requires the option \"credential\": pass the credential returned by pve_join_credential",
         );
     };
     let ticket = decrypt_credential(session, credential::Kind::Ticket, &args.cluster_name, &encrypted)?;
-    over_api(
+    check_api_login(
         session,
         is_check,
         args,
@@ -132,7 +132,7 @@ struct Login {
 }
 
 /// Runs the checks that are common to all joins through a member's API.
-fn over_api(
+fn check_api_login(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
@@ -140,21 +140,21 @@ fn over_api(
     secret: ApiSecret,
     Login { password, credential }: Login,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
-    let selector = LinkSelector::of(session, &args);
+    let selector = LinkSelector::new(session, &args);
     let (Some(peer), Some(fingerprint)) = (args.peer, args.fingerprint) else {
-        let text = "a join with a password needs peer and fingerprint: pve_cluster_create returns them as address and \
-             fingerprint";
-        return Err(session.failure(anyhow::anyhow!(text)));
+        let problem = "a join with a password requires the options \"peer\" and \"fingerprint\": pve_cluster_create returns \
+             their values as \"address\" and \"fingerprint\"";
+        return Err(session.failure(anyhow::anyhow!(problem)));
     };
     let fingerprint = fingerprint.parse().map_err(|error| session.failure(anyhow::Error::new(error)))?;
     let address = session.inspect("resolve the peer", |node| crate::join::peer_address(node, &peer))?;
     let node = session.node;
     let (step, secret_name) = match secret {
-        ApiSecret::Password | ApiSecret::Dialogue => ("check root's password with the peer", "password"),
+        ApiSecret::Password | ApiSecret::InteractivePassword => ("check root's password with the peer", "password"),
         ApiSecret::Ticket => ("check the ticket with the peer", "ticket"),
     };
     let api = session.inspect(step, |_| Peer::login(node, address, fingerprint, &password, secret_name))?;
-    let cluster = session.inspect("read the peer's cluster", |node| check::stable_cluster(node, &api))?;
+    let cluster = session.inspect("query the peer's cluster", |node| check::stable_cluster(node, &api))?;
     if is_check && cluster.is_none() {
         // In a real run, an earlier task would have created the cluster.
         session
@@ -162,68 +162,68 @@ fn over_api(
             .push(format!("check mode: peer {address} is not in cluster {:?} yet", args.cluster_name));
         return Ok((None, Preview::default()));
     }
-    let listed = cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
-    if let Some(member) = listed.first() {
+    let listed_nodes = cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    if let Some(member) = listed_nodes.first() {
         selector.adapt(links, &member.links);
     }
-    let (nodeid, votes, nodes_before) = (args.nodeid, args.votes, listed.len());
-    let newcomer = NewNode { name: session.facts.node.clone(), links: by_number(links), nodeid, votes };
-    let readiness = session.inspect("check whether the cluster takes this node", |_| {
-        check::readiness(address, cluster.as_ref(), &args.cluster_name, &newcomer)
+    let (nodeid, votes, nodes_before) = (args.nodeid, args.votes, listed_nodes.len());
+    let new_node = NewNode { name: session.facts.node.clone(), links: by_number(links), nodeid, votes };
+    let readiness = session.inspect("check whether the cluster accepts this node", |_| {
+        check::readiness(address, cluster.as_ref(), &args.cluster_name, &new_node)
     })?;
-    if let (true, check::Readiness::WaitingFor(ahead)) = (is_check, readiness) {
+    if let (true, check::Readiness::WaitingFor(blocking_nodes)) = (is_check, readiness) {
         session
             .warnings
-            .push(format!("a real run would wait for the join of {} to finish", ahead.join(", ")));
+            .push(format!("a real run would wait for the join of {} to finish", blocking_nodes.join(", ")));
     }
-    let how = JoinMethod::Api { secret, peer: address, fingerprint, credential, password, nodeid, votes };
-    Ok((Some(how), Preview { corosync_conf: None, nodes_before }))
+    let method = JoinMethod::Api { secret, peer: address, fingerprint, credential, password, nodeid, votes };
+    Ok((Some(method), Preview { corosync_conf: None, nodes_before }))
 }
 
-fn token(
+fn check_token(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
-    let selector = LinkSelector::of(session, &args);
-    let text = match (args.token, non_empty(&args.credential)) {
-        (Some(text), _) => text,
+    let selector = LinkSelector::new(session, &args);
+    let token_text = match (args.token, non_empty(&args.credential)) {
+        (Some(token_text), _) => token_text,
         (None, Some(encrypted)) => decrypt_credential(session, credential::Kind::Token, &args.cluster_name, &encrypted)?.secret,
         (None, None) => {
-            let problem = "method token needs token or credential: pass the join_string or credential returned by \
-                 pve_join_credential";
+            let problem = "method=token requires the option \"token\" or \"credential\": pass the join_string or credential \
+                 returned by pve_join_credential";
             return missing_credential(session, is_check, summary, problem);
         }
     };
     let (name, cluster) = (session.facts.node.clone(), args.cluster_name);
-    let token = session.inspect("read the token", |_| Token::parse(&text))?;
+    let token = session.inspect("read the token", |_| Token::parse(&token_text))?;
     let problems = client::problems(session.node, &token, &cluster, &name);
     if !problems.is_empty() {
         return Err(session.refusal(summary, &problems));
     }
     let (nodeid, votes) = (args.nodeid, args.votes);
     let deadline = session.deadline();
-    let nodes_before = session.inspect("ask a member whether it takes the token", |node| {
-        let question = Question { nodeid, votes, ..join::question(node, &token, &name, links, is_check)? };
-        selector.query_member(node, &SshAccess::from_token(&token), question, links, deadline)
+    let nodes_before = session.inspect("check the token with a member", |node| {
+        let request = Question { nodeid, votes, ..join::peer_request(node, &token, &name, links, is_check)? };
+        selector.query_member(node, &SshAccess::from_token(&token), request, links, deadline)
     })?;
-    let how = JoinMethod::Token(TokenJoin { token: text, nodeid, votes });
-    Ok((Some(how), Preview { corosync_conf: None, nodes_before }))
+    let method = JoinMethod::Token(TokenJoin { token: token_text, nodeid, votes });
+    Ok((Some(method), Preview { corosync_conf: None, nodes_before }))
 }
 
-fn ssh(
+fn check_ssh(
     session: &mut Session<'_>,
     is_check: bool,
     args: Args,
     links: &mut Vec<LinkAddress>,
     summary: &str,
 ) -> Result<(Option<JoinMethod>, Preview), Failure> {
-    let selector = LinkSelector::of(session, &args);
+    let selector = LinkSelector::new(session, &args);
     // `required_if` in the module's specification guarantees that both options are set.
     let (peer, host_keys) = (args.peer.unwrap_or_default(), args.host_keys.unwrap_or_default());
-    let (peer, host_keys) = session.inspect("look at peer, host keys and key", |node| {
+    let (peer, host_keys) = session.inspect("check the peer, host keys and SSH key", |node| {
         if let Some(key) = args.ssh_key.as_ref().filter(|key| !is_check || node.exists(key)) {
             join::check_user_key(node, key)?;
         }
@@ -237,25 +237,25 @@ fn ssh(
         // In check mode, the key may not have been created yet.
         (Some(_), None, Some(key)) if !is_check || session.node.exists(&key) => key.into(),
         _ => {
-            let problem = "method ssh needs credential (from pve_join_credential type=ssh_key) if ssh_user is root, and \
-                 ssh_key for any other ssh_user";
+            let problem = "method=ssh requires the option \"credential\" (from pve_join_credential type=ssh_key) if \
+                 \"ssh_user\" is root, and the option \"ssh_key\" for any other user";
             return missing_credential(session, is_check, summary, problem);
         }
     };
     let (name, cluster, deadline) = (session.facts.node.clone(), args.cluster_name, session.deadline());
-    let how = SshJoin { peer, host_keys, user, key, nodeid: args.nodeid, votes: args.votes };
-    let nodes_before = session.inspect("ask the member whether it lets this node in", |node| {
-        let question = how.question(node, &cluster, &name, links, is_check)?;
-        selector.query_member(node, &how.ssh_access()?, question, links, deadline)
+    let ssh_join = SshJoin { peer, host_keys, user, key, nodeid: args.nodeid, votes: args.votes };
+    let nodes_before = session.inspect("check whether the member accepts this node", |node| {
+        let request = ssh_join.peer_request(node, &cluster, &name, links, is_check)?;
+        selector.query_member(node, &ssh_join.ssh_access()?, request, links, deadline)
     })?;
-    Ok((Some(JoinMethod::Ssh(how)), Preview { corosync_conf: None, nodes_before }))
+    Ok((Some(JoinMethod::Ssh(ssh_join)), Preview { corosync_conf: None, nodes_before }))
 }
 
 /// Chooses this node's links from its facts. Holds `None` if the links were specified explicitly.
 struct LinkSelector(Option<NodeFacts>);
 
 impl LinkSelector {
-    fn of(session: &Session<'_>, args: &Args) -> Self {
+    fn new(session: &Session<'_>, args: &Args) -> Self {
         Self(args.links.as_ref().is_none_or(Vec::is_empty).then(|| session.facts.clone()))
     }
 
@@ -271,13 +271,13 @@ impl LinkSelector {
         &self,
         node: &Node,
         access: &SshAccess,
-        question: Question,
+        request: Question,
         links: &mut Vec<LinkAddress>,
         deadline: Deadline,
     ) -> anyhow::Result<usize> {
-        let reply = client::send(node, access, &question, deadline).or_else(|error| {
+        let reply = client::send(node, access, &request, deadline).or_else(|error| {
             match error.downcast_ref::<Refused>().is_some_and(|refused| self.adapt(links, &refused.links)) {
-                true => client::send(node, access, &Question { links: links.clone(), ..question }, deadline),
+                true => client::send(node, access, &Question { links: links.clone(), ..request }, deadline),
                 false => Err(error),
             }
         });
@@ -292,14 +292,15 @@ fn decrypt_credential(
     encrypted: &str,
 ) -> Result<credential::Decrypted, Failure> {
     let name = session.facts.node.clone();
-    session.inspect("open the credential", |node| credential::open(node, kind, cluster_name, &name, encrypted))
+    session.inspect("decrypt the credential", |node| credential::open(node, kind, cluster_name, &name, encrypted))
 }
 
 fn non_empty(credential: &Option<String>) -> Option<String> {
     credential.clone().filter(|text| !text.is_empty())
 }
 
-/// Refuses a join that lacks its credential, except in check mode, in which the issuing task does not return one.
+/// Refuses a join that lacks its credential. Check mode is exempt, because the issuing task does not return a
+/// credential in check mode.
 fn missing_credential(
     session: &mut Session<'_>,
     is_check: bool,

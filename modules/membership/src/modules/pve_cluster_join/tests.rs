@@ -1,5 +1,5 @@
-//! Tests brokered and API joins on a fake node: the four guarantees of a module that makes changes, refusals, rollback,
-//! and that no secret is recorded.
+//! Tests brokered and API joins on a fake node: success, idempotence, check mode, recovery after a kill, refusals,
+//! rollback, and that no secret is recorded.
 
 mod conflicts;
 mod credentials;
@@ -36,16 +36,16 @@ fn call(fake: &Fake, args: Value) -> Map<String, Value> {
 
 /// Requests a key from the joining node and join data from a member, as a play does. Returns the arguments for the
 /// join.
-fn brokered(fake: &Fake) -> Value {
+fn brokered_args(fake: &Fake) -> Value {
     let requested = call(fake, json!({"cluster_name": "oracle", "state": "requested"}));
     assert_eq!((&requested["changed"], &requested["join_request"]["address"]), (&json!(false), &json!("10.88.0.12")));
     let member = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
     let key = requested["join_request"]["public_key"].as_str().unwrap();
-    let material = encrypted_join_data(&member.node(), "pve2", key).unwrap();
-    json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}], "material": material})
+    let join_data = encrypted_join_data(&member.node(), "pve2", key).unwrap();
+    json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}], "material": join_data})
 }
 
-fn api() -> Value {
+fn api_args() -> Value {
     json!({"cluster_name": "oracle", "method": "api", "peer": "10.88.0.11", "fingerprint": FINGERPRINT,
            "password": PASSWORD, "links": [{"number": 0, "address": "10.88.0.12"}]})
 }
@@ -57,7 +57,7 @@ fn node_keeps_its_own_files_and_reports_the_settings_that_it_loses() {
         with_peer(&fake, one_node().0, one_node().1);
         fake.write("/etc/pve/nodes/pve2/host.fw", "[OPTIONS]\n");
         fake.write("/etc/pve/storage.cfg", "dir: tank\n\tpath /srv/tank\n");
-        let args = if method == "api" { api() } else { brokered(&fake) };
+        let args = if method == "api" { api_args() } else { brokered_args(&fake) };
         let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
         assert!(preview["msg"].to_string().contains("and lose storage tank; a copy"), "{preview:?}");
         let result = call(&fake, args);
@@ -69,7 +69,7 @@ fn node_keeps_its_own_files_and_reports_the_settings_that_it_loses() {
 #[test]
 fn root_login_stays_as_restricted_as_membership_allows() {
     const CONFIG: &str = "/etc/ssh/sshd_config";
-    for (before, after, is_warned) in
+    for (before, after, expects_warning) in
         [("prohibit-password", "prohibit-password", false), ("no", "prohibit-password", true)]
     {
         let fake = joiner();
@@ -86,11 +86,11 @@ fn root_login_stays_as_restricted_as_membership_allows() {
                 stderr: String::new(),
             }))
         });
-        let result = call(&fake, api());
+        let result = call(&fake, api_args());
         assert_eq!(fake.machine().read(CONFIG), format!("PermitRootLogin {after}\n"), "{result:?}");
         assert_eq!(
             json!(result.get("warnings")).to_string().contains("kept root out"),
-            is_warned,
+            expects_warning,
             "{result:?}"
         );
     }
@@ -122,7 +122,7 @@ fn api_joiner() -> Fake {
 #[test]
 fn brokered_join_succeeds_and_is_idempotent() {
     let fake = joiner();
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     let first = call(&fake, args.clone());
     assert_eq!((&first["changed"], &first["members"]), (&json!(true), &json!(["pve1", "pve2"])), "{first:?}");
     assert_eq!(fake.machine().read("/etc/corosync/corosync.conf"), conf_with_second_node());
@@ -138,7 +138,7 @@ fn brokered_join_succeeds_and_is_idempotent() {
 #[test]
 fn api_restart_is_only_triggered_without_wait_for_api() {
     let fake = joiner();
-    let mut args = brokered(&fake);
+    let mut args = brokered_args(&fake);
     args["wait_for_api"] = json!(false);
     fake.write("/run/pveproxy/pveproxy.pid", "237\n");
     let result = call(&fake, args);
@@ -146,7 +146,7 @@ fn api_restart_is_only_triggered_without_wait_for_api() {
     let steps: Vec<&str> =
         result["steps"].as_array().unwrap().iter().filter_map(|step| step["name"].as_str()).collect();
     assert!(steps.contains(&"begin to restart the API") && !steps.contains(&"wait for the API"), "{steps:?}");
-    let position = |call: &str| fake.calls().iter().position(|made| made.starts_with(call)).expect(call);
+    let position = |call: &str| fake.calls().iter().position(|command| command.starts_with(call)).expect(call);
     // If the workers were stopped before the signal, pveproxy would replace them with workers that serve the old
     // certificate.
     assert!(position("systemctl kill --signal=HUP --kill-who=main pveproxy") < position("pkill --parent 237 "));
@@ -156,12 +156,12 @@ fn api_restart_is_only_triggered_without_wait_for_api() {
 #[test]
 fn api_join_passes_the_password_on_standard_input_only() {
     let fake = api_joiner();
-    let first = call(&fake, api());
+    let first = call(&fake, api_args());
     assert_eq!((&first["changed"], &first["members"]), (&json!(true), &json!(["pve1", "pve2"])), "{first:?}");
     assert_eq!(fake.machine().passwords, [format!("{PASSWORD}\n")]);
     let line = format!("pvecm add 10.88.0.11 --fingerprint {FINGERPRINT} --link0 10.88.0.12");
     assert!(fake.calls().contains(&line), "{:?}", fake.calls());
-    assert_eq!(call(&fake, api())["changed"], false);
+    assert_eq!(call(&fake, api_args())["changed"], false);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn check_mode_changes_nothing_and_accepts_missing_join_data() {
     );
     let requested = fields(requested);
     assert!(seal::parse_public_key(requested["join_request"]["public_key"].as_str().unwrap()).is_ok());
-    for args in [json!({"cluster_name": "oracle"}), api()] {
+    for args in [json!({"cluster_name": "oracle"}), api_args()] {
         let result = fields(run_module(run, &node, &with_check_mode(invocation(&MODULE, args), true)));
         assert_eq!(result["changed"], true, "{result:?}");
     }
@@ -188,17 +188,17 @@ fn rerun_converges_after_a_kill_at_any_command_and_never_locks_out_the_controlle
     for is_api in [false, true] {
         for number in 1.. {
             let fake = api_joiner();
-            let args = if is_api { api() } else { brokered(&fake) };
+            let args = if is_api { api_args() } else { brokered_args(&fake) };
             let finished =
                 killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args.clone())));
             let may_log_in = |fake: &Fake| {
-                let own = fake.machine().read("/root/.ssh/authorized_keys2");
-                own.contains(CONTROLLER_KEY)
+                let local_keys = fake.machine().read("/root/.ssh/authorized_keys2");
+                local_keys.contains(CONTROLLER_KEY)
                     || fake.machine().read("/etc/pve/priv/authorized_keys").contains(CONTROLLER_KEY)
             };
             assert!(may_log_in(&fake), "killed at command {number}");
             // A rerun of the play requests a new key and new join data.
-            let args = if is_api { api() } else { brokered(&fake) };
+            let args = if is_api { api_args() } else { brokered_args(&fake) };
             let rerun = call(&fake, args.clone());
             assert_eq!(rerun["cluster"], "oracle", "api {is_api}, killed at command {number}: {rerun:?}");
             assert_eq!(call(&fake, args)["changed"], false);
@@ -215,7 +215,7 @@ fn rerun_converges_after_a_kill_at_any_command_and_never_locks_out_the_controlle
 fn join_without_quorum_is_rolled_back() {
     for is_api in [false, true] {
         let fake = api_joiner();
-        let args = if is_api { api() } else { brokered(&fake) };
+        let args = if is_api { api_args() } else { brokered_args(&fake) };
         let before = state(&fake);
         fake.machine().online = Some(std::collections::BTreeSet::new());
         let result = call(&fake, args);
@@ -237,20 +237,20 @@ fn join_without_quorum_is_rolled_back() {
 
 #[test]
 fn old_interrupted_join_is_not_rolled_back_on_a_node_with_guests() {
-    let killed = |number| {
+    let killed_joiner = |number| {
         let fake = joiner();
-        let args = brokered(&fake);
+        let args = brokered_args(&fake);
         let is_finished =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
         (!is_finished).then_some(fake)
     };
     // The join is killed midway: the cluster's files are in place, but the node is not a member yet.
-    let fake = (1..6).map_while(killed).last().unwrap();
+    let fake = (1..6).map_while(killed_joiner).last().unwrap();
     fake.machine().online = Some([].into());
     let _ = std::fs::remove_file(fake.path("/etc/pve/corosync.conf"));
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve2", "type": "qemu", "version": 1}}}"#);
     fake.write("/var/lib/pve-cluster/config.db", "with the guest");
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     let result = call(&fake, args);
     assert_eq!(result["failed"], true, "{result:?}");
     assert_eq!(fake.machine().read("/var/lib/pve-cluster/config.db"), "with the guest");
@@ -259,7 +259,7 @@ fn old_interrupted_join_is_not_rolled_back_on_a_node_with_guests() {
 #[test]
 fn join_is_rolled_back_when_corosync_fails_to_start() {
     let fake = joiner();
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     let before = state(&fake);
     fake.answer("systemctl start corosync", 1, "Job for corosync.service failed.");
     let result = call(&fake, args);
@@ -271,18 +271,18 @@ fn join_is_rolled_back_when_corosync_fails_to_start() {
 #[test]
 fn secrets_never_appear_in_records_results_or_command_lines() {
     let fake = api_joiner();
-    let shown = format!("{:?}", call(&fake, api()));
-    let written = records(&fake) + &fake.calls().join("\n") + &shown;
+    let result_text = format!("{:?}", call(&fake, api_args()));
+    let recorded_text = records(&fake) + &fake.calls().join("\n") + &result_text;
     for secret in [PASSWORD, "TICKET-SECRET", "Very-Secret-9%21"] {
-        assert!(!written.contains(secret), "{secret} leaked into {written}");
+        assert!(!recorded_text.contains(secret), "{secret} leaked into {recorded_text}");
     }
     let fake = joiner();
-    let args = brokered(&fake);
-    let shown = format!("{:?}", call(&fake, args));
-    let written = records(&fake) + &fake.calls().join("\n") + &shown;
+    let args = brokered_args(&fake);
+    let result_text = format!("{:?}", call(&fake, args));
+    let recorded_text = records(&fake) + &fake.calls().join("\n") + &result_text;
     // The authkey consists of 256 bytes with the value 7.
     for secret in ["\u{7}\u{7}\u{7}\u{7}", "BwcHBwcH"] {
-        assert!(!written.contains(secret), "the authkey leaked into {written}");
+        assert!(!recorded_text.contains(secret), "the authkey leaked into {recorded_text}");
     }
 }
 
@@ -298,57 +298,57 @@ fn refused_join_leaves_the_node_unchanged() {
         assert_unchanged(&fake, &before);
         assert!(Journal::all(&fake.node()).unwrap().is_empty());
     };
-    let nothing = |_: &Fake| {};
-    let guests = |fake: &Fake| {
+    let no_change = |_: &Fake| {};
+    let add_guest = |fake: &Fake| {
         fake.write(
             "/etc/pve/.vmlist",
             r#"{"version": 1, "ids": {"100": {"node": "pve2", "type": "qemu", "version": 1}}}"#,
         );
     };
-    assert_refused(&guests, api(), "this node has guests (100)");
+    assert_refused(&add_guest, api_args(), "this node has guests (100)");
     assert_refused(
         &|fake| fake.write("/etc/corosync/authkey", "x"),
-        api(),
+        api_args(),
         "/etc/corosync/authkey is left over from an earlier cluster",
     );
     assert_refused(
         &|fake| {
             fake.machine().names.insert("pve2".into(), vec!["127.0.1.1".into()]);
         },
-        api(),
+        api_args(),
         "resolves to [127.0.1.1]",
     );
-    let with = |key: &str, value: Value| {
-        let mut args = api();
+    let args_with = |key: &str, value: Value| {
+        let mut args = api_args();
         args[key] = value;
         args
     };
     assert_refused(
-        &nothing,
-        with("links", json!([{"number": 0, "address": "10.88.0.99"}])),
+        &no_change,
+        args_with("links", json!([{"number": 0, "address": "10.88.0.99"}])),
         "not configured on any interface of this node",
     );
-    assert_refused(&nothing, with("password", json!("wrong")), "rejected the password of root@pam");
-    assert_refused(&nothing, with("fingerprint", json!("AA:BB")), "is not SHA-256");
-    assert_refused(&nothing, with("cluster_name", json!("prod")), "is in cluster \"oracle\", not \"prod\"");
-    assert_refused(&nothing, with("nodeid", json!(1)), "node ID 1 of \"pve2\" is taken by \"pve1\"");
-    assert_refused(&nothing, with("peer", json!("10.88.0.77")), "cannot connect");
+    assert_refused(&no_change, args_with("password", json!("wrong")), "rejected the password of root@pam");
+    assert_refused(&no_change, args_with("fingerprint", json!("AA:BB")), "is not SHA-256");
+    assert_refused(&no_change, args_with("cluster_name", json!("prod")), "is in cluster \"oracle\", not \"prod\"");
+    assert_refused(&no_change, args_with("nodeid", json!(1)), "node ID 1 of \"pve2\" is taken by \"pve1\"");
+    assert_refused(&no_change, args_with("peer", json!("10.88.0.77")), "cannot connect");
     assert_refused(
         &|fake| with_peer_and_ha(fake, one_node().0, one_node().1, "active"),
-        api(),
+        api_args(),
         "high availability is active on peer 10.88.0.11",
     );
-    assert_refused(&nothing, json!({"cluster_name": "oracle"}), "needs material");
+    assert_refused(&no_change, json!({"cluster_name": "oracle"}), "requires the option \"material\"");
     let standalone = json!([{"type": "node", "name": "pve1", "online": 1, "nodeid": 0}]);
-    assert_refused(&|fake| with_peer(fake, json!([]), standalone.clone()), api(), "is not in a cluster");
-    let clash = json!([{"name": "pve2", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.55"}]);
+    assert_refused(&|fake| with_peer(fake, json!([]), standalone.clone()), api_args(), "is not in a cluster");
+    let same_name = json!([{"name": "pve2", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.55"}]);
     let status = json!([{"type": "cluster", "name": "oracle", "quorate": 1, "version": 1},
                         {"type": "node", "name": "pve2", "online": 1}]);
-    assert_refused(&|fake| with_peer(fake, clash.clone(), status.clone()), api(), "is already a member");
-    let address = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.12"}]);
-    assert_refused(&|fake| with_peer(fake, address.clone(), one_node().1), api(), "is already used by link 0 of \"pve1\"");
+    assert_refused(&|fake| with_peer(fake, same_name.clone(), status.clone()), api_args(), "is already a member");
+    let same_address = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.12"}]);
+    assert_refused(&|fake| with_peer(fake, same_address.clone(), one_node().1), api_args(), "is already used by link 0 of \"pve1\"");
     let two_links = json!([{"name": "pve1", "nodeid": "1", "quorum_votes": "1", "ring0_addr": "10.88.0.11", "ring1_addr": "10.89.0.11"}]);
-    assert_refused(&|fake| with_peer(fake, two_links.clone(), one_node().1), api(), "all nodes need the same links");
+    assert_refused(&|fake| with_peer(fake, two_links.clone(), one_node().1), api_args(), "all nodes need the same links");
 }
 
 #[test]
@@ -362,7 +362,7 @@ fn member_of_another_cluster_is_refused() {
 #[test]
 fn join_is_completed_for_a_member_without_a_certificate() {
     let fake = joiner();
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     call(&fake, args.clone());
     std::fs::remove_file(fake.path("/etc/pve/nodes/pve2/pve-ssl.pem")).unwrap();
     let result = call(&fake, args.clone());
@@ -374,10 +374,10 @@ fn join_is_completed_for_a_member_without_a_certificate() {
 #[test]
 fn refused_join_is_audited_except_in_check_mode() {
     let fake = api_joiner();
-    let mut args = api();
+    let mut args = api_args();
     args["password"] = json!("wrong");
-    let checked = with_check_mode(invocation(&MODULE, args.clone()), true);
-    assert!(run_module(run, &fake.node(), &checked).is_err());
+    let check_mode_call = with_check_mode(invocation(&MODULE, args.clone()), true);
+    assert!(run_module(run, &fake.node(), &check_mode_call).is_err());
     assert_eq!(fake.machine().read(operation::audit::LOG), "");
     call(&fake, args);
     let log = fake.machine().read(operation::audit::LOG);
@@ -390,6 +390,6 @@ fn refused_join_is_audited_except_in_check_mode() {
 
 #[test]
 fn state_settled_is_an_alias_of_recovered() {
-    let former = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "settled"}));
-    assert!(matches!(former.args::<spec::Args>().unwrap().state, spec::State::Recovered));
+    let with_alias = invocation(&MODULE, json!({"cluster_name": "oracle", "state": "settled"}));
+    assert!(matches!(with_alias.args::<spec::Args>().unwrap().state, spec::State::Recovered));
 }

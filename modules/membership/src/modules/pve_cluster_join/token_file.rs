@@ -58,7 +58,7 @@ fn read_token_file(node: &Node, file: &str) -> Result<SecretString, String> {
     }
     if !node.is_private(file).map_err(|error| format!("{error:#}"))? {
         return Err(format!(
-            "{file:?} is readable by users other than root: chown root {file}; chmod 0600 {file}"
+            "{file:?} is readable by users other than root: run chown root {file}; chmod 0600 {file}"
         ));
     }
     let bytes = node.read_bytes(file).map_err(|error| format!("{error:#}"))?;

@@ -13,14 +13,14 @@ const ZONE: (&str, &str) = ("sdn/zones.cfg", "vlan: z\n\tbridge vmbr0\n\tipam pv
 const ON_VNET: (&str, &str) = (VM, "net0: virtio=BC:24:11:00:00:02,bridge=lan\n");
 
 /// Returns a standalone node with VM 200 and the given files under /etc/pve, and the arguments for its join.
-fn prepared(cluster: Files<'_>, own: Files<'_>) -> (Fake, Value) {
+fn prepare_join(cluster_files: Files<'_>, own_files: Files<'_>) -> (Fake, Value) {
     let fake = joiner();
     fake.machine().put_guest(200, "qemu", "pve2", "name: a\n");
-    own.iter().for_each(|(file, text)| fake.write(&format!("/etc/pve/{file}"), text));
-    for (file, text) in cluster {
+    own_files.iter().for_each(|(file, text)| fake.write(&format!("/etc/pve/{file}"), text));
+    for (file, text) in cluster_files {
         fake.machine().cluster_files.insert(format!("/etc/pve/{file}"), text.as_bytes().to_vec());
     }
-    let mut args = brokered(&fake);
+    let mut args = brokered_args(&fake);
     args["with_guests"] = json!(true);
     (fake, args)
 }
@@ -33,8 +33,8 @@ fn assert_contains_all(text: &str, expected: &[&str]) {
 /// Asserts that the join fails with the expected message fragments and leaves the node unchanged. Returns the result
 /// and the node's records as text.
 #[track_caller]
-fn assert_refused(cluster: Files<'_>, own: Files<'_>, expected: &[&str]) -> String {
-    let (fake, args) = prepared(cluster, own);
+fn assert_refused(cluster_files: Files<'_>, own_files: Files<'_>, expected: &[&str]) -> String {
+    let (fake, args) = prepare_join(cluster_files, own_files);
     let before = state(&fake);
     let result = call(&fake, args);
     assert_eq!(result.get("failed"), Some(&json!(true)), "{}", result["msg"]);
@@ -45,16 +45,16 @@ fn assert_refused(cluster: Files<'_>, own: Files<'_>, expected: &[&str]) -> Stri
 
 /// Runs a join that must succeed. Returns the node and the warnings.
 #[track_caller]
-fn joined(cluster: Files<'_>, own: Files<'_>) -> (Fake, String) {
-    let (fake, args) = prepared(cluster, own);
+fn assert_joins(cluster_files: Files<'_>, own_files: Files<'_>) -> (Fake, String) {
+    let (fake, args) = prepare_join(cluster_files, own_files);
     let result = call(&fake, args);
     assert_eq!(result.get("cluster"), Some(&json!("oracle")), "{}", result["msg"]);
     (fake, warnings(&result))
 }
 
 fn warnings(result: &Map<String, Value>) -> String {
-    let all = result.get("warnings").and_then(Value::as_array).into_iter().flatten();
-    Vec::from_iter(all.filter_map(Value::as_str)).join("\n")
+    let entries = result.get("warnings").and_then(Value::as_array).into_iter().flatten();
+    Vec::from_iter(entries.filter_map(Value::as_str)).join("\n")
 }
 
 fn read(fake: &Fake, file: &str) -> String {
@@ -66,8 +66,8 @@ fn recover(fake: &Fake) -> Map<String, Value> {
 }
 
 /// Returns a node whose join failed after it had started writing to the cluster.
-fn half_imported(cluster: Files<'_>, own: Files<'_>) -> Fake {
-    let (fake, args) = prepared(cluster, own);
+fn half_imported(cluster_files: Files<'_>, own_files: Files<'_>) -> Fake {
+    let (fake, args) = prepare_join(cluster_files, own_files);
     // A file in place of the directory makes all writes into it fail.
     let directory = "/etc/pve/nodes/pve2/qemu-server";
     fake.machine().cluster_files.insert(directory.to_owned(), Vec::new());
@@ -79,8 +79,8 @@ fn half_imported(cluster: Files<'_>, own: Files<'_>) -> Fake {
 #[test]
 fn different_encryption_key_is_refused_and_not_printed() {
     let cluster = [("storage.cfg", PBS), ("priv/storage/pbs.enc", "key of A")];
-    let own = [("storage.cfg", PBS), ("priv/storage/pbs.enc", PASSWORD), JOB_TO_PBS];
-    let output = assert_refused(&cluster, &own, &["storage pbs", "pbs.enc differs", "under a new ID"]);
+    let own_files = [("storage.cfg", PBS), ("priv/storage/pbs.enc", PASSWORD), JOB_TO_PBS];
+    let output = assert_refused(&cluster, &own_files, &["storage pbs", "pbs.enc differs", "under a new ID"]);
     assert!(!output.contains(PASSWORD) && !output.contains("key of A"));
 }
 
@@ -98,9 +98,9 @@ fn stale_key_file_in_the_cluster_is_refused() {
 
 #[test]
 fn different_backup_server_user_is_refused() {
-    let other = PBS.replace("a@pbs", "b@pbs");
+    let other_storage = PBS.replace("a@pbs", "b@pbs");
     let expected = ["username: b@pbs in the cluster, a@pbs on this node"];
-    assert_refused(&[("storage.cfg", &other)], &[("storage.cfg", PBS), JOB_TO_PBS], &expected);
+    assert_refused(&[("storage.cfg", &other_storage)], &[("storage.cfg", PBS), JOB_TO_PBS], &expected);
 }
 
 #[test]
@@ -115,8 +115,8 @@ fn different_backup_retention_is_refused() {
 
 #[test]
 fn unknown_storage_property_is_refused_and_its_value_is_not_printed() {
-    let own = format!("{PBS}\tapi_login {PASSWORD}\n");
-    let output = assert_refused(&[("storage.cfg", PBS)], &[("storage.cfg", &own), JOB_TO_PBS], &["api_login"]);
+    let own_config = format!("{PBS}\tapi_login {PASSWORD}\n");
+    let output = assert_refused(&[("storage.cfg", PBS)], &[("storage.cfg", &own_config), JOB_TO_PBS], &["api_login"]);
     assert!(!output.contains(PASSWORD));
 }
 
@@ -124,15 +124,15 @@ fn unknown_storage_property_is_refused_and_its_value_is_not_printed() {
 fn default_installations_join_without_a_warning() {
     let cluster = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\nlvmthin: local-lvm\n\tthinpool data\n\t\
                    vgname pve\n\tcontent rootdir,images\n\tnodes pve1\n\npbs: pbs\n\tserver s\n\tdatastore d\n\tusername a@pbs\n";
-    let own = format!(
+    let own_config = format!(
         "dir: local\n\tcontent backup,iso,vztmpl\n\tpath /var/lib/vz/\n\tshared 0\n\tprune-backups keep-all=1\n\nlvmthin: \
          local-lvm\n\tvgname pve\n\tthinpool data\n\tcontent images,rootdir\n\n{PBS}\tport 8007\n\tcontent backup\n"
     );
     let vm = "scsi0: local-lvm:vm-200-disk-0\nide2: local:iso/a.iso,media=cdrom\nnet0: virtio,bridge=vmbr0\n";
     let password = ("priv/storage/pbs.pw", PASSWORD);
-    let (_, warnings) = joined(
+    let (_, warnings) = assert_joins(
         &[("storage.cfg", cluster), password],
-        &[("storage.cfg", &own), (VM, vm), password, JOB_TO_PBS],
+        &[("storage.cfg", &own_config), (VM, vm), password, JOB_TO_PBS],
     );
     assert_eq!(warnings, "");
 }
@@ -140,14 +140,14 @@ fn default_installations_join_without_a_warning() {
 #[test]
 fn cluster_job_that_will_prune_backups_of_imported_guests_is_reported() {
     let job = "vzdump: theirs\n\tall 1\n\tstorage local\n\tprune-backups keep-last=2\n";
-    assert_contains_all(&joined(&[("jobs.cfg", job)], &[]).1, &["backup job theirs", "keep-last=2"]);
+    assert_contains_all(&assert_joins(&[("jobs.cfg", job)], &[]).1, &["backup job theirs", "keep-last=2"]);
 }
 
 #[test]
 fn imported_job_does_not_take_over_the_clusters_guests_or_jobs() {
     let cluster = "vzdump: a\n\tvmid 100\n\nvzdump: a-pve2\n\tvmid 101\n\n";
-    let own = "vzdump: a\n\tvmid 100,200\n\nvzdump: stale\n\tall 1\n\tnode pve1\n";
-    let (fake, warnings) = joined(&[("jobs.cfg", cluster)], &[("jobs.cfg", own)]);
+    let own_config = "vzdump: a\n\tvmid 100,200\n\nvzdump: stale\n\tall 1\n\tnode pve1\n";
+    let (fake, warnings) = assert_joins(&[("jobs.cfg", cluster)], &[("jobs.cfg", own_config)]);
     assert_eq!(read(&fake, "jobs.cfg"), format!("{cluster}vzdump: a-pve2-2\n\tvmid 200\n\n"));
     assert_contains_all(&warnings, &["job stale"]);
 }
@@ -159,7 +159,7 @@ fn indirectly_used_storages_are_imported() {
     let vm = "lock: suspended\nvmstate: state:200/s.raw\nvmstatestorage: later\nargs: -drive file=/mnt/pve/films/a\n\n\
               [PENDING]\nhookscript: hooks:snippets/a.sh\n";
     let (fake, args) =
-        prepared(&[], &[("storage.cfg", storages), (VM, vm), ("jobs.cfg", "vzdump: a\n\tall 1\n")]);
+        prepare_join(&[], &[("storage.cfg", storages), (VM, vm), ("jobs.cfg", "vzdump: a\n\tall 1\n")]);
     fake.write("/etc/vzdump.conf", "#storage: local\nstorage: dumps\nfleecing: enabled=1,storage=fleece\n");
     assert_contains_all(
         call(&fake, args)["msg"].as_str().unwrap(),
@@ -169,7 +169,7 @@ fn indirectly_used_storages_are_imported() {
 
 #[test]
 fn join_is_refused_while_a_disk_move_is_running() {
-    let (fake, args) = prepared(&[], &[]);
+    let (fake, args) = prepare_join(&[], &[]);
     fake.machine().begin_task(7, "qmmove", "200");
     fake.machine().begin_task(8, "vncproxy", "200");
     let message = call(&fake, args.clone())["msg"].to_string();
@@ -185,17 +185,17 @@ fn stale_guest_lock_is_refused_with_the_unlock_command() {
 
 #[test]
 fn mapping_without_an_entry_for_the_node_is_refused() {
-    let own = [
+    let own_files = [
         (VM, "hostpci0: mapping=gpu\n"),
         ("mapping/pci.cfg", "gpu\n\tmap id=1:2,node=pve2,path=0000:01:00.0\n"),
     ];
-    let theirs = "gpu\n\tdescription a\n\tmap id=1:2,node=pve1,path=0000:02:00.0\n";
+    let cluster_mapping = "gpu\n\tdescription a\n\tmap id=1:2,node=pve1,path=0000:02:00.0\n";
     assert_refused(
-        &[("mapping/pci.cfg", theirs)],
-        &own,
+        &[("mapping/pci.cfg", cluster_mapping)],
+        &own_files,
         &["PCI mapping gpu", "map id=1:2,node=pve2,path=0000:01:00.0"],
     );
-    joined(&[("mapping/pci.cfg", &format!("{theirs}\tmap node=pve2,id=1:2,path=0000:01:00.0\n"))], &own);
+    assert_joins(&[("mapping/pci.cfg", &format!("{cluster_mapping}\tmap node=pve2,id=1:2,path=0000:01:00.0\n"))], &own_files);
 }
 
 #[test]
@@ -203,51 +203,51 @@ fn firewall_objects_are_compared_by_content() {
     let rules = ("firewall/200.fw", "[ALIASES]\nown 10.0.0.9\n[RULES]\nGROUP Web\nIN ACCEPT -source own\n");
     let file = "[ALIASES]\noffice 10.0.0.1\nown 10.0.0.2\n[IPSET admins]\ndc/office\n10.0.0.3\n[group web]\nIN ACCEPT -source \
                 +dc/admins -p tcp -dport 443\n";
-    let own = [rules, ("firewall/cluster.fw", file)];
+    let own_files = [rules, ("firewall/cluster.fw", file)];
     for (old, new, object) in
         [("443", "22", "security group web"), ("0.3", "0.4", "IP set admins"), ("0.1", "0.5", "alias office")]
     {
-        assert_refused(&[("firewall/cluster.fw", &file.replace(old, new))], &own, &[object]);
+        assert_refused(&[("firewall/cluster.fw", &file.replace(old, new))], &own_files, &[object]);
     }
-    let same = file.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
-    joined(&[("firewall/cluster.fw", &same)], &own);
+    let equivalent = file.replace("dc/office\n10.0.0.3", "10.0.0.3 # a\ndc/office").replace("0.2", "0.7");
+    assert_joins(&[("firewall/cluster.fw", &equivalent)], &own_files);
 }
 
 #[test]
 fn vnets_and_their_zones_are_compared() {
-    let own = [VNET, ZONE, ON_VNET];
-    assert_refused(&[(VNET.0, &VNET.1.replace("10", "20")), ZONE], &own, &["VNet lan", "tag: 20 in the cluster"]);
-    assert_refused(&[VNET, (ZONE.0, &ZONE.1.replace("vmbr0", "vmbr1"))], &own, &["zone z", "bridge"]);
-    assert_refused(&[VNET, (ZONE.0, &format!("{}\tnodes pve1\n", ZONE.1))], &own, &["zone z", "add pve2"]);
+    let own_files = [VNET, ZONE, ON_VNET];
+    assert_refused(&[(VNET.0, &VNET.1.replace("10", "20")), ZONE], &own_files, &["VNet lan", "tag: 20 in the cluster"]);
+    assert_refused(&[VNET, (ZONE.0, &ZONE.1.replace("vmbr0", "vmbr1"))], &own_files, &["zone z", "bridge"]);
+    assert_refused(&[VNET, (ZONE.0, &format!("{}\tnodes pve1\n", ZONE.1))], &own_files, &["zone z", "add pve2"]);
     let applied = ("sdn/.running-config", r#"{"vnets":{"ids":{"lan":{"zone":"z","tag":10}}}}"#);
     assert_refused(&[VNET, ZONE], &[VNET, ZONE, ON_VNET, applied], &["VNet lan", "applied"]);
     // On the node, "lan" is a plain bridge rather than a VNet.
     assert_refused(&[VNET, ZONE], &[ON_VNET], &["VNet lan"]);
-    joined(&[VNET, (ZONE.0, &format!("{}\tnodes pve1,pve2\n", ZONE.1))], &own);
+    assert_joins(&[VNET, (ZONE.0, &format!("{}\tnodes pve1,pve2\n", ZONE.1))], &own_files);
 }
 
 #[test]
 fn dhcp_leases_are_imported_unless_the_address_is_in_use() {
     const IPAM: &str = "sdn/pve-ipam-state.json";
     let state = |ips: Value| json!({"zones": {"z": {"subnets": {"10.0.0.0/24": {"ips": ips}}}}});
-    let (ours, theirs) =
+    let (own_lease, cluster_lease) =
         (json!({"mac": "BC:24:11:00:00:02", "vmid": "200"}), json!({"mac": "BC:24:11:00:00:01"}));
     let macs = json!({"macs": {"BC:24:11:00:00:02": {"ip4": "10.0.0.7"}}}).to_string();
-    let leases = state(json!({"10.0.0.7": ours})).to_string();
-    let own = [VNET, ZONE, ON_VNET, (IPAM, &leases), ("sdn/mac-cache.json", &macs)];
-    let (fake, _) = joined(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.8": theirs})).to_string())], &own);
-    assert_eq!(read(&fake, IPAM), state(json!({"10.0.0.8": theirs, "10.0.0.7": ours})).to_string());
+    let leases = state(json!({"10.0.0.7": own_lease})).to_string();
+    let own_files = [VNET, ZONE, ON_VNET, (IPAM, &leases), ("sdn/mac-cache.json", &macs)];
+    let (fake, _) = assert_joins(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.8": cluster_lease})).to_string())], &own_files);
+    assert_eq!(read(&fake, IPAM), state(json!({"10.0.0.8": cluster_lease, "10.0.0.7": own_lease})).to_string());
     assert_eq!(read(&fake, "sdn/mac-cache.json"), macs);
-    assert_refused(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.7": theirs})).to_string())], &own, &["10.0.0.7"]);
+    assert_refused(&[VNET, ZONE, (IPAM, &state(json!({"10.0.0.7": cluster_lease})).to_string())], &own_files, &["10.0.0.7"]);
 }
 
 #[test]
 fn pending_changes_are_checked_and_snapshots_are_reported() {
     let model = |flags| ("virtual-guest/cpu-models.conf", flags);
-    let (ours, theirs) = (model("cpu-model: a\n\tflags +aes\n"), model("cpu-model: a\n\tflags -aes\n"));
-    assert_refused(&[theirs], &[ours, (VM, "[PENDING]\ncpu: custom-a\n")], &["CPU model custom-a"]);
+    let (own_model, cluster_model) = (model("cpu-model: a\n\tflags +aes\n"), model("cpu-model: a\n\tflags -aes\n"));
+    assert_refused(&[cluster_model], &[own_model, (VM, "[PENDING]\ncpu: custom-a\n")], &["CPU model custom-a"]);
     assert_contains_all(
-        &joined(&[theirs], &[ours, (VM, "[old]\ncpu: custom-a\n")]).1,
+        &assert_joins(&[cluster_model], &[own_model, (VM, "[old]\ncpu: custom-a\n")]).1,
         &["snapshot", "CPU model custom-a"],
     );
 }
@@ -262,19 +262,19 @@ fn cluster_leftovers_for_the_same_guest_id_are_refused() {
 #[test]
 fn stray_files_are_listed() {
     let files = ["nodes/pve2/lxc/203.conf.bak-20260916", ".notes", "nodes.txt", "vzdump.cron.old"];
-    assert_contains_all(&joined(&[], &files.map(|file| (file, "a"))).1, &files);
+    assert_contains_all(&assert_joins(&[], &files.map(|file| (file, "a"))).1, &files);
 }
 
 #[test]
 fn consequences_of_losing_acme_settings_and_keys_are_reported() {
-    let own = [
+    let own_files = [
         ("nodes/pve2/config", "acme: account=le\nacmedomain0: pve2.example.test,plugin=cf1\n"),
         ("priv/acme/le", "{}"),
         ("priv/acme/plugins.cfg", "dns: cf1\n\tapi cf\n"),
         ("priv/storage/unused.enc", "key"),
     ];
     let expected = ["ACME account le", "plugin cf1", "renewal", "unused.enc cannot be restored"];
-    let (fake, args) = prepared(&[], &own);
+    let (fake, args) = prepare_join(&[], &own_files);
     let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
     assert_contains_all(preview["msg"].as_str().unwrap(), &expected);
     assert_contains_all(&warnings(&call(&fake, args)), &expected);
@@ -284,7 +284,7 @@ fn consequences_of_losing_acme_settings_and_keys_are_reported() {
 fn guests_are_started_after_a_power_loss() {
     let mut outcomes = std::collections::BTreeSet::new();
     for (number, is_configured) in (1..).flat_map(|number| [(number, true), (number, false)]) {
-        let (fake, args) = prepared(&[], &[(VM, "onboot: 1\n")]);
+        let (fake, args) = prepare_join(&[], &[(VM, "onboot: 1\n")]);
         fake.machine().put_guest(201, "lxc", "pve2", "");
         fake.machine().put_guest(202, "lxc", "pve2", "onboot: 1\n");
         fake.machine().guests.running.retain(|vmid| *vmid != 202);
@@ -415,17 +415,17 @@ mod accounting {
             let files = Vec::from_iter(files.iter().map(|((directory, name, suffix), (text, is_in_cluster))| {
                 (format!("{}{}{suffix}", DIRECTORIES[*directory], NAMES[*name]), text.as_str(), *is_in_cluster)
             }));
-            let mut own = vec![("storage.cfg", PBS), JOB_TO_PBS];
-            own.extend(files.iter().map(|(file, text, _)| (file.as_str(), *text)));
+            let mut own_files = vec![("storage.cfg", PBS), JOB_TO_PBS];
+            own_files.extend(files.iter().map(|(file, text, _)| (file.as_str(), *text)));
             let shared = files.iter().filter(|(file, _, is_in_cluster)| *is_in_cluster && file != "firewall/200.fw");
-            let (fake, args) = prepared(&Vec::from_iter(shared.map(|(file, text, _)| (file.as_str(), *text))), &own);
+            let (fake, args) = prepare_join(&Vec::from_iter(shared.map(|(file, text, _)| (file.as_str(), *text))), &own_files);
             let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
             let result = call(&fake, args);
             prop_assert_eq!(result.get("cluster"), Some(&json!("oracle")), "{}", result["msg"]);
             for (file, text, _) in files.iter().filter(|(file, ..)| !REGENERATED.contains(&file.as_str())) {
                 let path = format!("/etc/pve/{file}");
-                let lists = |report: &str| report.split([' ', ',', ';']).any(|word| word.trim_end_matches('.') == path);
-                let is_listed = lists(preview["msg"].as_str().unwrap()) && lists(&warnings(&result));
+                let mentions_path = |report: &str| report.split([' ', ',', ';']).any(|word| word.trim_end_matches('.') == path);
+                let is_listed = mentions_path(preview["msg"].as_str().unwrap()) && mentions_path(&warnings(&result));
                 prop_assert!(is_listed || read(&fake, file) == *text, "{} disappeared", path);
             }
         }
@@ -438,7 +438,7 @@ fn joining_node_loads_the_applied_sdn_configuration_or_reports_why_not() {
         "vnets": {"ids": {"vn1": {"zone": "z1"}, "vn2": {"zone": "z2"}}}}"#;
     // A reload exits with 0 even if it fails.
     for error in ["", "missing 'dnsmasq' package"] {
-        let (fake, args) = prepared(&[("sdn/.running-config", applied)], &[]);
+        let (fake, args) = prepare_join(&[("sdn/.running-config", applied)], &[]);
         fake.write("/etc/network/interfaces", "source /etc/network/interfaces.d/*\n");
         fake.on(move |machine, cmd| {
             (cmd.line() == "pvesh set /nodes/pve2/network")
@@ -456,7 +456,7 @@ fn joining_node_loads_the_applied_sdn_configuration_or_reports_why_not() {
 
 #[test]
 fn built_in_ipam_matches_whether_or_not_it_is_configured_explicitly() {
-    joined(&[VNET, ZONE, ("sdn/ipams.cfg", "pve: pve\n")], &[VNET, ZONE, ON_VNET]);
+    assert_joins(&[VNET, ZONE, ("sdn/ipams.cfg", "pve: pve\n")], &[VNET, ZONE, ON_VNET]);
 }
 
 #[test]
@@ -468,7 +468,7 @@ fn raw_and_pending_network_devices_need_their_vnet() {
 
 #[test]
 fn storage_with_a_password_has_no_digest_in_the_plan() {
-    let (fake, _) = prepared(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: d\n\tpath /d\n")]);
+    let (fake, _) = prepare_join(&[], &[("storage.cfg", "plugin: san\n\tpassword p\n\ndir: d\n\tpath /d\n")]);
     let settings = crate::local_config::settings(&fake.node()).unwrap();
     assert!(settings["storage san"].is_none() && settings["storage d"].is_some());
 }

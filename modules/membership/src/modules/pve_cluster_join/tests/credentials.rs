@@ -40,16 +40,16 @@ pub(super) fn connect(joiner: &Fake, member: &Arc<Fake>) {
         };
         assert!(option("IdentityFile").contains("OPENSSH PRIVATE KEY"));
         assert!(option("UserKnownHostsFile").starts_with("10.88.0.11 ssh-ed25519 AAAA"));
-        let refused = |code: i32, stderr: &str| {
+        let failure = |code: i32, stderr: &str| {
             Some(Ok(Output { code: Some(code), stdout: String::new(), stderr: stderr.to_owned() }))
         };
         let keys = member.machine().read("/etc/pve/priv/authorized_keys");
         let Some(line) = keys.lines().find(|line| line.starts_with("restrict,expiry-time=")) else {
-            return refused(255, "root@10.88.0.11: Permission denied (publickey).");
+            return failure(255, "root@10.88.0.11: Permission denied (publickey).");
         };
         let command = line.split('"').nth(3).unwrap();
         let id = command.strip_prefix("/usr/local/lib/sddc-pve/0.1.0/pve __token ").unwrap();
-        let reply = answer::answer(&member.node(), id, cmd.input());
+        let reply = answer::respond_to_token_request(&member.node(), id, cmd.input());
         let code = i32::from(!reply.ok);
         Some(Ok(Output { code: Some(code), stdout: format!("{}\n", json!(reply)), stderr: String::new() }))
     });
@@ -62,12 +62,12 @@ fn with_token(issued: &Map<String, Value>) -> Value {
 
 pub(super) fn list_tokens(fake: &Fake) -> Vec<Value> {
     let module = &pve_join_credential_info::MODULE;
-    let found = fields(run_module(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
-    found["tokens"].as_array().unwrap().clone()
+    let result = fields(run_module(pve_join_credential_info::run, &fake.node(), &invocation(module, json!({}))));
+    result["tokens"].as_array().unwrap().clone()
 }
 
 #[test]
-fn token_joins_one_node_without_further_help() {
+fn node_joins_with_only_a_token() {
     let (member, joiner) = (member(), joiner());
     let issued = issue(&member, json!({}));
     connect(&joiner, &member);
@@ -100,9 +100,9 @@ fn token_joins_one_node_without_further_help() {
     );
 
     let secret = issued["join_string"].as_str().unwrap().split('.').nth(2).unwrap();
-    let written =
+    let recorded_text =
         records(&joiner) + &records(&member) + &joiner.calls().join("\n") + &format!("{result:?}") + &keys;
-    assert!(!written.contains(secret));
+    assert!(!recorded_text.contains(secret));
     let audit = member.machine().read("/var/log/pve-cluster-audit.jsonl");
     let id = issued["id"].as_str().unwrap();
     for operation in ["issue_token", "spend_token", "admit"] {
@@ -126,9 +126,9 @@ fn token_that_is_invalid_for_this_node_is_refused_and_nothing_changes() {
         assert_unchanged(&member, &before.0);
         assert_unchanged(&joiner, &before.1);
     };
-    let nothing = |_: &Fake, _: &Fake, _: &mut Value| {};
+    let no_change = |_: &Fake, _: &Fake, _: &mut Value| {};
     let advance_clock = |fake: &Fake, seconds: u64| fake.machine().booted += Duration::from_secs(seconds);
-    assert_refused(json!({"node": "pve9"}), &nothing, "the token is for node \"pve9\" only");
+    assert_refused(json!({"node": "pve9"}), &no_change, "the token is for node \"pve9\" only");
     assert_refused(
         json!({"ttl": 60}),
         &|member, joiner, _| {
@@ -157,8 +157,8 @@ fn token_that_is_invalid_for_this_node_is_refused_and_nothing_changes() {
         json!({}),
         &|_, _, args| {
             let text = args["token"].as_str().unwrap();
-            let other = if &text[30..31] == "b" { "c" } else { "b" };
-            args["token"] = json!(format!("{}{other}{}", &text[..30], &text[31..]));
+            let other_char = if &text[30..31] == "b" { "c" } else { "b" };
+            args["token"] = json!(format!("{}{other_char}{}", &text[..30], &text[31..]));
         },
         "altered or damaged",
     );
@@ -185,18 +185,18 @@ fn exactly_one_of_twenty_concurrent_uses_of_a_token_succeeds() {
     let member = member();
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
-    let won: Vec<bool> = std::thread::scope(|threads| {
-        let uses: Vec<_> = (0..20)
+    let succeeded: Vec<bool> = std::thread::scope(|threads| {
+        let handles: Vec<_> = (0..20)
             .map(|number| {
                 let node = member.node();
                 threads.spawn(move || registry::spend(&node, id, &format!("pve{number}"), "AAAA").is_ok())
             })
             .collect();
-        uses.into_iter().map(|used| used.join().unwrap()).collect()
+        handles.into_iter().map(|handle| handle.join().unwrap()).collect()
     });
-    assert_eq!(won.iter().filter(|won| **won).count(), 1, "{won:?}");
+    assert_eq!(succeeded.iter().filter(|succeeded| **succeeded).count(), 1, "{succeeded:?}");
     let TokenState::Spent(spender) = registry::state(&member.node(), id).unwrap() else { panic!() };
-    assert_eq!(spender.node, format!("pve{}", won.iter().position(|won| *won).unwrap()));
+    assert_eq!(spender.node, format!("pve{}", succeeded.iter().position(|succeeded| *succeeded).unwrap()));
 }
 
 #[test]
@@ -206,24 +206,24 @@ fn lost_reply_is_repeated_for_the_same_node_without_writing() {
     let id = issued["id"].as_str().unwrap();
     let joiner = joiner();
     let key = seal::request(&joiner.node(), "pve2").unwrap().public_key;
-    let question = |node: &str, key: &str| {
+    let request = |node: &str, key: &str| {
         json!({"action": "join", "cluster_name": "oracle", "node": node, "public_key": key,
                "links": [{"number": 0, "address": "10.88.0.12"}]})
         .to_string()
     };
-    let first = answer::answer(&member.node(), id, &question("pve2", &key));
+    let first = answer::respond_to_token_request(&member.node(), id, &request("pve2", &key));
     assert!(first.ok && first.material.is_some(), "{first:?}");
     let before = read_tree(&member.path("/"));
-    let again = answer::answer(&member.node(), id, &question("pve2", &key));
-    assert!(again.ok && again.material.is_some(), "{again:?}");
+    let second = answer::respond_to_token_request(&member.node(), id, &request("pve2", &key));
+    assert!(second.ok && second.material.is_some(), "{second:?}");
     assert_eq!(read_tree(&member.path("/")), before);
-    let other = seal::sample_request("pve2").public_key;
-    for (node, key) in [("pve3", &key), ("pve2", &other)] {
-        let reply = answer::answer(&member.node(), id, &question(node, key));
+    let other_key = seal::sample_request("pve2").public_key;
+    for (node, key) in [("pve3", &key), ("pve2", &other_key)] {
+        let reply = answer::respond_to_token_request(&member.node(), id, &request(node, key));
         assert!(!reply.ok && reply.error.unwrap().contains("was already used by node \"pve2\""));
     }
-    for nonsense in ["", "id", "{\"action\": \"shell\"}"] {
-        assert!(!answer::answer(&member.node(), id, nonsense).ok);
+    for invalid_request in ["", "id", "{\"action\": \"shell\"}"] {
+        assert!(!answer::respond_to_token_request(&member.node(), id, invalid_request).ok);
     }
 }
 
@@ -233,19 +233,19 @@ fn token_spent_during_a_second_request_is_valid_for_the_first_node_only() {
     let issued = issue(&member, json!({}));
     let id = issued["id"].as_str().unwrap();
     let keys = ["pve2", "pve9"].map(|name| seal::request(&joiner().node(), name).unwrap().public_key);
-    let question = json!({"action": "join", "cluster_name": "oracle", "node": "pve2", "public_key": keys[1],
+    let request = json!({"action": "join", "cluster_name": "oracle", "node": "pve2", "public_key": keys[1],
                           "links": [{"number": 0, "address": "10.88.0.12"}]});
     // Another host with the same name spends the token between the token check and the cluster query.
-    let spent = member.path(&format!("{}/{id}/spent", paths::TOKENS));
-    let by = json!({"node": "pve2", "public_key": keys[0], "time": 1}).to_string();
+    let spent_dir = member.path(&format!("{}/{id}/spent", paths::TOKENS));
+    let spender_record = json!({"node": "pve2", "public_key": keys[0], "time": 1}).to_string();
     member.on(move |_, cmd| {
-        if cmd.program == "corosync-quorumtool" && !spent.exists() {
-            std::fs::create_dir(&spent).unwrap();
-            std::fs::write(spent.join("by.json"), &by).unwrap();
+        if cmd.program == "corosync-quorumtool" && !spent_dir.exists() {
+            std::fs::create_dir(&spent_dir).unwrap();
+            std::fs::write(spent_dir.join("by.json"), &spender_record).unwrap();
         }
         None
     });
-    let reply = answer::answer(&member.node(), id, &question.to_string());
+    let reply = answer::respond_to_token_request(&member.node(), id, &request.to_string());
     assert!(!reply.ok && reply.material.is_none(), "{reply:?}");
     assert!(reply.error.unwrap().contains("was already used by node \"pve2\""));
     assert!(!member.machine().read("/etc/pve/corosync.conf").contains("pve2"));
@@ -264,9 +264,9 @@ fn request_with_an_invalid_name_or_address_is_refused() {
         ("pve2", "localhost"),
         ("pve2", "10.88.0.12,priority=9"),
     ] {
-        let question = json!({"action": "join", "cluster_name": "oracle", "node": node, "public_key": key,
+        let request = json!({"action": "join", "cluster_name": "oracle", "node": node, "public_key": key,
                               "links": [{"number": 0, "address": address}]});
-        let reply = answer::answer(&member.node(), id, &question.to_string());
+        let reply = answer::respond_to_token_request(&member.node(), id, &request.to_string());
         assert!(!reply.ok, "{node:?} at {address:?} was admitted");
         assert_eq!(registry::state(&member.node(), id).unwrap(), TokenState::Unspent);
     }
@@ -311,8 +311,8 @@ fn failed_token_join_is_rolled_back_on_both_sides_and_can_be_retried() {
     assert!(!member.machine().read("/etc/pve/corosync.conf").contains("pve2"));
     joiner.machine().online = None;
     member.machine().online = None;
-    let again = call(&joiner, with_token(&issued));
-    assert_eq!(again["changed"], true, "{again:?}");
+    let retry = call(&joiner, with_token(&issued));
+    assert_eq!(retry["changed"], true, "{retry:?}");
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn check_mode_queries_the_member_but_does_not_spend_the_token() {
                           "fingerprint": FINGERPRINT});
         let result = fields(run_module(run, &joiner.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
         assert_eq!(result["changed"], true, "{result:?}");
-        assert!(call(&joiner, args)["msg"].as_str().unwrap().contains("needs"));
+        assert!(call(&joiner, args)["msg"].as_str().unwrap().contains("requires the option"));
     }
 }
 

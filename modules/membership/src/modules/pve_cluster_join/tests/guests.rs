@@ -15,7 +15,7 @@ fn with_vm() -> (Fake, Value) {
     FILES.iter().for_each(|(path, text)| fake.write(path, text));
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"200": {"node": "pve2", "type": "qemu"}}}"#);
     fake.write("/etc/pve/storage.cfg", "cifs: tank\n\tserver nas\n");
-    let mut args = brokered(&fake);
+    let mut args = brokered_args(&fake);
     args["with_guests"] = json!(true);
     (fake, args)
 }
@@ -33,10 +33,10 @@ fn guests_are_imported_only_on_request_and_no_password_is_recorded() {
     let before = state(&fake);
     let mut without_guests = args.clone();
     without_guests["with_guests"] = json!(false);
-    assert!(call(&fake, without_guests)["msg"].to_string().contains("import them (with_guests)"));
-    let mut by_api = api();
-    by_api["with_guests"] = json!(true);
-    assert!(call(&fake, by_api)["msg"].to_string().contains("only be imported with method=brokered"));
+    assert!(call(&fake, without_guests)["msg"].to_string().contains("import them with the option \\\"with_guests\\\""));
+    let mut over_api = api_args();
+    over_api["with_guests"] = json!(true);
+    assert!(call(&fake, over_api)["msg"].to_string().contains("only be imported with method=brokered"));
     fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
     assert_unchanged(&fake, &before);
 
@@ -52,8 +52,8 @@ fn guests_are_imported_only_on_request_and_no_password_is_recorded() {
 #[test]
 fn guest_id_in_use_in_the_cluster_rolls_the_join_back() {
     let (fake, args) = with_vm();
-    let theirs = br#"{"ids": {"200": {"node": "pve1", "type": "lxc"}}}"#;
-    fake.machine().cluster_files.insert("/etc/pve/.vmlist".to_owned(), theirs.to_vec());
+    let cluster_vmlist = br#"{"ids": {"200": {"node": "pve1", "type": "lxc"}}}"#;
+    fake.machine().cluster_files.insert("/etc/pve/.vmlist".to_owned(), cluster_vmlist.to_vec());
     let before = state(&fake);
     let result = call(&fake, args);
     assert!(result["msg"].to_string().contains("guest 200 is in use on pve1"), "{result:?}");

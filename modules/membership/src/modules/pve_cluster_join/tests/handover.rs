@@ -33,9 +33,9 @@ fn ticket_is_encrypted_for_the_node_and_passed_to_pvecm_on_standard_input_only()
         "{result:?}"
     );
     assert_eq!(joiner.machine().passwords, ["PVE:root@pam:6A61F1E0::TICKET-SECRET==\n"]);
-    let written =
+    let recorded_text =
         records(&joiner) + &records(&member) + &joiner.calls().join("\n") + &format!("{result:?}{issued:?}");
-    assert!(!written.contains("TICKET-SECRET"), "{written}");
+    assert!(!recorded_text.contains("TICKET-SECRET"), "{recorded_text}");
     let audit = joiner.machine().read("/var/log/pve-cluster-audit.jsonl");
     assert!(audit.contains("\"method\":\"ticket\""), "{audit}");
     assert_eq!(call(&joiner, with_credential("ticket", &issued))["changed"], false);
@@ -50,17 +50,17 @@ fn credential_is_valid_only_for_its_node_kind_cluster_and_lifetime() {
     };
     let issued = issue_encrypted(&member, &joiner, "ticket");
     assert_refused(with_credential("token", &issued), "is a ticket, not a token");
-    let mut other = with_credential("ticket", &issued);
-    other["cluster_name"] = json!("prod");
-    assert_refused(other, "is for cluster \"oracle\", not \"prod\"");
+    let mut wrong_cluster = with_credential("ticket", &issued);
+    wrong_cluster["cluster_name"] = json!("prod");
+    assert_refused(wrong_cluster, "is for cluster \"oracle\", not \"prod\"");
     let token = issue_encrypted(&member, &joiner, "token");
     assert_refused(with_credential("ticket", &token), "is a token, not a ticket");
     let requested = call(&joiner, json!({"cluster_name": "oracle", "state": "requested"}));
-    let foreign = issue(
+    let for_other_node = issue(
         &member,
         json!({"type": "ticket", "node": "pve3", "public_key": requested["join_request"]["public_key"]}),
     );
-    assert_refused(with_credential("ticket", &foreign), "is for node \"pve3\", but this is \"pve2\"");
+    assert_refused(with_credential("ticket", &for_other_node), "is for node \"pve3\", but this is \"pve2\"");
     let stale = issue(
         &member,
         json!({"type": "token", "node": "pve2", "ttl": 60, "public_key": requested["join_request"]["public_key"]}),
@@ -83,26 +83,26 @@ fn node_joins_with_a_token_file_and_no_controller() {
     let text: String = lines.map(|line| format!("{}\r\n", str::from_utf8(line).unwrap())).collect();
     joiner
         .write(file, format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
-    let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    let split_args = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let line =
         format!("/usr/local/bin/pve pve_cluster_join --token-file {file} --link0 10.88.0.12 --timeout 90");
-    let read = |line: &str| token_file::arguments(&joiner.node(), &words(line));
-    let error = read(&line).unwrap().unwrap_err();
+    let parse = |line: &str| token_file::arguments(&joiner.node(), &split_args(line));
+    let error = parse(&line).unwrap().unwrap_err();
     assert!(error.contains("is readable by users other than root"), "{error}");
     use std::os::unix::fs::PermissionsExt;
     std::fs::set_permissions(joiner.path(file), std::fs::Permissions::from_mode(0o600)).unwrap();
-    let args = read(&line).unwrap().unwrap();
+    let args = parse(&line).unwrap().unwrap();
     assert_eq!((&args["cluster_name"], &args["timeout"]), (&json!("oracle"), &json!("90")));
     assert_eq!(call(&joiner, Value::Object(args))["changed"], true);
-    assert!(read("pve_cluster_join --token-file").unwrap().unwrap_err().contains("requires a value"));
+    assert!(parse("pve_cluster_join --token-file").unwrap().unwrap_err().contains("requires a value"));
     assert!(
-        read(&format!("pve_cluster_join --token-file {file} --force 1"))
+        parse(&format!("pve_cluster_join --token-file {file} --force 1"))
             .unwrap()
             .unwrap_err()
             .contains("--force")
     );
-    for other in ["pve pve_cluster_join -", "pve_cluster_join args.json", "pve --version"] {
-        assert!(read(other).is_none(), "{other}");
+    for other_command in ["pve pve_cluster_join -", "pve_cluster_join args.json", "pve --version"] {
+        assert!(parse(other_command).is_none(), "{other_command}");
     }
 }
 
@@ -119,8 +119,8 @@ fn temporary_password_works_on_a_terminal_and_is_removed_afterwards() {
     joiner.machine().peer_certificate = FINGERPRINT.into();
     let issued = issue_encrypted(&member, &joiner, "temporary_password");
     assert_eq!(issued["changed"], true, "{issued:?}");
-    let again = issue_encrypted(&member, &joiner, "temporary_password");
-    assert!(again["msg"].as_str().unwrap().contains("not stacked"), "{again:?}");
+    let second = issue_encrypted(&member, &joiner, "temporary_password");
+    assert!(second["msg"].as_str().unwrap().contains("not stacked"), "{second:?}");
     // This peer accepts any password. The lab verifies that the password is the correct one.
     joiner.on_https(|_, exchange| {
         let Purpose::Request { request, .. } = &exchange.purpose else { return None };
@@ -133,11 +133,11 @@ fn temporary_password_works_on_a_terminal_and_is_removed_afterwards() {
     let result = call(&joiner, with_credential("expect", &issued));
     assert_eq!(result["changed"], true, "{result:?}");
     assert!(joiner.calls().contains(&"pvecm add 10.88.0.11 --link0 10.88.0.12".to_owned()));
-    let typed = joiner.machine().passwords[0].trim().to_owned();
-    assert_eq!(typed.len(), 24);
-    let written =
+    let typed_password = joiner.machine().passwords[0].trim().to_owned();
+    assert_eq!(typed_password.len(), 24);
+    let recorded_text =
         records(&joiner) + &records(&member) + &joiner.calls().join("\n") + &format!("{result:?}{issued:?}");
-    assert!(!written.contains(&typed));
+    assert!(!recorded_text.contains(&typed_password));
     let revoked = issue(&member, json!({"type": "temporary_password", "state": "absent"}));
     assert_eq!((&revoked["changed"], &revoked["revoked"]), (&json!(true), &json!([issued["id"]])), "{revoked:?}");
     assert_eq!(member.machine().read("/etc/shadow"), BEFORE);
@@ -149,7 +149,7 @@ fn wrong_certificate_on_a_terminal_is_not_confirmed_and_the_join_is_rolled_back(
     let joiner = api_joiner();
     let before = state(&joiner);
     joiner.machine().peer_certificate = FINGERPRINT.replace("84:C2", "00:00");
-    let mut args = api();
+    let mut args = api_args();
     args["method"] = json!("expect");
     let result = call(&joiner, args.clone());
     assert!(result["msg"].as_str().unwrap().contains("presented certificate 00:00"), "{result:?}");

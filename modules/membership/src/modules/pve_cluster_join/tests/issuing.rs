@@ -17,7 +17,7 @@ fn ids(member: &Fake) -> Vec<Value> {
 
 /// Makes the audit log unwritable as soon as the given command runs.
 fn break_audit_log_at(member: &Fake, program: &'static str) {
-    break_audit_log_when(member, move |_, line| line.starts_with(program));
+    break_audit_log_when(member, move |_, last_key_line| last_key_line.starts_with(program));
 }
 
 fn break_audit_log_when(member: &Fake, condition: impl Fn(&fake::Machine, &str) -> bool + Send + 'static) {
@@ -37,10 +37,10 @@ fn next_run_cleans_up_after_issuing_is_killed_at_any_command() {
         let member = member();
         let old_token = issue(&member, json!({}));
         let args = json!({"cluster_name": "oracle", "type": "token", "replaces": [old_token["id"]]});
-        let killed = killed_at(&member, number, |node| {
+        let finished = killed_at(&member, number, |node| {
             run_module(pve_join_credential::run, node, &invocation(&pve_join_credential::MODULE, args))
         });
-        if killed.is_some() {
+        if finished.is_some() {
             return None;
         }
         let leftovers: Vec<Value> = ids(&member).into_iter().filter(|id| *id != old_token["id"]).collect();
@@ -56,8 +56,8 @@ fn next_run_cleans_up_after_issuing_is_killed_at_any_command() {
         assert_eq!(issue(&member, json!({"state": "pruned"}))["changed"], false);
         Some(!leftovers.is_empty())
     };
-    let seen: Vec<bool> = (1..).map_while(is_killed_with_a_token).collect();
-    assert!(seen.contains(&true) && seen.contains(&false), "expected kills both before and after the token was created: {seen:?}");
+    let had_leftovers: Vec<bool> = (1..).map_while(is_killed_with_a_token).collect();
+    assert!(had_leftovers.contains(&true) && had_leftovers.contains(&false), "expected kills both before and after the token was created: {had_leftovers:?}");
 }
 
 #[test]
@@ -65,13 +65,13 @@ fn token_being_issued_by_another_process_is_not_treated_as_a_leftover() {
     let member = member();
     let issued = issue(&member, json!({}));
     // This simulates another process that is still issuing the token.
-    let note = format!("/var/lib/sddc-pve/issuing/{}", issued["id"].as_str().unwrap());
-    member.write(&note, "");
+    let marker_file = format!("/var/lib/sddc-pve/issuing/{}", issued["id"].as_str().unwrap());
+    member.write(&marker_file, "");
     let node = member.node();
-    let held = node.lock(&note, host::Deadline::after(&node, Duration::from_secs(1))).unwrap();
+    let lock = node.lock(&marker_file, host::Deadline::after(&node, Duration::from_secs(1))).unwrap();
     assert_eq!(issue(&member, json!({"state": "pruned"}))["changed"], false);
     assert_eq!(ids(&member), [issued["id"].clone()]);
-    drop(held);
+    drop(lock);
     assert_eq!(issue(&member, json!({"state": "pruned"}))["changed"], true);
     assert!(ids(&member).is_empty());
 }
@@ -134,29 +134,29 @@ fn join_warns_when_the_audit_log_becomes_unwritable_before_it_finishes() {
 #[test]
 fn other_authorised_keys_are_preserved_byte_for_byte() {
     let member = member();
-    let others = b"ssh-rsa AAAAcluster root@pve1\n\n# J\xf6rg\nssh-rsa AAAA J\xf6rg\n".to_vec();
-    std::fs::write(member.path(KEYS), &others).unwrap();
+    let other_keys = b"ssh-rsa AAAAcluster root@pve1\n\n# J\xf6rg\nssh-rsa AAAA J\xf6rg\n".to_vec();
+    std::fs::write(member.path(KEYS), &other_keys).unwrap();
     let issued = issue(&member, json!({}));
-    assert!(std::fs::read(member.path(KEYS)).unwrap().starts_with(&others));
+    assert!(std::fs::read(member.path(KEYS)).unwrap().starts_with(&other_keys));
     issue(&member, json!({"state": "absent", "id": issued["id"]}));
-    assert_eq!(std::fs::read(member.path(KEYS)).unwrap(), others);
+    assert_eq!(std::fs::read(member.path(KEYS)).unwrap(), other_keys);
 }
 
 #[test]
 fn rotated_token_inherits_the_node_lifetime_and_source_addresses() {
     let member = member();
-    let bound = issue(&member, json!({"node": "pve9", "ttl": 600, "from": ["10.88.0.19"]}));
-    let rotated = issue(&member, json!({"replaces": [bound["id"]]}));
-    let of = |id: &Value| list_tokens(&member).into_iter().find(|token| token["id"] == *id).unwrap();
-    let line = || member.machine().read(KEYS).lines().last().unwrap().to_owned();
-    assert_eq!(of(&rotated["id"])["node"], "pve9");
-    assert!(line().contains("from=\"10.88.0.19\""), "{}", line());
+    let original = issue(&member, json!({"node": "pve9", "ttl": 600, "from": ["10.88.0.19"]}));
+    let rotated = issue(&member, json!({"replaces": [original["id"]]}));
+    let find_token = |id: &Value| list_tokens(&member).into_iter().find(|token| token["id"] == *id).unwrap();
+    let last_key_line = || member.machine().read(KEYS).lines().last().unwrap().to_owned();
+    assert_eq!(find_token(&rotated["id"])["node"], "pve9");
+    assert!(last_key_line().contains("from=\"10.88.0.19\""), "{}", last_key_line());
     let expiry_of = |args: Value| issue(&member, args)["expires"].clone();
     assert_eq!(rotated["expires"], expiry_of(json!({"ttl": 600})));
-    let other = json!({"replaces": [rotated["id"]], "node": "pve8", "ttl": 60, "from": ["10.88.0.18"]});
-    let other = issue(&member, other);
-    assert!(line().contains("from=\"10.88.0.18\""), "{}", line());
-    assert_eq!((&of(&other["id"])["node"], &other["expires"]), (&json!("pve8"), &expiry_of(json!({"ttl": 60}))));
+    let overridden = json!({"replaces": [rotated["id"]], "node": "pve8", "ttl": 60, "from": ["10.88.0.18"]});
+    let overridden = issue(&member, overridden);
+    assert!(last_key_line().contains("from=\"10.88.0.18\""), "{}", last_key_line());
+    assert_eq!((&find_token(&overridden["id"])["node"], &overridden["expires"]), (&json!("pve8"), &expiry_of(json!({"ttl": 60}))));
 }
 
 #[test]
@@ -170,11 +170,11 @@ fn token_lists_each_member_with_one_host_key() {
     let issued = issue(&member, json!({}));
     let text = issued["join_string"].as_str().unwrap();
     let token = crate::credential::token::Token::parse(&text.into()).unwrap();
-    let own = member.machine().read("/etc/ssh/ssh_host_ed25519_key.pub");
-    let own = own.trim().trim_end_matches(" root@fake");
+    let host_key = member.machine().read("/etc/ssh/ssh_host_ed25519_key.pub");
+    let host_key = host_key.trim().trim_end_matches(" root@fake");
     let members: Vec<String> = token.context.members.iter().map(|member| format!("{member:?}")).collect();
     let expected = [
-        format!("Member {{ address: 10.88.0.11, port: None, pins: [Key({own:?})] }}"),
+        format!("Member {{ address: 10.88.0.11, port: None, pins: [Key({host_key:?})] }}"),
         // Earlier releases of the binary can only read complete keys.
         format!("Member {{ address: 10.88.0.12, port: None, pins: [Key({RSA:?})] }}"),
     ];

@@ -16,7 +16,7 @@ pub(super) struct Cluster {
     /// The name and comment of each group.
     pub groups: Vec<(String, String)>,
     /// The node that has no certificate yet.
-    pub uncertified: Option<String>,
+    pub node_without_certificate: Option<String>,
     /// A log of all modifying requests.
     pub changes: Vec<String>,
 }
@@ -31,7 +31,7 @@ impl Cluster {
             json!({"type": "cluster", "name": "oracle", "quorate": u8::from(is_quorate), "version": 1});
         self.nodes = numbers.iter().map(node).collect();
         self.status = [cluster].into_iter().chain(numbers.iter().map(state)).collect();
-        self.uncertified = offline.first().map(|n| format!("pve{n}"));
+        self.node_without_certificate = offline.first().map(|n| format!("pve{n}"));
     }
 
     fn respond(&mut self, request: &Request) -> Result<Value, (u16, String)> {
@@ -46,8 +46,8 @@ impl Cluster {
         }
         match (request.method, path) {
             ("POST", "/access/ticket") => {
-                let valid = ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
-                match valid.iter().any(|password| form == format!("username=root%40pam&password={password}"))
+                let valid_passwords = ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
+                match valid_passwords.iter().any(|password| form == format!("username=root%40pam&password={password}"))
                 {
                     true => Ok(
                         json!({"ticket": "PVE:root@pam:3E8::TICKET-SECRET", "CSRFPreventionToken": "6A61F1E0:csrf"}),
@@ -58,7 +58,7 @@ impl Cluster {
             ("GET", "/cluster/status") => Ok(self.status.clone()),
             ("GET", "/cluster/config/nodes") => Ok(self.nodes.clone()),
             ("GET", "/cluster/config/qdevice") => Ok(json!({})),
-            ("GET", "/cluster/config/join") => match &self.uncertified {
+            ("GET", "/cluster/config/join") => match &self.node_without_certificate {
                 Some(name) => Err((500, format!("'/etc/pve/nodes/{name}/pve-ssl.pem' does not exist!"))),
                 None => Ok(json!({})),
             },
@@ -74,7 +74,7 @@ impl Cluster {
                 .collect()),
             ("POST", "/access/groups") => {
                 let (id, comment) = form.strip_prefix("groupid=").unwrap().split_once("&comment=").unwrap();
-                if self.groups.iter().any(|(known, _)| known == id) {
+                if self.groups.iter().any(|(existing_id, _)| existing_id == id) {
                     return Err((500, format!("create group failed: group '{id}' already exists")));
                 }
                 self.groups.push((id.to_owned(), comment.replace("%20", " ")));
@@ -86,7 +86,7 @@ impl Cluster {
                     for list in [&mut self.nodes, &mut self.status] {
                         list.as_array_mut().unwrap().retain(|node| node["name"] != name);
                     }
-                    self.uncertified = None;
+                    self.node_without_certificate = None;
                 }
                 Ok(Value::Null)
             }

@@ -1,6 +1,6 @@
 //! Tests that a failed join restores the joining node exactly: the content, mode, owner and link target of every file.
-//! This covers every method and the worst moments, when the node is in the cluster's node list and its own database has
-//! been removed.
+//! The tests cover every method and the most critical moments, when the node is already in the cluster's node list and
+//! its own database has been removed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,7 +20,7 @@ const RECORDS: [&str; 6] = [
     "/var/lib/pve-cluster/backup",
 ];
 
-fn list(fake: &Fake, dir: &Path, into: &mut BTreeMap<String, String>) {
+fn collect_entries(fake: &Fake, dir: &Path, entries: &mut BTreeMap<String, String>) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let (path, meta) = (entry.path(), entry.path().symlink_metadata().unwrap());
         if RECORDS.iter().any(|record| path.starts_with(fake.path(record))) {
@@ -32,26 +32,26 @@ fn list(fake: &Fake, dir: &Path, into: &mut BTreeMap<String, String>) {
             _ => format!("{:?}", String::from_utf8_lossy(&fs::read(&path).unwrap())),
         };
         // The real pmxcfs enforces fixed modes for its files, but the fake does not.
-        let is_fixed = path.starts_with(fake.path("/etc/pve")) || meta.is_symlink();
-        let mode = if is_fixed { 0 } else { meta.mode() };
-        into.insert(path.display().to_string(), format!("{mode:o} {}:{} {content}", meta.uid(), meta.gid()));
+        let has_fixed_mode = path.starts_with(fake.path("/etc/pve")) || meta.is_symlink();
+        let mode = if has_fixed_mode { 0 } else { meta.mode() };
+        entries.insert(path.display().to_string(), format!("{mode:o} {}:{} {content}", meta.uid(), meta.gid()));
         if meta.is_dir() {
-            list(fake, &path, into);
+            collect_entries(fake, &path, entries);
         }
     }
 }
 
 fn listing(fake: &Fake) -> BTreeMap<String, String> {
     let mut lines = BTreeMap::new();
-    list(fake, &fake.path("/"), &mut lines);
+    collect_entries(fake, &fake.path("/"), &mut lines);
     lines
 }
 
-fn assert_same(fake: &Fake, before: &BTreeMap<String, String>, when: &str) {
+fn assert_same(fake: &Fake, before: &BTreeMap<String, String>, context: &str) {
     let after = listing(fake);
     let paths = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path));
     let differing: Vec<_> = paths.map(|path| (path, before.get(path), after.get(path))).collect();
-    assert!(differing.is_empty(), "{when}: {differing:#?}");
+    assert!(differing.is_empty(), "{context}: {differing:#?}");
 }
 
 /// Creates every file that a join is designed to touch, each with a specific mode.
@@ -78,7 +78,7 @@ fn with_files(fake: &Fake) {
 }
 
 /// Returns a joining node that has not been admitted yet, and the arguments for its join with the given method.
-fn prepared(method: &str) -> (Fake, Value) {
+fn prepare_join(method: &str) -> (Fake, Value) {
     let (member, joiner) = (member(), api_joiner());
     with_files(&joiner);
     let issue_encrypted = |kind: &str| {
@@ -88,29 +88,29 @@ fn prepared(method: &str) -> (Fake, Value) {
             json!({"type": kind, "node": "pve2", "public_key": requested["join_request"]["public_key"]}),
         )
     };
-    let with = |extra_args: Value| {
+    let args_with = |extra_args: Value| {
         let mut args = json!({"cluster_name": "oracle", "links": [{"number": 0, "address": "10.88.0.12"}]});
         args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         args
     };
     let args = match method {
-        "brokered" => brokered(&joiner),
-        "api" => api(),
+        "brokered" => brokered_args(&joiner),
+        "api" => api_args(),
         "expect" => {
             joiner.machine().peer_certificate = FINGERPRINT.into();
-            with(
+            args_with(
                 json!({"method": "expect", "peer": "10.88.0.11", "fingerprint": FINGERPRINT, "password": PASSWORD}),
             )
         }
-        "ticket" => with(json!({"method": "ticket", "credential": issue_encrypted("ticket")["credential"],
+        "ticket" => args_with(json!({"method": "ticket", "credential": issue_encrypted("ticket")["credential"],
                                 "peer": "10.88.0.11", "fingerprint": FINGERPRINT})),
         "token" => {
             connect(&joiner, &member);
-            with(json!({"method": "token", "token": issue(&member, json!({}))["join_string"]}))
+            args_with(json!({"method": "token", "token": issue(&member, json!({}))["join_string"]}))
         }
         "ssh" => {
             connect(&joiner, &member);
-            with(json!({"method": "ssh", "credential": issue_encrypted("ssh_key")["credential"], "peer": "10.88.0.11",
+            args_with(json!({"method": "ssh", "credential": issue_encrypted("ssh_key")["credential"], "peer": "10.88.0.11",
                         "host_keys": [ssh::HOST_KEY]}))
         }
         _ => unreachable!("{method}"),
@@ -123,7 +123,7 @@ const METHODS: [&str; 6] = ["brokered", "api", "expect", "ticket", "token", "ssh
 #[test]
 fn every_method_restores_the_node_exactly_when_there_is_no_quorum() {
     for method in METHODS {
-        let (joiner, args) = prepared(method);
+        let (joiner, args) = prepare_join(method);
         let before = listing(&joiner);
         joiner.machine().online = Some(std::collections::BTreeSet::new());
         let result = call(&joiner, args);
@@ -141,7 +141,7 @@ fn every_method_restores_the_node_after_a_kill_at_any_command_and_a_failed_rerun
 
 fn assert_restored_after_any_kill(method: &str) {
     for number in 1.. {
-        let (joiner, mut args) = prepared(method);
+        let (joiner, mut args) = prepare_join(method);
         // The timeout is short because each run polls for quorum until it expires.
         args["timeout"] = json!(5);
         let before = listing(&joiner);
@@ -150,21 +150,21 @@ fn assert_restored_after_any_kill(method: &str) {
             .is_some();
         // The next run rolls the join back, and then fails itself.
         let result = call(&joiner, args);
-        let when = format!("{method}, killed at command {number}: {:?}", result["msg"]);
-        assert_same(&joiner, &before, &when);
+        let context = format!("{method}, killed at command {number}: {:?}", result["msg"]);
+        assert_same(&joiner, &before, &context);
         if finished {
             assert!(number > 3, "{method}: the join was killed at only {number} commands");
-            assert!(when.contains("to have quorum"), "{when}");
+            assert!(context.contains("to have quorum"), "{context}");
             return;
         }
     }
 }
 
 #[test]
-fn sigterm_rolls_the_join_back_but_during_shutdown_the_next_run_does() {
+fn sigterm_rolls_back_immediately_or_on_the_next_run_if_the_node_is_shutting_down() {
     for is_shutting_down in [false, true] {
         let fake = joiner();
-        let args = brokered(&fake);
+        let args = brokered_args(&fake);
         let before = state(&fake);
         fake.on(move |machine, cmd| {
             if cmd.line() == "systemctl start corosync" {
@@ -181,11 +181,11 @@ fn sigterm_rolls_the_join_back_but_during_shutdown_the_next_run_does() {
             assert!(operation::unfinished(&fake.node()).unwrap().is_some());
             fake.machine().online = Some(std::collections::BTreeSet::new());
             // Another SIGTERM during the recovery leaves the operation unfinished.
-            let other = json!({"cluster_name": "oracle", "material": "x"});
-            assert!(call(&fake, other.clone())["msg"].to_string().contains("SIGTERM"));
+            let next_args = json!({"cluster_name": "oracle", "material": "x"});
+            assert!(call(&fake, next_args.clone())["msg"].to_string().contains("SIGTERM"));
             assert!(operation::unfinished(&fake.node()).unwrap().is_some());
             fake.machine().is_terminating = false;
-            assert!(call(&fake, other)["warnings"].to_string().contains("this node was restored first"));
+            assert!(call(&fake, next_args)["warnings"].to_string().contains("this node was restored first"));
         } else {
             assert_eq!(result["rolled_back"], true, "{result:?}");
         }
@@ -197,7 +197,7 @@ fn sigterm_rolls_the_join_back_but_during_shutdown_the_next_run_does() {
 #[test]
 fn node_that_kept_using_its_own_database_keeps_its_guests_and_stops_voting() {
     let fake = joiner();
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     let mut is_first = true;
     fake.on(move |_, cmd| {
         assert!(cmd.line() != "systemctl stop pve-cluster" || !std::mem::take(&mut is_first), "killed");
@@ -215,7 +215,7 @@ fn node_that_kept_using_its_own_database_keeps_its_guests_and_stops_voting() {
 #[test]
 fn no_certificates_are_created_while_only_joining_nodes_form_the_quorum() {
     let fake = joiner();
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     fake.on(|machine, cmd| {
         if cmd.line() == "systemctl start pve-cluster" {
             machine.cluster_files.retain(|path, _| !path.ends_with("pve-root-ca.pem"));
@@ -230,7 +230,7 @@ fn no_certificates_are_created_while_only_joining_nodes_form_the_quorum() {
 #[test]
 fn rollback_is_not_interrupted_by_sigterm() {
     let fake = joiner();
-    let args = brokered(&fake);
+    let args = brokered_args(&fake);
     let before = state(&fake);
     fake.machine().online = Some(std::collections::BTreeSet::new());
     fake.on(|machine, cmd| {
@@ -246,7 +246,7 @@ fn rollback_is_not_interrupted_by_sigterm() {
 /// the kill.
 fn interrupted_join(is_api: bool, number: usize) -> (Option<Fake>, bool) {
     let fake = if is_api { api_joiner() } else { joiner() };
-    let args = if is_api { api() } else { brokered(&fake) };
+    let args = if is_api { api_args() } else { brokered_args(&fake) };
     let finished = killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args))).is_some();
     let interrupted = operation::unfinished(&fake.node()).unwrap();
     let was_member = interrupted.is_some_and(|interrupted| interrupted.marks.contains_key("member"));
@@ -254,51 +254,51 @@ fn interrupted_join(is_api: bool, number: usize) -> (Option<Fake>, bool) {
 }
 
 #[test]
-fn interrupted_join_of_a_member_is_not_rolled_back_for_lack_of_quorum() {
+fn interrupted_join_is_not_rolled_back_on_a_member_without_quorum() {
     for is_api in [false, true] {
-        let mut refused = 0;
+        let mut refusal_count = 0;
         for number in 1.. {
             let (interrupted, finished) = interrupted_join(is_api, number);
             if let Some(fake) = interrupted {
-                refused += 1;
+                refusal_count += 1;
                 fake.machine().online = Some(std::collections::BTreeSet::new());
                 let before = state(&fake);
-                let again = || call(&fake, json!({"cluster_name": "oracle", "material": "x"}));
-                let result = again();
+                let rerun = || call(&fake, json!({"cluster_name": "oracle", "material": "x"}));
+                let result = rerun();
                 let msg = result["msg"].as_str().unwrap();
                 assert!(msg.contains("start the other members, and run again"), "command {number}: {msg}");
                 assert_unchanged(&fake, &before);
                 fake.machine().online = None;
-                let result = again();
+                let result = rerun();
                 assert_eq!(result["cluster"], "oracle", "killed at command {number}: {result:?}");
             }
             if finished {
                 break;
             }
         }
-        assert!(refused > 0, "api {is_api}");
+        assert!(refusal_count > 0, "api {is_api}");
     }
 }
 
 #[test]
-fn member_with_an_interrupted_join_may_leave_only_its_own_cluster_without_guests() {
+fn interrupted_join_allows_a_reset_only_for_the_same_cluster_and_without_guests() {
     let fake = (1..).find_map(|number| interrupted_join(false, number).0).unwrap();
     fake.machine().online = Some(std::collections::BTreeSet::new());
     let recover = |cluster: &str| {
-        let time = std::time::Duration::from_secs(60);
+        let timeout = std::time::Duration::from_secs(60);
         let target = crate::leave::reset::target("pve2", cluster);
-        operation::recover_previous(&fake.node(), "reset", &target, time, false)
+        operation::recover_previous(&fake.node(), "reset", &target, timeout, false)
     };
-    let none = r#"{"ids": {}}"#;
-    fake.write("/etc/pve/.vmlist", none);
+    let empty_vmlist = r#"{"ids": {}}"#;
+    fake.write("/etc/pve/.vmlist", empty_vmlist);
     let before = state(&fake);
     assert!(recover("another").is_err());
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"107": {"node": "pve2", "type": "qemu", "version": 1}}}"#);
     assert!(recover("oracle").is_err());
-    fake.write("/etc/pve/.vmlist", none);
+    fake.write("/etc/pve/.vmlist", empty_vmlist);
     assert_unchanged(&fake, &before);
     recover("oracle").unwrap();
     assert!(!fake.path("/etc/pve/corosync.conf").exists());
-    let kept = fake.node().list("/var/lib/pve-cluster/backup").unwrap();
-    assert!(kept.iter().any(|name| name.ends_with(".db")), "the cluster's database was not backed up: {kept:?}");
+    let backups = fake.node().list("/var/lib/pve-cluster/backup").unwrap();
+    assert!(backups.iter().any(|name| name.ends_with(".db")), "the cluster's database was not backed up: {backups:?}");
 }

@@ -36,7 +36,7 @@ fn connect(joiner: &Fake, member: &Arc<Fake>) {
         assert_eq!(joiner.read(pins), format!("10.88.0.11 {HOST_KEY}\n"));
         let expected = ["clusteradmin@10.88.0.11", "sudo -n /usr/local/lib/sddc-pve/admin/pve admit"];
         assert!(cmd.args.ends_with(&expected.map(str::to_owned)), "{:?}", cmd.args);
-        let reply = answer::answer_admin(&member.node(), cmd.input());
+        let reply = answer::respond_to_admin_request(&member.node(), cmd.input());
         let (code, stdout) = (i32::from(!reply.ok), format!("{}\n", json!(reply)));
         Some(Ok(Output { code: Some(code), stdout, stderr: String::new() }))
     });
@@ -116,7 +116,7 @@ fn ssh_join_without_a_pinned_host_key_or_a_private_key_is_refused() {
     assert_refused("host_keys", json!([]), "nothing would be pinned");
     assert_refused("host_keys", json!(["ssh-ed25519 nonsense"]), "is not a key");
     assert_refused("ssh_key", json!("/etc/sddc-pve/admin/other"), "is missing or readable by users other than root");
-    assert_refused("ssh_user", json!("root"), "needs credential");
+    assert_refused("ssh_user", json!("root"), "requires the option \"credential\"");
     assert_refused("cluster_name", json!("prod"), "is in cluster \"oracle\", not \"prod\"");
 }
 
@@ -140,17 +140,17 @@ fn pvecm_key_is_bound_to_its_node_and_cannot_request_join_data() {
     assert!(line.contains("\",from=\"10.88.0.12,fd00::12\" ssh-ed25519 AAAA"), "{line}");
     assert!(issued.contains_key("credential") && !issued.contains_key("join_string"), "{issued:?}");
     let id = issued["id"].as_str().unwrap();
-    let question = |node: &str, action: &str| {
+    let request = |node: &str, action: &str| {
         json!({"action": action, "cluster_name": "oracle", "node": node, "public_key": key,
                "links": [{"number": 0, "address": "10.88.0.12"}]})
         .to_string()
     };
-    let reply = answer::answer(&member.node(), id, &question("pve2", "look"));
+    let reply = answer::respond_to_token_request(&member.node(), id, &request("pve2", "look"));
     assert!(reply.ok, "{reply:?}");
     for (node, action, reason) in
         [("pve2", "join", "is only valid for \"pvecm add\""), ("pve3", "look", "for node \"pve2\" only")]
     {
-        let reply = answer::answer(&member.node(), id, &question(node, action));
+        let reply = answer::respond_to_token_request(&member.node(), id, &request(node, action));
         assert!(reply.error.as_deref().unwrap_or_default().contains(reason), "{reply:?}");
     }
     assert_eq!(issue(json!({"state": "absent", "id": id}))["revoked"], json!([id]));
@@ -174,18 +174,18 @@ fn shared_user_key_can_only_withdraw_the_admission_of_its_own_node() {
     member.machine().online = Some(["pve1".to_owned()].into());
     assert_eq!(call(&joiner, sudo_args())["changed"], true);
     // pve2 is in the node list and is starting. Another node with the same SSH key claims that it was stopped.
-    let listed = member.machine().read("/etc/pve/corosync.conf");
-    let question = |node: &str, key: &str| {
+    let conf_before = member.machine().read("/etc/pve/corosync.conf");
+    let request = |node: &str, key: &str| {
         json!({"action": "withdraw", "cluster_name": "oracle", "node": node, "public_key": key, "is_stopped": true})
             .to_string()
     };
     let other_key = seal::sample_request("pve2").public_key;
-    let refused = answer::answer_admin(&member.node(), &question("pve2", &other_key));
+    let refused = answer::respond_to_admin_request(&member.node(), &request("pve2", &other_key));
     assert!(
         refused.error.as_deref().unwrap_or_default().contains("this key did not request the admission of"),
         "{refused:?}"
     );
-    assert_eq!(member.machine().read("/etc/pve/corosync.conf"), listed);
-    let unknown_node = answer::answer_admin(&member.node(), &question("pve7", &other_key));
+    assert_eq!(member.machine().read("/etc/pve/corosync.conf"), conf_before);
+    let unknown_node = answer::respond_to_admin_request(&member.node(), &request("pve7", &other_key));
     assert!(unknown_node.ok, "{unknown_node:?}");
 }
