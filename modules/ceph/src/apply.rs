@@ -45,8 +45,8 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     Ok(log.into_result())
 }
 
-/// Warns if a new storage does not become active. An older pve-storage accepts the storage but cannot read the key of a
-/// current Ceph release.
+/// Warns if a new storage does not become active. Older versions of pve-storage accept the storage but cannot read the
+/// keys of current Ceph releases.
 fn warn_if_storage_inactive(run: &mut Run<'_>, name: &str) {
     // A new pool has no statistics until a manager has reported them.
     let activation = run.deadline.within(run.node, STORAGE_TIMEOUT).wait(run.node, "the storage to become active", POLL_INTERVAL, || {
@@ -64,7 +64,7 @@ fn warn_if_storage_inactive(run: &mut Run<'_>, name: &str) {
 }
 
 fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Result<String> {
-    let own = &request.own;
+    let own_name = &request.own;
     match step {
         Step::Firewall(networks) => firewall::open(run, networks).map(|()| String::new()),
         Step::Install => install(run, request),
@@ -72,18 +72,18 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             let network = request.network.as_deref().unwrap_or_default();
             let cluster_network = request.cluster_network.as_deref().unwrap_or(network);
             let output = pveceph(run, &["init", "--network", network, "--cluster-network", cluster_network])?;
-            let actual = conf(run.node)?.map(|conf| conf.public_network).unwrap_or_default();
+            let actual_network = conf(run.node)?.map(|conf| conf.public_network).unwrap_or_default();
             ensure!(
-                actual == network,
-                "the public network in ceph.conf is {actual:?} instead of the requested one: {}",
+                actual_network == network,
+                "the public network in ceph.conf is {actual_network:?} instead of the requested one: {}",
                 last_lines(&output)
             );
             Ok(format!("network {network}"))
         }
-        Step::Restore(daemon) => super::reinstall::restore_daemon(run, daemon, own).map(|()| String::new()),
+        Step::Restore(daemon) => super::reinstall::restore_daemon(run, daemon, own_name).map(|()| String::new()),
         Step::Service(service) => {
             let kind = service.short_name();
-            let output = match ceph::daemon_id(&ceph::local_daemons(run.node)?, kind, own) {
+            let output = match ceph::daemon_id(&ceph::local_daemons(run.node)?, kind, own_name) {
                 // The daemon was created by an interrupted run, or has been stopped since.
                 Some(id) => {
                     let unit = format!("ceph-{kind}@{id}.service");
@@ -92,14 +92,14 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 }
                 // The ID of a metadata server cannot start with a digit (PVE/API2/Ceph/MDS.pm, `createmds`).
                 None if *service == Service::Mds
-                    && own.starts_with(|letter: char| letter.is_ascii_digit()) =>
+                    && own_name.starts_with(|letter: char| letter.is_ascii_digit()) =>
                 {
-                    Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own}")])?))
+                    Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own_name}")])?))
                 }
                 None => Some(create_daemon(run, kind)?),
             };
-            let what = format!("the {} on {own} to start ({})", service.display_name(), output.unwrap_or_default());
-            wait_for_status(run, &what, |status| has_daemon(status, *service, own))?;
+            let description = format!("the {} on {own_name} to start ({})", service.display_name(), output.unwrap_or_default());
+            wait_for_status(run, &description, |status| has_daemon(status, *service, own_name))?;
             Ok(String::new())
         }
         Step::Osd(osd, disk) => add_osd(run, request, osd, disk),
@@ -110,11 +110,11 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             let args: Vec<&str> =
                 ["pool", "set", name].into_iter().chain(options.iter().map(String::as_str)).collect();
             let output = pveceph(run, &args)?;
-            let pending = pools(run.node, request)?;
-            let is_pending = pending.iter().any(|one| matches!(one, Step::Settings(pool, _) if pool == name));
+            let remaining_time = pools(run.node, request)?;
+            let is_pending = remaining_time.iter().any(|pending_step| matches!(pending_step, Step::Settings(pool, _) if pool == name));
             let remedy = match changes.contains(&("size", "1".to_owned())) {
                 true => format!(
-                    ". With a single copy, one disk failure destroys the pool. To accept this risk, run \"ceph \
+                    ". With a single replica, one disk failure destroys the pool. To accept this risk, run \"ceph \
                      config set mon mon_allow_pool_size_one true\" and \"ceph osd pool set {name} size 1 {}\"",
                     reservation::CONFIRM_FLAG
                 ),
@@ -126,17 +126,17 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
         Step::Storage(name) => {
             let args = ["add", "rbd", name, "--pool", name, "--content", "images,rootdir", "--krbd", "0"];
             let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
-            let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-            let own = LocalCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(own.has_pool(&text, name), "pvesm did not add the storage: {}", last_lines(&output));
+            let storage_config = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+            let local_ceph =LocalCeph { monitors: &ceph::monitors(run.node)? };
+            ensure!(local_ceph.has_pool(&storage_config, name), "pvesm did not add the storage: {}", last_lines(&output));
             Ok(String::new())
         }
         Step::Filesystem(name) => {
             let output =
                 pveceph(run, &["fs", "create", "--name", name, "--pg_num", "32", "--add-storage", "1"])?;
-            let pending = pools(run.node, request)?;
-            ensure!(!pending.contains(step), "the file system {name} was not created: {}", last_lines(&output));
-            match pending.iter().find(|step| matches!(step, Step::FilesystemStorage(_))) {
+            let remaining_time = pools(run.node, request)?;
+            ensure!(!remaining_time.contains(step), "the file system {name} was not created: {}", last_lines(&output));
+            match remaining_time.iter().find(|step| matches!(step, Step::FilesystemStorage(_))) {
                 Some(step) => apply_step(run, request, step),
                 None => Ok(String::new()),
             }
@@ -155,9 +155,9 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
             )?;
             let args = ["add", "cephfs", name, "--fs-name", name, "--content", "backup,iso,vztmpl"];
             let output = run.node.run(&Cmd::new("pvesm", args, LIST_TIMEOUT))?;
-            let text = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
-            let own = LocalCeph { monitors: &ceph::monitors(run.node)? };
-            ensure!(own.has_filesystem(&text, name), "pvesm did not add the storage: {}", last_lines(&output));
+            let storage_config = run.node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
+            let local_ceph =LocalCeph { monitors: &ceph::monitors(run.node)? };
+            ensure!(local_ceph.has_filesystem(&storage_config, name), "pvesm did not add the storage: {}", last_lines(&output));
             Ok(String::new())
         }
     }
@@ -165,12 +165,12 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
 
 /// Creates a daemon with `pveceph` and returns the last lines of its output.
 ///
-/// After a purge, Proxmox VE keeps listing a monitor of the old Ceph cluster until the pvestatd of that node has read
-/// the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`). Until then it refuses to create the first
-/// monitor, so the command is retried.
+/// After a purge, Proxmox VE keeps listing a monitor of the old Ceph cluster until pvestatd on that monitor's node has
+/// read the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`). Until then, `pveceph` refuses to create
+/// the first monitor, so the command is retried.
 fn create_daemon(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
-    let what = "Proxmox VE to discard the monitors of the previous Ceph cluster (all nodes must be online)";
-    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, what, POLL_INTERVAL, || {
+    let description = "Proxmox VE to discard the monitors of the previous Ceph cluster (all nodes must be online)";
+    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, description, POLL_INTERVAL, || {
         let message = last_lines(&pveceph(run, &[kind, "create"])?);
         let is_stale = message.contains("despite configured monitors") && !ceph::is_used(run.node)?;
         Ok(if is_stale { Progress::Pending(message) } else { Progress::Done(message) })
@@ -178,8 +178,8 @@ fn create_daemon(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
 }
 
 fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
-    let chosen = request.repository.as_deref().unwrap_or_default();
-    let repository = match chosen {
+    let requested_repository = request.repository.as_deref().unwrap_or_default();
+    let repository = match requested_repository {
         "auto" if apt::has_subscription(run.node)? => "enterprise",
         "auto" => "no-subscription",
         other => other,
@@ -193,8 +193,8 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     let timeout = run.deadline.remaining(run.node) + Duration::from_secs(120);
     apt_get::configure_pending(run.node, timeout)?;
     // `pveceph` calls apt-get without --yes, so the confirmation is sent on standard input.
-    let output = apt_get::retry_while_locked(run.node, timeout, |left| {
-        Ok(run.node.run(&Cmd::new("env", args.iter().copied(), left).stdin(SecretString::from("y\n")))?)
+    let output = apt_get::retry_while_locked(run.node, timeout, |remaining_time| {
+        Ok(run.node.run(&Cmd::new("env", args.iter().copied(), remaining_time).stdin(SecretString::from("y\n")))?)
     })?;
     let (version, missing) = installed(run.node)?;
     ensure!(
@@ -205,8 +205,8 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
         last_lines(&output)
     );
     let version = version.unwrap_or_default();
-    // If another package source on the node offers a newer release, apt installs it regardless of the release passed to
-    // `pveceph`.
+    // If another package source on the node offers a newer release, apt installs that release regardless of the one
+    // passed to `pveceph`.
     if let Some(requested) = request.version.as_deref().and_then(release::number) {
         ensure!(
             release::major(&version) == Some(requested),
@@ -219,9 +219,9 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
 }
 
 fn add_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) -> anyhow::Result<String> {
-    let own = &request.own;
+    let own_name = &request.own;
     // Check the disk again, because it may have changed since it was inspected and the next step overwrites it.
-    if let Some(problem) = disks::current_problem(run.node, own, disk)? {
+    if let Some(problem) = disks::current_problem(run.node, own_name, disk)? {
         anyhow::bail!("{} is no longer empty: {problem}", osd.device);
     }
     for id in &request.replaces {
@@ -232,8 +232,8 @@ fn add_osd(run: &mut Run<'_>, request: &Request, osd: &DesiredOsd, disk: &Disk) 
     let osd = &with_class;
     let count = osd.osds.unwrap_or(1);
     // Several OSDs on one disk cannot share a single reserved ID.
-    let reserved = if count == 1 { reservation::take(run, own) } else { Ok(None) };
-    let created = reserved.and_then(|reserved| create_osd(run, own, osd, disk, reserved.as_ref()));
+    let reserved = if count == 1 { reservation::take(run, own_name) } else { Ok(None) };
+    let created = reserved.and_then(|reserved| create_osd(run, own_name, osd, disk, reserved.as_ref()));
     // If the reserved ID was not used, keep it for the next run.
     reservation::restore(run)?;
     created
@@ -247,9 +247,9 @@ fn inherited_class(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<Strin
     if replaces.is_empty() {
         return Ok(None);
     }
-    let all = super::osds::list(node)?;
+    let all_osds = super::osds::list(node)?;
     let mut classes: Vec<String> =
-        all.into_iter().filter(|osd| replaces.contains(&osd.id)).map(|osd| osd.class).collect();
+        all_osds.into_iter().filter(|osd| replaces.contains(&osd.id)).map(|osd| osd.class).collect();
     classes.dedup();
     let Some(class) = classes.pop().filter(|_| classes.is_empty()) else { return Ok(None) };
     let is_needed = super::osds::pools(node)?.iter().any(|pool| pool.class.as_ref() == Some(&class));
@@ -258,43 +258,43 @@ fn inherited_class(node: &Node, replaces: &[u32]) -> anyhow::Result<Option<Strin
 
 fn create_osd(
     run: &Run<'_>,
-    own: &str,
+    own_name: &str,
     osd: &DesiredOsd,
     disk: &Disk,
     reserved: Option<&Reservation>,
 ) -> anyhow::Result<String> {
-    let before = status(run.node)?.osds.get(own).cloned().unwrap_or_default();
+    let ids_before = status(run.node)?.osds.get(own_name).cloned().unwrap_or_default();
     let mut args = vec!["osd".to_owned(), "create".to_owned(), disk.device.clone()];
-    let mut add = |key: &str, value: String| args.extend([format!("--{key}"), value]);
+    let mut add_option = |key: &str, value: String| args.extend([format!("--{key}"), value]);
     let class = osd.class.as_ref().or(reserved.map(|reserved| &reserved.class).filter(|class| !class.is_empty()));
     if let Some(class) = class {
-        add("crush-device-class", class.clone());
+        add_option("crush-device-class", class.clone());
     }
     if let Some(name) = &osd.db_device {
-        let all = disks::list(run.node, own, LIST_TIMEOUT)?;
-        add("db_dev", plan::database(&all, name, true)?.device.clone());
+        let all_disks = disks::list(run.node, own_name, LIST_TIMEOUT)?;
+        add_option("db_dev", plan::database(&all_disks, name, true)?.device.clone());
     }
     if let Some(size) = osd.db_size {
-        add("db_dev_size", size.to_string());
+        add_option("db_dev_size", size.to_string());
     }
     if osd.encrypted {
-        add("encrypted", "1".to_owned());
+        add_option("encrypted", "1".to_owned());
     }
     let count = osd.osds.unwrap_or(1);
     if count > 1 {
-        add("osds-per-device", count.to_string());
+        add_option("osds-per-device", count.to_string());
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let output = pveceph(run, &args)?;
     if !output.is_success() {
-        let wipe_error = failed_osd::roll_back(run.node, own, &disk.path).err();
-        let wipe_error = wipe_error.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
-        anyhow::bail!("pveceph osd create did not succeed: {}{}", failed_osd::cause(&output), wipe_error.unwrap_or_default());
+        let remaining_time = failed_osd::roll_back(run.node, own_name, &disk.path).err();
+        let remaining_time = remaining_time.map(|error| format!("; wiping {} afterwards also failed: {error:#}", osd.device));
+        anyhow::bail!("pveceph osd create did not succeed: {}{}", failed_osd::cause(&output), remaining_time.unwrap_or_default());
     }
-    let what = format!("{count} new OSD(s) on {own} ({})", last_lines(&output));
-    let is_new = |id: &&u32| !before.contains(id);
-    wait_for_status(run, &what, |status| {
-        status.osds.get(own).is_some_and(|ids| ids.iter().filter(is_new).count() >= count as usize)
+    let description = format!("{count} new OSD(s) on {own_name} ({})", last_lines(&output));
+    let is_new = |id: &&u32| !ids_before.contains(id);
+    wait_for_status(run, &description, |status| {
+        status.osds.get(own_name).is_some_and(|ids| ids.iter().filter(is_new).count() >= count as usize)
     })?;
     // The reserved ID was marked "out", and Ceph stores no data on an OSD in that state.
     if let Some(reserved) = reserved
@@ -302,9 +302,9 @@ fn create_osd(
     {
         run_ceph(run.node, &["osd", "in", &reserved.id.to_string()])?;
     }
-    let after = status(run.node)?.osds.remove(own).unwrap_or_default();
-    let new: Vec<String> = after.iter().filter(is_new).map(|id| format!("osd.{id}")).collect();
-    Ok(new.join(", "))
+    let ids_after = status(run.node)?.osds.remove(own_name).unwrap_or_default();
+    let new_osds: Vec<String> = ids_after.iter().filter(is_new).map(|id| format!("osd.{id}")).collect();
+    Ok(new_osds.join(", "))
 }
 
 fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyhow::Result<String> {
@@ -320,18 +320,18 @@ fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyh
     args.extend(["--add_storages", if pool.storage { "1" } else { "0" }]);
     let output = pveceph(run, &args)?;
     // `pveceph pool create` exits with 0 even when it fails.
-    let pending = pools(run.node, request)?;
-    let is_pending = pending.iter().any(|one| matches!(one, Step::Pool(other) if other.name == pool.name));
+    let remaining_time = pools(run.node, request)?;
+    let is_pending = remaining_time.iter().any(|pending_step| matches!(pending_step, Step::Pool(other) if other.name == pool.name));
     ensure!(!is_pending, "the pool {} was not created: {}", pool.name, last_lines(&output));
-    // It also exits with 0 when Ceph rejects one of the pool's settings.
-    match pending.iter().find(|one| matches!(one, Step::Settings(name, _) if *name == pool.name)) {
+    // The command also exits with 0 when Ceph rejects one of the pool's settings.
+    match remaining_time.iter().find(|pending_step| matches!(pending_step, Step::Settings(name, _) if *name == pool.name)) {
         Some(step) => apply_step(run, request, step),
         None => Ok(String::new()),
     }
 }
 
-pub(super) fn wait_for_status(run: &Run<'_>, what: &str, condition: impl Fn(&Status) -> bool) -> anyhow::Result<()> {
-    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, what, POLL_INTERVAL, || {
+pub(super) fn wait_for_status(run: &Run<'_>, description: &str, condition: impl Fn(&Status) -> bool) -> anyhow::Result<()> {
+    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, description, POLL_INTERVAL, || {
         Ok(match status(run.node) {
             Ok(status) if condition(&status) => Progress::Done(()),
             Ok(status) => Progress::Pending(format!("monitors in quorum: {}", status.quorum.join(", "))),

@@ -1,8 +1,8 @@
 //! Keeps records for later runs in the config-key store of Ceph.
 //!
-//! One type of record identifies an OSD whose replacement has been created, because once both exist nothing else shows
-//! which one is to be removed. The other lists permanently removed nodes and OSDs, to distinguish them from mistyped
-//! names.
+//! One type of record identifies an OSD whose replacement has been created. Once both OSDs exist, nothing else shows
+//! which of them is to be removed. The other type lists permanently removed nodes and OSDs, so that their names can be
+//! distinguished from mistyped ones.
 
 use host::Node;
 use serde_json::Value;
@@ -25,7 +25,8 @@ pub(super) struct Records {
     pub encrypted: usize,
 }
 
-/// Records that an OSD is to be removed once its replacement has its data. Called before the replacement is created.
+/// Records that an OSD is to be removed once its data has moved to the replacement OSD. Called before the replacement
+/// is created.
 pub(super) fn mark_replaced(node: &Node, id: u32) -> anyhow::Result<()> {
     run_ceph(node, &["config-key", "set", &format!("{REPLACED_PREFIX}{id}"), "there"])
 }

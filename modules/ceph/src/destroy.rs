@@ -1,5 +1,5 @@
-//! Destroys Ceph and its data: first the storages, file systems and pools, then every Ceph component on this node. It
-//! runs on one node at a time, and the last node purges the cluster-wide configuration.
+//! Destroys Ceph and its data: first the storages, file systems and pools, then every Ceph component on this node. The
+//! operation runs on one node at a time, and the last node purges the cluster-wide configuration.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,14 +22,15 @@ use super::{Service, ceph_json, firewall, keys, last_lines, leave, osds, pveceph
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 const STORAGE_CONFIG: &str = "/etc/pve/storage.cfg";
-/// The keyring that a node uses to create OSDs. `pveceph` fetches it only if it is missing, so a leftover one would be
-/// used for the next Ceph cluster.
+/// The keyring that a node uses to create OSDs. `pveceph` fetches it only if it is missing, so a leftover keyring would
+/// be used for the next Ceph cluster.
 const BOOTSTRAP_KEYRING: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
 /// The files of the Ceph cluster that `pveceph purge` may leave behind.
 ///
-/// Since pve-manager 9.1.12, it keeps its files and still exits with 0 if the last monitor is spelt differently in
-/// `mon_host` and in its own section, as happens with IPv6 (PVE/Ceph/Tools.pm, `purge_all_ceph_files`). It never
-/// removes the key migration journal, which would prevent the next Ceph cluster from replacing its keys.
+/// Since pve-manager 9.1.12, the command keeps these files, and still exits with 0, if the address of the last monitor
+/// is written differently in `mon_host` and in the monitor's own section, as happens with IPv6 (PVE/Ceph/Tools.pm,
+/// `purge_all_ceph_files`). The command never removes the key migration journal, which would prevent the next Ceph
+/// cluster from replacing its keys.
 const CLUSTER_FILES: [&str; 7] = [
     keys::JOURNAL,
     BOOTSTRAP_KEYRING,
@@ -39,7 +40,7 @@ const CLUSTER_FILES: [&str; 7] = [
     "/etc/pve/priv/ceph.client.admin.keyring",
     ceph::CONF,
 ];
-/// The manager's internal pool. A running manager recreates it.
+/// The manager's internal pool. A running manager recreates this pool if it is deleted.
 const MANAGER_POOL: &str = ".mgr";
 
 /// The parameters for destroying Ceph on a node.
@@ -54,9 +55,9 @@ pub struct Request {
     pub fsid: String,
     /// The disks of this node's OSDs, which are wiped.
     pub disks: Vec<String>,
-    /// Whether to only remove the storages and unmount the file systems. All nodes do this before anything is destroyed
-    /// on the first one.
-    pub only_lets_go: bool,
+    /// Whether to stop after removing the storages and unmounting the file systems. All nodes do this before anything
+    /// is destroyed on the first node.
+    #[serde(rename = "only_lets_go")] pub detach_only: bool,
 }
 
 /// Returns whether this node has a Ceph configuration or any Ceph daemon.
@@ -116,17 +117,17 @@ fn external_hosts(node: &Node, nodes: &[String]) -> anyhow::Result<Vec<String>> 
 
 /// Returns the IDs of the storages backed by this Ceph cluster.
 fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
-    let own = LocalCeph { monitors: &ceph::monitors(node)? };
-    Ok(own.storages(&node.pmxcfs().read(STORAGE_CONFIG)?.unwrap_or_default()))
+    let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
+    Ok(local_ceph.storages(&node.pmxcfs().read(STORAGE_CONFIG)?.unwrap_or_default()))
 }
 
 /// Returns the paths of this node's disks that hold OSDs or OSD databases.
-pub fn osd_disks(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
-    let all = disks::list(node, own, LIST_TIMEOUT)?;
-    disks::ensure_unique_osd_ids(&all)?;
+pub fn osd_disks(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
+    let all_disks = disks::list(node, own_name, LIST_TIMEOUT)?;
+    disks::ensure_unique_osd_ids(&all_disks)?;
     // Database disks are also wiped once their OSDs are gone.
     let is_used = |disk: &Disk| !disk.osds.is_empty() || disk.databases > 0;
-    Ok(all.into_iter().filter(is_used).map(|disk| disk.path).collect())
+    Ok(all_disks.into_iter().filter(is_used).map(|disk| disk.path).collect())
 }
 
 /// Removes the storages, pools, OSDs and daemons, and purges Ceph from this node.
@@ -142,7 +143,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             Ok(if busy.is_empty() { busy } else { format!("unmounted although still in use: {busy}") })
         })?;
     }
-    if request.only_lets_go {
+    if request.detach_only {
         return Ok(log.into_result());
     }
     let has_monitors = conf(run.node)?.is_some_and(|conf| !conf.monitors.is_empty());
@@ -182,11 +183,11 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     // Without a configuration, for example after an interrupted `pveceph purge`, only the monitor's directory remains.
     let monitor = ceph::daemon_id(&daemons, Service::Mon.short_name(), &request.own).filter(|_| has_monitors);
     // Count the monitors in the monitor map, because `mon_host` may list several addresses for one monitor.
-    let is_last = match monitor {
+    let is_last_monitor = match monitor {
         Some(_) => field_values(&ceph_json(run.node, &["mon", "dump"])?["mons"], "name").len() == 1,
         None => false,
     };
-    if is_last {
+    if is_last_monitor {
         let pools = field_values(&ceph_json(run.node, &["osd", "pool", "ls", "detail"])?, "pool_name");
         for pool in pools {
             log.step(run, format!("destroy pool {pool}"), |run| destroy_pool(run.node, &pool))?;
@@ -203,7 +204,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             Ok(String::new())
         })?;
     } else {
-        log.step(run, "forget Ceph".to_owned(), |run| purge(run, is_last))?;
+        log.step(run, "forget Ceph".to_owned(), |run| purge(run, is_last_monitor))?;
     }
     Ok(log.into_result())
 }
@@ -217,7 +218,7 @@ fn field_values(list: &Value, key: &str) -> Vec<String> {
 fn remove_filesystem(node: &Node, name: &str) -> anyhow::Result<()> {
     match run_ceph(node, &["fs", "fail", name]) {
         Err(error) if error.to_string().contains(CONFIRM_FLAG) => run_ceph(node, &["fs", "fail", name, CONFIRM_FLAG])?,
-        done => done?,
+        result => result?,
     }
     run_ceph(node, &["fs", "rm", name, CONFIRM_FLAG])
 }
@@ -233,16 +234,16 @@ fn destroy_pool(node: &Node, pool: &str) -> anyhow::Result<String> {
     Ok(String::new())
 }
 
-fn destroy_osd(run: &Run<'_>, own: &str, id: u32) -> anyhow::Result<String> {
-    let number = id.to_string();
+fn destroy_osd(run: &Run<'_>, own_name: &str, id: u32) -> anyhow::Result<String> {
+    let id_arg = id.to_string();
     // `pveceph` only destroys an OSD that is under the node itself in the CRUSH map (PVE/API2/Ceph/OSD.pm,
     // `osd_belongs_to_node`). Moving the OSD there causes no data movement at this point.
-    if osds::list(run.node)?.iter().any(|osd| osd.id == id && osd.host != own) {
-        run_ceph(run.node, &["osd", "crush", "move", &format!("osd.{id}"), &format!("host={own}")])?;
+    if osds::list(run.node)?.iter().any(|osd| osd.id == id && osd.host != own_name) {
+        run_ceph(run.node, &["osd", "crush", "move", &format!("osd.{id}"), &format!("host={own_name}")])?;
     }
-    run_ceph(run.node, &["osd", "out", &number])?;
+    run_ceph(run.node, &["osd", "out", &id_arg])?;
     leave::stop_osd(run, id)?;
-    let output = pveceph(run, &["osd", "destroy", &number, "--cleanup", "1"])?;
+    let output = pveceph(run, &["osd", "destroy", &id_arg, "--cleanup", "1"])?;
     let still_exists = ceph::local_daemons(run.node)?.contains(&format!("osd.{id}"));
     ensure!(!still_exists, "the OSD still exists: {}", last_lines(&output));
     Ok(String::new())

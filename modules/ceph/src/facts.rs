@@ -17,21 +17,21 @@ const PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ce
 
 /// Gathers all Ceph facts. `timeout` applies to each command. Listing the disks involves reading from them.
 pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let (version, missing) = installed(node)?;
     let conf = conf(node)?;
     let status = conf.as_ref().filter(|conf| !conf.monitors.is_empty()).and_then(|_| status(node).ok());
-    let disks = disks::list(node, &own, timeout)?;
+    let disks = disks::list(node, &own_name, timeout)?;
     let unlisted = match &status {
-        Some(status) => osds::unlisted(node, &stopped_without_disk(status, &own, &disks))?,
+        Some(status) => osds::unlisted(node, &stopped_without_disk(status, &own_name, &disks))?,
         None => Vec::new(),
     };
     let pools = if status.is_some() { osds::pools(node)? } else { Vec::new() };
     // The names of Ceph's internal pools start with a dot, as in `.mgr` and `.rgw.root`.
     let (internal_pools, pools): (Vec<_>, Vec<_>) = pools.into_iter().partition(|pool| pool.name.starts_with('.'));
-    let copies_across_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
+    let replicas_across_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
-        own_copies: internal_pools.into_iter().map(copies_across_nodes).collect(),
+        own_copies: internal_pools.into_iter().map(replicas_across_nodes).collect(),
         default_copies: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
@@ -53,13 +53,13 @@ pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
         let_in: firewall::allowed_sources(node)?,
         conf,
         status,
-        node: own,
+        node: own_name,
     })
 }
 
-/// Returns the OSDs of the node that are neither running nor on any of its listed disks.
-fn stopped_without_disk(status: &Status, own: &str, disks: &[Disk]) -> Vec<u32> {
-    let node_osds = status.osds.get(own).into_iter().flatten().copied();
+/// Returns the OSDs of the node that are not running and are not on any disk that Proxmox VE lists.
+fn stopped_without_disk(status: &Status, own_name: &str, disks: &[Disk]) -> Vec<u32> {
+    let node_osds = status.osds.get(own_name).into_iter().flatten().copied();
     node_osds.filter(|id| !status.is_up(*id) && !disks.iter().any(|disk| disk.osds.contains(id))).collect()
 }
 
@@ -93,9 +93,9 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
         by_host[kind].as_object().into_iter().flatten().map(|(host, _)| node_name(host).to_owned()).collect()
     };
     let strings = |value: &Value| -> Vec<String> {
-        value.as_array().into_iter().flatten().filter_map(|word| word.as_str().map(str::to_owned)).collect()
+        value.as_array().into_iter().flatten().filter_map(|item| item.as_str().map(str::to_owned)).collect()
     };
-    let of_hosts: BTreeMap<String, Vec<u32>> = by_host["osd"]
+    let osds_by_host: BTreeMap<String, Vec<u32>> = by_host["osd"]
         .as_object()
         .into_iter()
         .flatten()
@@ -105,20 +105,20 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
         })
         .collect();
     // A monitor keeps the name that it was created with, which may differ from the node name.
-    let host_of = |name: String| {
-        let mut of_hosts = by_host["mon"].as_object().into_iter().flatten();
-        let host = of_hosts.find(|(_, ids)| ids.as_array().is_some_and(|ids| ids.contains(&json!(name))));
+    let monitor_host = |name: String| {
+        let mut monitors_by_host = by_host["mon"].as_object().into_iter().flatten();
+        let host = monitors_by_host.find(|(_, ids)| ids.as_array().is_some_and(|ids| ids.contains(&json!(name))));
         host.map_or(name, |(host, _)| node_name(host).to_owned())
     };
     let records = config_keys::list(node)?;
-    let all = osds::list(node)?;
-    let ids = |condition: fn(&osds::Osd) -> bool| all.iter().filter(|osd| condition(osd)).map(|osd| osd.id).collect();
-    let mut kept_by_host = BTreeMap::<String, Vec<u32>>::new();
-    for osd in all.iter().filter(|osd| osd.is_destroyed) {
-        kept_by_host.entry(node_name(&osd.host).to_owned()).or_default().push(osd.id);
+    let all_osds = osds::list(node)?;
+    let ids = |condition: fn(&osds::Osd) -> bool| all_osds.iter().filter(|osd| condition(osd)).map(|osd| osd.id).collect();
+    let mut reserved_by_host = BTreeMap::<String, Vec<u32>>::new();
+    for osd in all_osds.iter().filter(|osd| osd.is_destroyed) {
+        reserved_by_host.entry(node_name(&osd.host).to_owned()).or_default().push(osd.id);
     }
     Ok(Status {
-        kept_by_host,
+        kept_by_host: reserved_by_host,
         working: ids(|osd| osd.is_up && osd.is_in),
         kept: ids(|osd| osd.is_destroyed),
         idle: ids(|osd| osd.is_up && !osd.is_in),
@@ -127,11 +127,11 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
         encrypted: records.encrypted,
         // This value increases once every monitor runs the next release (MonMap.cc, `dump`).
         release: quorum["monmap"]["min_mon_release"].as_u64().and_then(|release| release.try_into().ok()),
-        quorum: strings(&quorum["quorum_names"]).into_iter().map(host_of).collect(),
+        quorum: strings(&quorum["quorum_names"]).into_iter().map(monitor_host).collect(),
         monitors: hosts("mon"),
         managers: hosts("mgr"),
         metadata_servers: hosts("mds"),
-        osds: of_hosts,
+        osds: osds_by_host,
     })
 }
 
@@ -144,8 +144,8 @@ mod tests {
         for release in fake::ceph::RELEASES {
             let (fake, _) = fake::ceph::member(release);
             let (status, map) = (status(&fake.node()).unwrap(), osds::Map::query(&fake.node()).unwrap());
-            let all = ["pve1", "pve2", "pve3"].map(String::from).to_vec();
-            assert_eq!((status.release, &status.quorum, &status.managers), (Some(release), &all, &all));
+            let all_nodes = ["pve1", "pve2", "pve3"].map(String::from).to_vec();
+            assert_eq!((status.release, &status.quorum, &status.managers), (Some(release), &all_nodes, &all_nodes));
             assert_eq!((status.working.len(), status.metadata_servers.len()), (3, 2));
             assert!(map.osds.iter().all(|osd| status.osds[&osd.host] == [osd.id] && osd.weight > 0.0));
             let pools = map.pools.iter().filter(|pool| pool.size == 3 && pool.domain == "host");

@@ -13,7 +13,7 @@ use operation::cluster_lock::ClusterLock;
 use tools::pve_firewall::{self, HOST_IN, LOAD_TIMEOUT};
 
 /// The comment that identifies the rules added by this collection.
-const MARK: &str = "# sddc.pve.ceph";
+const RULE_MARKER: &str = "# sddc.pve.ceph";
 /// The start of a rule that uses the Proxmox VE macro for the Ceph ports.
 const MACRO: &str = "IN Ceph(ACCEPT)";
 
@@ -27,35 +27,36 @@ pub(super) fn allowed_sources(node: &Node) -> anyhow::Result<Option<Vec<String>>
 
 /// Returns the sources of all rules that allow Ceph traffic, including the administrator's own rules.
 ///
-/// One of our rules still counts if it was disabled with a leading "|", so that it is never re-enabled automatically.
+/// A rule added by this collection still counts if it has been disabled with a leading "|", so that it is never
+/// re-enabled automatically.
 fn parse_sources(text: &str) -> Vec<String> {
     let rule = |line: &str| {
         let line = line.trim();
-        let is_disabled = line.starts_with('|') && line.ends_with(MARK);
+        let is_disabled = line.starts_with('|') && line.ends_with(RULE_MARKER);
         line.trim_start_matches(if is_disabled { "|" } else { "" }).strip_prefix(MACRO).map(str::to_owned)
     };
-    let mut found = Vec::new();
+    let mut allowed = Vec::new();
     for rule in text.lines().filter_map(rule) {
-        let words: Vec<&str> = rule.split('#').next().unwrap_or_default().split_whitespace().collect();
-        let value = |key: &str| words.iter().position(|word| *word == key).and_then(|at| words.get(at + 1));
-        match value("-source") {
-            Some(sources) => found.extend(sources.split(',').map(str::to_owned)),
+        let tokens: Vec<&str> = rule.split('#').next().unwrap_or_default().split_whitespace().collect();
+        let option_value = |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
+        match option_value("-source") {
+            Some(sources) => allowed.extend(sources.split(',').map(str::to_owned)),
             // A rule that is limited to one interface or address does not cover all Ceph traffic.
-            None if words.iter().all(|word| !word.starts_with('-') || *word == "-log") => {
-                found.extend(["0.0.0.0/0".to_owned(), "::/0".to_owned()]);
+            None if tokens.iter().all(|token| !token.starts_with('-') || *token == "-log") => {
+                allowed.extend(["0.0.0.0/0".to_owned(), "::/0".to_owned()]);
             }
             None => {}
         }
     }
-    found
+    allowed
 }
 
 /// Returns the networks that no allowed source covers, without duplicates.
 pub(super) fn blocked_networks(networks: &[Network], allowed: &[String]) -> Vec<Network> {
-    let open: Vec<Network> = allowed.iter().filter_map(|source| source.parse().ok()).collect();
-    let is_closed = |network: &&Network| !open.iter().any(|open| open.covers(network));
+    let allowed_networks: Vec<Network> = allowed.iter().filter_map(|source| source.parse().ok()).collect();
+    let is_blocked = |network: &&Network| !allowed_networks.iter().any(|allowed_network| allowed_network.covers(network));
     let mut blocked: Vec<Network> = Vec::new();
-    for network in networks.iter().filter(is_closed) {
+    for network in networks.iter().filter(is_blocked) {
         if !blocked.contains(network) {
             blocked.push(*network);
         }
@@ -77,13 +78,13 @@ pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
     {
         let _lock = ClusterLock::acquire(run.node, pve_firewall::LOCK, deadline)?;
         pve_firewall::edit(run.node, |text| {
-            let new = blocked_networks(networks, &parse_sources(text));
-            pve_firewall::with_rules_added(text, MARK, new.iter().map(rule).collect())
+            let missing = blocked_networks(networks, &parse_sources(text));
+            pve_firewall::with_rules_added(text, RULE_MARKER, missing.iter().map(rule).collect())
         })?;
     }
-    let what = "the firewall to allow Ceph traffic (\"pve-firewall compile\" shows why /etc/pve/firewall/cluster.fw is not \
+    let description = "the firewall to allow Ceph traffic (\"pve-firewall compile\" shows why /etc/pve/firewall/cluster.fw is not \
          loaded)";
-    deadline.wait(run.node, what, Duration::from_millis(500), || {
+    deadline.wait(run.node, description, Duration::from_millis(500), || {
         Ok(match first_unloaded(run.node, networks)? {
             None => Progress::Done(()),
             Some(network) => Progress::Pending(format!("no loaded rule allows {network}")),
@@ -92,10 +93,10 @@ pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
 }
 
 fn rule(network: &Network) -> String {
-    format!("{MACRO} -source {network} {MARK}")
+    format!("{MACRO} -source {network} {RULE_MARKER}")
 }
 
-/// Returns the first network for which one of our rules exists but is not loaded yet.
+/// Returns the first network whose rule has been added by this collection but is not loaded yet.
 fn first_unloaded(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Network>> {
     let text = node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
     for network in networks.iter().filter(|network| text.lines().any(|line| line == rule(network))) {
@@ -109,26 +110,26 @@ fn first_unloaded(node: &Node, networks: &[Network]) -> anyhow::Result<Option<Ne
 /// Returns whether the node has loaded the rule. Returns `true` if the loaded rules cannot be listed, as there is then
 /// nothing to wait for.
 fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
-    let Some(listed) = pve_firewall::loaded_rules(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
+    let Some(loaded) = pve_firewall::loaded_rules(node, network.is_ipv6(), HOST_IN)? else { return Ok(true) };
     let allows_ceph = |line: &str| {
-        let words: Vec<&str> = line.split(' ').collect();
-        let value = |key: &str| words.iter().position(|word| *word == key).and_then(|at| words.get(at + 1));
+        let tokens: Vec<&str> = line.split(' ').collect();
+        let option_value = |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
         let source =
-            value("-s").map_or(Some(true), |source| Some(source.parse::<Network>().ok()?.covers(network)));
-        value("--dport") == Some(&"3300") && source == Some(true)
+            option_value("-s").map_or(Some(true), |source| Some(source.parse::<Network>().ok()?.covers(network)));
+        option_value("--dport") == Some(&"3300") && source == Some(true)
     };
-    Ok(listed.lines().any(allows_ceph))
+    Ok(loaded.lines().any(allows_ceph))
 }
 
-/// Removes our rules after Ceph has been destroyed.
+/// Removes the rules added by this collection after Ceph has been destroyed.
 pub(super) fn close(run: &Run<'_>) -> anyhow::Result<()> {
     let text = run.node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
-    if pve_firewall::marked_rules(&text, MARK).is_empty() {
+    if pve_firewall::marked_rules(&text, RULE_MARKER).is_empty() {
         return Ok(());
     }
     let _lock =
         ClusterLock::acquire(run.node, pve_firewall::LOCK, run.deadline.within(run.node, LOAD_TIMEOUT))?;
-    pve_firewall::edit(run.node, |text| pve_firewall::with_rules_replaced(text, MARK, &[]))
+    pve_firewall::edit(run.node, |text| pve_firewall::with_rules_replaced(text, RULE_MARKER, &[]))
 }
 
 #[cfg(test)]
@@ -147,8 +148,8 @@ mod tests {
         assert_eq!(blocked_with("IN Ceph(ACCEPT) -source 10.98.0.11,10.99.0.7/24"), "10.98.0.0/24");
         assert_eq!(blocked_with("IN Ceph(ACCEPT) -log nolog"), "");
         assert_eq!(blocked_with("|IN Ceph(ACCEPT) -source 10.98.0.0/24 # sddc.pve.ceph"), "10.99.0.0/24");
-        for other in ["|IN Ceph(ACCEPT)", "IN Ceph(DROP)", "IN Ceph(ACCEPT) -i vmbr1", "OUT Ceph(ACCEPT)"] {
-            assert_eq!(blocked_with(other), "10.98.0.0/24 10.99.0.0/24", "{other}");
+        for unrelated_rule in ["|IN Ceph(ACCEPT)", "IN Ceph(DROP)", "IN Ceph(ACCEPT) -i vmbr1", "OUT Ceph(ACCEPT)"] {
+            assert_eq!(blocked_with(unrelated_rule), "10.98.0.0/24 10.99.0.0/24", "{unrelated_rule}");
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Removes OSDs and daemons of this node from Ceph.
 //!
-//! An OSD is destroyed only when Ceph confirms that every copy of its data is stored elsewhere. If the copies have
-//! nowhere to go until the replacement disk is added, it is sufficient that all data can be read without the OSD.
+//! An OSD is destroyed only when Ceph confirms that every replica of its data is stored elsewhere. If the replicas
+//! cannot be placed anywhere until the replacement disk is added, it is sufficient that all data can be read without
+//! the OSD.
 
 use std::time::Duration;
 
@@ -43,57 +44,57 @@ pub struct Request {
     /// The disks that hold only these OSDs, which are wiped.
     pub disks: Vec<String>,
     /// Whether the data has been moved off the OSDs. Until then, they are only marked "out".
-    pub is_emptied: bool,
+    #[serde(rename = "is_emptied")] pub is_drained: bool,
 }
 
 impl Request {
-    /// Returns the requested OSDs that still exist. The reserved ID of a destroyed OSD counts only if no successor is
-    /// going to take it.
-    pub fn present<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
+    /// Returns the requested OSDs that still exist. The reserved ID of a destroyed OSD counts only if no replacement
+    /// OSD is going to reuse it.
+    pub fn existing_osds<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
         let exists = |osd: &&Osd| !osd.is_destroyed || self.successor == Successor::None;
         self.osds.iter().filter_map(|id| map.osd(*id)).filter(exists).collect()
     }
 
     /// Returns the requested OSDs that may still hold data.
-    fn with_data<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
-        self.present(map).into_iter().filter(|osd| !osd.is_destroyed).collect()
+    fn osds_with_data<'m>(&self, map: &'m Map) -> Vec<&'m Osd> {
+        self.existing_osds(map).into_iter().filter(|osd| !osd.is_destroyed).collect()
     }
 }
 
 /// Returns the requested daemons that still exist on this node.
-pub fn present_services(node: &Node, request: &Request) -> anyhow::Result<Vec<Service>> {
+pub fn existing_services(node: &Node, request: &Request) -> anyhow::Result<Vec<Service>> {
     let daemons = ceph::local_daemons(node)?;
-    let is_here = |service: &Service| ceph::daemon_id(&daemons, service.short_name(), &request.own).is_some();
-    Ok(request.services.iter().copied().filter(is_here).collect())
+    let is_local = |service: &Service| ceph::daemon_id(&daemons, service.short_name(), &request.own).is_some();
+    Ok(request.services.iter().copied().filter(is_local).collect())
 }
 
-/// Returns the disks that the removal frees. These hold only OSDs that are removed permanently, or only databases of
-/// removed OSDs. A freed database disk can be reused for the replacement OSD.
+/// Returns the disks that the removal frees: those that hold only OSDs that are removed permanently, and those that
+/// hold only databases of removed OSDs. A freed database disk can be reused for the replacement OSD.
 pub fn freed_disks(node: &Node, request: &Request) -> anyhow::Result<Vec<String>> {
     if request.osds.is_empty() {
         return Ok(Vec::new());
     }
-    let all = disks::list(node, &request.own, LIST_TIMEOUT)?;
-    disks::ensure_unique_osd_ids(&all)?;
-    let databases = match all.iter().any(|disk| disk.databases > 0) {
+    let all_disks = disks::list(node, &request.own, LIST_TIMEOUT)?;
+    disks::ensure_unique_osd_ids(&all_disks)?;
+    let databases = match all_disks.iter().any(|disk| disk.databases > 0) {
         true => osds::databases(node, &request.osds)?,
         false => Vec::new(),
     };
     let is_freed = |disk: &&Disk| match disk.osds.is_empty() {
         true => {
-            let leaving = databases.iter().filter(|devices| devices.contains(&disk.device)).count();
-            disk.databases > 0 && leaving == disk.databases as usize
+            let freed_databases = databases.iter().filter(|devices| devices.contains(&disk.device)).count();
+            disk.databases > 0 && freed_databases == disk.databases as usize
         }
         false => request.successor == Successor::None && disk.osds.iter().all(|id| request.osds.contains(id)),
     };
-    Ok(all.iter().filter(is_freed).map(|disk| disk.path.clone()).collect())
+    Ok(all_disks.iter().filter(is_freed).map(|disk| disk.path.clone()).collect())
 }
 
 /// Returns the reasons why the OSDs cannot be removed, each prefixed with its ID.
 ///
 /// `progress` describes the data that still has to move. In a dry run, the replacement OSDs may not exist yet.
 pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dry_run: bool) -> Vec<String> {
-    let leaving = request.present(map);
+    let leaving = request.existing_osds(map);
     let mut problems = Vec::new();
     for osd in leaving.iter().filter(|osd| osd.host != request.own) {
         // See PVE/API2/Ceph/OSD.pm, `osd_belongs_to_node`.
@@ -106,11 +107,11 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
         ));
     }
     // An OSD that holds no data needs no free space elsewhere.
-    let with_data: Vec<u32> = request.with_data(map).iter().map(|osd| osd.id).collect();
-    if with_data.is_empty() {
+    let ids_with_data: Vec<u32> = request.osds_with_data(map).iter().map(|osd| osd.id).collect();
+    if ids_with_data.is_empty() {
         return problems;
     }
-    // With `norebalance`, Ceph still recreates missing copies, such as those of an OSD that is down.
+    // With `norebalance`, Ceph still recreates missing replicas, such as those of an OSD that is down.
     let is_up = leaving.iter().any(|osd| osd.is_up);
     for flag in progress.blocking_flags.iter().filter(|flag| is_up || *flag != BLOCKING_FLAGS[0]) {
         problems.push(format!(
@@ -118,8 +119,8 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
              is no longer needed"
         ));
     }
-    let (unplaceable, shortage) = (map.placement_problems(&with_data), map.capacity_shortage(&with_data));
-    let (id, why, remedy) = match shortage {
+    let (unplaceable, shortage) = (map.placement_problems(&ids_with_data), map.capacity_shortage(&ids_with_data));
+    let (id, reason, remedy) = match shortage {
         _ if !unplaceable.is_empty() => (
             "ceph-hosts",
             unplaceable.join("; "),
@@ -129,21 +130,21 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
         None => return problems,
     };
     match request.successor {
-        Successor::None => problems.push(format!("[{id}] {why}: {remedy}")),
-        // The successor exists but cannot hold the data: it is out, has another class, or is elsewhere in the CRUSH
-        // map.
-        Successor::There if id == "ceph-hosts" && !is_dry_run => problems.push(format!(
-            "[{id}] the new OSD cannot take over the data of osd.{}, which was left unchanged ({why}): compare their \
+        Successor::None => problems.push(format!("[{id}] {reason}: {remedy}")),
+        // The replacement OSD exists but cannot hold the data: it is out, has another class, or is elsewhere in the
+        // CRUSH map.
+        Successor::Existing if id == "ceph-hosts" && !is_dry_run => problems.push(format!(
+            "[{id}] the new OSD cannot take over the data of osd.{}, which was left unchanged ({reason}): compare their \
              device classes and CRUSH locations with \"ceph osd tree\"",
-            with_data[0]
+            ids_with_data[0]
         )),
-        // Either the data is complete without the OSD, or there is no remedy.
-        Successor::Now | Successor::There => {}
+        // Nothing is reported, because either the data is complete without the OSD or there is no remedy.
+        Successor::Now | Successor::Existing => {}
         Successor::Later if leaving.iter().all(|osd| !osd.is_up) => {}
         Successor::Later => problems.push(format!(
-            "[{id}] the OSD is still running, and its data cannot be moved elsewhere ({why}). Add the new disk to \
+            "[{id}] the OSD is still running, and its data cannot be moved elsewhere ({reason}). Add the new disk to \
              pve_ceph_osds first. If there is no free drive bay, run \"systemctl stop ceph-osd@{}\" on {}",
-            with_data[0], request.own
+            ids_with_data[0], request.own
         )),
     }
     problems
@@ -151,31 +152,31 @@ pub fn problems(map: &Map, request: &Request, progress: &RecoveryProgress, is_dr
 
 /// Returns the data movement that must finish before the OSDs can be destroyed, or `None` if they can be destroyed now.
 pub fn pending_recovery(node: &Node, map: &Map, request: &Request) -> anyhow::Result<Option<RecoveryProgress>> {
-    let leaving = request.with_data(map);
+    let leaving = request.osds_with_data(map);
     if leaving.is_empty() {
         return Ok(None);
     }
-    let ids: Vec<String> = leaving.iter().map(|osd| osd.id.to_string()).collect();
-    let confirms = |verb: &str, ids: &[String]| {
-        let words: Vec<&str> = ["osd", verb].into_iter().chain(ids.iter().map(String::as_str)).collect();
+    let id_args: Vec<String> = leaving.iter().map(|osd| osd.id.to_string()).collect();
+    let ceph_confirms = |subcommand: &str, id_args: &[String]| {
+        let args: Vec<&str> = ["osd", subcommand].into_iter().chain(id_args.iter().map(String::as_str)).collect();
         // The result is reported through the exit status (Ceph manual, "Removing OSDs").
-        run_ceph(node, &words).is_ok()
+        run_ceph(node, &args).is_ok()
     };
-    if confirms("safe-to-destroy", &ids) {
+    if ceph_confirms("safe-to-destroy", &id_args) {
         return Ok(None);
     }
     let status = ceph_json(node, &["status"])?;
-    let all: Vec<u32> = leaving.iter().map(|osd| osd.id).collect();
-    let up: Vec<String> = leaving.iter().filter(|osd| osd.is_up).map(|osd| osd.id.to_string()).collect();
-    let may_lack_copies = match request.successor {
-        Successor::None | Successor::There => false,
-        Successor::Later => up.is_empty(),
+    let leaving_ids: Vec<u32> = leaving.iter().map(|osd| osd.id).collect();
+    let running_ids: Vec<String> = leaving.iter().filter(|osd| osd.is_up).map(|osd| osd.id.to_string()).collect();
+    let may_lack_replicas = match request.successor {
+        Successor::None | Successor::Existing => false,
+        Successor::Later => running_ids.is_empty(),
         Successor::Now => true,
     };
-    if may_lack_copies
-        && (!map.placement_problems(&all).is_empty() || map.capacity_shortage(&all).is_some())
+    if may_lack_replicas
+        && (!map.placement_problems(&leaving_ids).is_empty() || map.capacity_shortage(&leaving_ids).is_some())
         && is_data_available(&status)
-        && (up.is_empty() || confirms("ok-to-stop", &up))
+        && (running_ids.is_empty() || ceph_confirms("ok-to-stop", &running_ids))
     {
         return Ok(None);
     }
@@ -184,20 +185,20 @@ pub fn pending_recovery(node: &Node, map: &Map, request: &Request) -> anyhow::Re
 
 /// Returns whether all data can be read and written.
 pub(super) fn is_data_available(status: &Value) -> bool {
-    let groups = &status["pgmap"];
-    let states = groups["pgs_by_state"].as_array().into_iter().flatten();
+    let pg_map = &status["pgmap"];
+    let states = pg_map["pgs_by_state"].as_array().into_iter().flatten();
     // A placement group that no OSD serves is "stale", but it also keeps its last known state.
     let is_active = |state: &Value| {
-        let words: Vec<&str> = state["state_name"].as_str().unwrap_or_default().split('+').collect();
-        words.contains(&"active") && !words.contains(&"stale")
+        let state_flags: Vec<&str> = state["state_name"].as_str().unwrap_or_default().split('+').collect();
+        state_flags.contains(&"active") && !state_flags.contains(&"stale")
     };
-    states.into_iter().all(is_active) && groups["unfound_objects"].as_u64().unwrap_or(0) == 0
+    states.into_iter().all(is_active) && pg_map["unfound_objects"].as_u64().unwrap_or(0) == 0
 }
 
 /// The progress of data movement in Ceph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryProgress {
-    /// The number of misplaced or degraded object copies.
+    /// The number of misplaced or degraded object replicas.
     pub objects: u64,
     /// The number of objects recovered per second.
     pub rate: u64,
@@ -210,14 +211,14 @@ const BLOCKING_FLAGS: [&str; 3] = ["norebalance", "nobackfill", "norecover"];
 
 impl RecoveryProgress {
     fn from_status(status: &Value) -> Self {
-        let number = |key: &str| status["pgmap"][key].as_u64().unwrap_or(0);
+        let counter = |key: &str| status["pgmap"][key].as_u64().unwrap_or(0);
         // The message looks like "noout,norebalance flag(s) set".
         let flags =
             status["health"]["checks"]["OSDMAP_FLAGS"]["summary"]["message"].as_str().unwrap_or_default();
         let flags = flags.split([',', ' ']).filter(|flag| BLOCKING_FLAGS.contains(flag));
         Self {
-            objects: number("misplaced_objects") + number("degraded_objects"),
-            rate: number("recovering_objects_per_sec"),
+            objects: counter("misplaced_objects") + counter("degraded_objects"),
+            rate: counter("recovering_objects_per_sec"),
             blocking_flags: flags.map(str::to_owned).collect(),
         }
     }
@@ -226,10 +227,10 @@ impl RecoveryProgress {
     pub fn summary(&self) -> String {
         match (self.objects, self.rate) {
             (0, _) => "Ceph has not updated its statistics yet".to_owned(),
-            (objects, 0) => format!("{objects} object copies left to move"),
+            (objects, 0) => format!("{objects} object replicas left to move"),
             (objects, rate) => {
                 let minutes = (objects / rate).div_ceil(60).max(1);
-                format!("{objects} object copies left to move at {rate} per second (about {minutes} min)")
+                format!("{objects} object replicas left to move at {rate} per second (about {minutes} min)")
             }
         }
     }
@@ -238,34 +239,35 @@ impl RecoveryProgress {
 /// Waits for the data to move off the OSDs. At the deadline, returns the remaining work, or an error if no data has
 /// moved at all.
 pub fn wait_for_recovery(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Option<RecoveryProgress>> {
-    let (mut first, mut last, mut moved) = (None, RecoveryProgress::default(), false);
+    let (mut initial_objects, mut last_progress, mut has_moved) = (None, RecoveryProgress::default(), false);
     let outcome = deadline.wait(node, "the data to move to other OSDs", RECOVERY_POLL_INTERVAL, || {
         let map = Map::query(node)?;
         Ok(match pending_recovery(node, &map, request)? {
             None => Progress::Done(()),
             Some(progress) => {
-                moved |= progress.rate > 0 || first.get_or_insert(progress.objects) != &progress.objects;
-                last = progress;
-                Progress::Pending(last.summary())
+                has_moved |= progress.rate > 0 || initial_objects.get_or_insert(progress.objects) != &progress.objects;
+                last_progress = progress;
+                Progress::Pending(last_progress.summary())
             }
         })
     });
     match outcome {
         Ok(()) => Ok(None),
         Err(error) if error.downcast_ref::<Expired>().is_none() => Err(error),
-        Err(_) if moved => Ok(Some(last)),
+        Err(_) if has_moved => Ok(Some(last_progress)),
         Err(error) => {
             Err(error.context("Ceph is not moving any data: check \"ceph -s\" and \"ceph health detail\" for the cause"))
         }
     }
 }
 
-/// Marks the OSDs out. Once their data has moved, destroys them instead, wipes their disks and removes the daemons.
+/// Runs one of the two phases of the removal. The first marks the OSDs out. The second, after their data has moved,
+/// destroys the OSDs, wipes their disks and removes the daemons.
 pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let mut log = StepLog::default();
     let map = Map::query(run.node)?;
-    let leaving: Vec<u32> = request.present(&map).iter().map(|osd| osd.id).collect();
-    if !request.is_emptied {
+    let leaving: Vec<u32> = request.existing_osds(&map).iter().map(|osd| osd.id).collect();
+    if !request.is_drained {
         for id in leaving {
             log.step(run, format!("mark osd.{id} out"), |run| mark_out(run.node, id))?;
         }
@@ -279,7 +281,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     }
     // Remove the monitor last, because it is needed to remove the other daemons.
     for kind in [Service::Mds, Service::Mgr, Service::Mon] {
-        if present_services(run.node, request)?.contains(&kind) {
+        if existing_services(run.node, request)?.contains(&kind) {
             log.step(run, format!("remove the {} of {}", kind.display_name(), request.own), |run| {
                 remove_daemon(run, request, kind)
             })?;
@@ -297,9 +299,9 @@ fn mark_out(node: &Node, id: u32) -> anyhow::Result<String> {
 
 fn destroy_osd(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<String> {
     let map = Map::query(run.node)?;
-    let single = Request { osds: vec![id], ..request.clone() };
+    let single_osd_request = Request { osds: vec![id], ..request.clone() };
     // Check again, because another disk may have failed since the last check.
-    if let Some(progress) = pending_recovery(run.node, &map, &single)? {
+    if let Some(progress) = pending_recovery(run.node, &map, &single_osd_request)? {
         bail!("the data of osd.{id} is not fully replicated on other OSDs: {}", progress.summary());
     }
     if request.successor == Successor::None {
@@ -323,7 +325,7 @@ fn destroy_osd(run: &mut Run<'_>, request: &Request, id: u32) -> anyhow::Result<
     let exists = osds::list(run.node)?.iter().any(|osd| osd.id == id);
     ensure!(!exists, "osd.{id} still exists in Ceph: {}", last_lines(&output));
     reservation::restore(run)?;
-    if request.successor == Successor::There {
+    if request.successor == Successor::Existing {
         config_keys::unmark_replaced(run.node, id)?;
     }
     // `pveceph` can fail after removing the OSD, for example if the disk is no longer readable.
@@ -339,10 +341,11 @@ pub(super) fn stop_osd(run: &Run<'_>, id: u32) -> anyhow::Result<()> {
     })
 }
 
-/// Wipes the leftovers of an OSD from its disk. They have no signature and would prevent the disk from being reused.
+/// Wipes the leftover data of an OSD from its disk. This data has no signature and would prevent the disk from being
+/// reused.
 pub(super) fn wipe_disk(node: &Node, request: &Request, path: &str) -> anyhow::Result<String> {
-    let all = disks::list(node, &request.own, LIST_TIMEOUT)?;
-    let Some(disk) = all.iter().find(|disk| disk.path == path) else {
+    let all_disks = disks::list(node, &request.own, LIST_TIMEOUT)?;
+    let Some(disk) = all_disks.iter().find(|disk| disk.path == path) else {
         return Ok("the disk is no longer present".to_owned());
     };
     ensure!(disk.osds.is_empty(), "{path} still holds osd.{}", disk.osds[0]);
@@ -356,16 +359,16 @@ pub(super) fn wipe_disk(node: &Node, request: &Request, path: &str) -> anyhow::R
 }
 
 fn remove_daemon(run: &Run<'_>, request: &Request, service: Service) -> anyhow::Result<String> {
-    let (own, daemons) = (&request.own, ceph::local_daemons(run.node)?);
-    let Some(id) = ceph::daemon_id(&daemons, service.short_name(), own) else { return Ok(String::new()) };
+    let (own_name, daemons) = (&request.own, ceph::local_daemons(run.node)?);
+    let Some(id) = ceph::daemon_id(&daemons, service.short_name(), own_name) else { return Ok(String::new()) };
     if service == Service::Mon {
         run_ceph(run.node, &["mon", "ok-to-rm", id])?;
     }
     let output = pveceph(run, &[service.short_name(), "destroy", id])?;
     let still_exists = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.short_name()));
     ensure!(!still_exists, "the daemon still exists: {}", last_lines(&output));
-    let what = format!("Ceph to stop listing the {} of {own}", service.display_name());
-    apply::wait_for_status(run, &what, |status| !super::missing::has_daemon(status, service, own))?;
+    let description = format!("Ceph to stop listing the {} of {own_name}", service.display_name());
+    apply::wait_for_status(run, &description, |status| !super::missing::has_daemon(status, service, own_name))?;
     Ok(String::new())
 }
 
@@ -401,8 +404,8 @@ mod tests {
     #[test]
     fn progress_includes_an_estimate_of_the_remaining_time() {
         let summary = |objects, rate| RecoveryProgress { objects, rate, ..RecoveryProgress::default() }.summary();
-        assert_eq!(summary(90_000, 100), "90000 object copies left to move at 100 per second (about 15 min)");
-        assert_eq!(summary(5, 100), "5 object copies left to move at 100 per second (about 1 min)");
-        assert_eq!(summary(5, 0), "5 object copies left to move");
+        assert_eq!(summary(90_000, 100), "90000 object replicas left to move at 100 per second (about 15 min)");
+        assert_eq!(summary(5, 100), "5 object replicas left to move at 100 per second (about 1 min)");
+        assert_eq!(summary(5, 0), "5 object replicas left to move");
     }
 }

@@ -39,20 +39,20 @@ pub use missing::{Step, pending_steps};
 /// Timeout for a `ceph` command. Busy monitors may respond slowly, for example while data is being moved.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// The journal mark that stores the serialised change.
-const MARK: &str = "ceph";
+const JOURNAL_MARK: &str = "ceph";
 
 /// An operation that changes Ceph.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change {
     /// Creates whatever is missing.
-    Make(Request),
+    #[serde(rename = "make")] Create(Request),
     /// Removes OSDs and daemons from this node.
     Leave(leave::Request),
     /// Removes the OSDs and daemons of a permanently lost node.
-    Forget(lost::Request),
+    #[serde(rename = "forget")] RemoveLostNode(lost::Request),
     /// Destroys Ceph completely, including its data.
-    End(destroy::Request),
+    #[serde(rename = "end")] Destroy(destroy::Request),
     /// Replaces keys of the old, insecure type.
     Keys(keys::Request),
 }
@@ -61,33 +61,33 @@ impl Change {
     /// Returns the cluster name and the name of this node.
     pub fn cluster_and_node(&self) -> (&str, &str) {
         match self {
-            Self::Make(request) => (&request.cluster_name, &request.own),
+            Self::Create(request) => (&request.cluster_name, &request.own),
             Self::Leave(request) => (&request.cluster_name, &request.own),
-            Self::Forget(request) => (&request.cluster_name, &request.own),
-            Self::End(request) => (&request.cluster_name, &request.own),
+            Self::RemoveLostNode(request) => (&request.cluster_name, &request.own),
+            Self::Destroy(request) => (&request.cluster_name, &request.own),
             Self::Keys(request) => (&request.cluster_name, &request.own),
         }
     }
 }
 
-/// Returns the journal target of [`Change::Make`].
-pub fn target(own: &str) -> String {
-    format!("Ceph on {own}")
+/// Returns the journal target of [`Change::Create`].
+pub fn target(own_name: &str) -> String {
+    format!("Ceph on {own_name}")
 }
 
 /// Returns the journal target of [`Change::Leave`].
-pub fn leave_target(own: &str) -> String {
-    format!("{own} out of Ceph")
+pub fn leave_target(own_name: &str) -> String {
+    format!("{own_name} out of Ceph")
 }
 
-/// Returns the journal target of [`Change::Forget`].
-pub fn forget_target(own: &str) -> String {
-    format!("what a lost node had of Ceph, from {own}")
+/// Returns the journal target of [`Change::RemoveLostNode`].
+pub fn lost_node_target(own_name: &str) -> String {
+    format!("what a lost node had of Ceph, from {own_name}")
 }
 
-/// Returns the journal target of [`Change::End`].
-pub fn end_target(own: &str) -> String {
-    format!("all of Ceph from {own}")
+/// Returns the journal target of [`Change::Destroy`].
+pub fn destroy_target(own_name: &str) -> String {
+    format!("all of Ceph from {own_name}")
 }
 
 operation::register!(Change);
@@ -97,29 +97,29 @@ impl Operation for Change {
     const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
-        let (_, own) = self.cluster_and_node();
+        let (_, own_name) = self.cluster_and_node();
         match self {
-            Self::Make(_) => target(own),
-            Self::Leave(_) => leave_target(own),
-            Self::Forget(_) => forget_target(own),
-            Self::End(_) => end_target(own),
-            Self::Keys(_) => keys::target(own),
+            Self::Create(_) => target(own_name),
+            Self::Leave(_) => leave_target(own_name),
+            Self::RemoveLostNode(_) => lost_node_target(own_name),
+            Self::Destroy(_) => destroy_target(own_name),
+            Self::Keys(_) => keys::target(own_name),
         }
     }
 
     fn audit_entry(&self) -> Entry {
-        let (cluster, own) = self.cluster_and_node();
-        Entry::for_cluster(cluster, vec![own.to_owned()])
+        let (cluster, own_name) = self.cluster_and_node();
+        Entry::for_cluster(cluster, vec![own_name.to_owned()])
     }
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
-        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        run.mark(JOURNAL_MARK, &serde_json::to_string(&self)?)?;
         execute(run, &self)
     }
 
     /// Resumes an interrupted change.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let Some(text) = run.mark_value(MARK).map(str::to_owned) else { return Ok(None) };
+        let Some(text) = run.mark_value(JOURNAL_MARK).map(str::to_owned) else { return Ok(None) };
         let change: Change = serde_json::from_str(&text).context("cannot parse the journal mark \"ceph\"")?;
         reservation::restore(run)?;
         execute(run, &change).map(Some)
@@ -128,10 +128,10 @@ impl Operation for Change {
 
 fn execute(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
     match change {
-        Change::Make(request) => apply::execute(run, request),
+        Change::Create(request) => apply::execute(run, request),
         Change::Leave(request) => leave::execute(run, request),
-        Change::Forget(request) => lost::execute(run, request),
-        Change::End(request) => destroy::execute(run, request),
+        Change::RemoveLostNode(request) => lost::execute(run, request),
+        Change::Destroy(request) => destroy::execute(run, request),
         Change::Keys(request) => keys::execute(run, request),
     }
 }
@@ -168,7 +168,7 @@ impl Service {
     }
 }
 
-/// The Ceph components to create on this node, and the cluster-wide ones that this node creates.
+/// The Ceph components that this node creates: its own daemons and OSDs, and any cluster-wide pools and file system.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
 pub struct Request {

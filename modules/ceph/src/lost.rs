@@ -1,7 +1,7 @@
-//! Removes the OSDs and daemons of a permanently lost node from Ceph. This runs on another node.
+//! Removes the OSDs and daemons of a permanently lost node from Ceph. The operation runs on another node.
 //!
 //! The disks of the lost node can no longer be read, so all data must be available without them. Ceph recreates the
-//! missing copies as soon as the OSDs are removed.
+//! missing replicas as soon as the OSDs are removed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -50,23 +50,23 @@ pub struct Leftovers {
 
 impl Leftovers {
     /// Queries Ceph for the entries of the node.
-    pub fn query(node: &Node, lost: &str) -> anyhow::Result<Self> {
+    pub fn query(node: &Node, lost_node: &str) -> anyhow::Result<Self> {
         let monitors = ceph_json(node, &["mon", "dump"])?;
         let names =
             monitors["mons"].as_array().into_iter().flatten().filter_map(|monitor| monitor["name"].as_str());
         let tree = ceph_json(node, &["osd", "tree"])?;
         let buckets = tree["nodes"].as_array().into_iter().flatten();
-        let daemons = ceph::daemons_on(node, lost)?;
-        let belongs_to_node = |name: &&str| *name == lost || daemons.contains(&format!("mon.{name}"));
+        let daemons = ceph::daemons_on(node, lost_node)?;
+        let belongs_to_node = |name: &&str| *name == lost_node || daemons.contains(&format!("mon.{name}"));
         Ok(Self {
-            osds: osds::list(node)?.into_iter().filter(|osd| osd.host == lost).collect(),
+            osds: osds::list(node)?.into_iter().filter(|osd| osd.host == lost_node).collect(),
             monitors: names.filter(belongs_to_node).map(str::to_owned).collect(),
             metadata_servers: daemons
                 .iter()
                 .filter_map(|daemon| daemon.strip_prefix("mds."))
                 .map(str::to_owned)
                 .collect(),
-            has_bucket: buckets.into_iter().any(|bucket| bucket["type"] == "host" && bucket["name"] == lost),
+            has_bucket: buckets.into_iter().any(|bucket| bucket["type"] == "host" && bucket["name"] == lost_node),
         })
     }
 
@@ -78,21 +78,21 @@ impl Leftovers {
     /// Lists the entries for use in a message.
     pub fn names(&self) -> Vec<String> {
         let osds = self.osds.iter().map(|osd| format!("osd.{}", osd.id));
-        let others = [
+        let other_entries = [
             (!self.metadata_servers.is_empty(), "the metadata server"),
             (!self.monitors.is_empty(), "the monitor"),
             (self.has_bucket && self.osds.is_empty(), "the CRUSH bucket"),
         ];
-        osds.chain(others.iter().filter(|(exists, _)| *exists).map(|(_, what)| (*what).to_owned())).collect()
+        osds.chain(other_entries.iter().filter(|(exists, _)| *exists).map(|(_, description)| (*description).to_owned())).collect()
     }
 }
 
 /// Returns the reasons why the node cannot be removed, each prefixed with its ID. Retries for a while, because Ceph
 /// needs half a minute to detect that a node is offline.
-pub fn problems(node: &Node, lost: &str) -> anyhow::Result<Vec<String>> {
+pub fn problems(node: &Node, lost_node: &str) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     let outcome = Deadline::after(node, DETECTION_TIMEOUT).wait(node, "Ceph to detect that the node is offline", POLL_INTERVAL, || {
-        problems = current_problems(node, lost, &Leftovers::query(node, lost)?)?;
+        problems = current_problems(node, lost_node, &Leftovers::query(node, lost_node)?)?;
         Ok(if problems.is_empty() { Progress::Done(()) } else { Progress::Pending(problems.join("; ")) })
     });
     match outcome {
@@ -101,22 +101,22 @@ pub fn problems(node: &Node, lost: &str) -> anyhow::Result<Vec<String>> {
     }
 }
 
-fn current_problems(node: &Node, lost: &str, leftovers: &Leftovers) -> anyhow::Result<Vec<String>> {
+fn current_problems(node: &Node, lost_node: &str, leftovers: &Leftovers) -> anyhow::Result<Vec<String>> {
     let Status { quorum, .. } = status(node)?;
     let mut running: Vec<String> =
         leftovers.osds.iter().filter(|osd| osd.is_up).map(|osd| format!("osd.{}", osd.id)).collect();
-    running.extend(quorum.iter().filter(|name| *name == lost).map(|name| format!("mon.{name}")));
+    running.extend(quorum.iter().filter(|name| *name == lost_node).map(|name| format!("mon.{name}")));
     let mut problems = Vec::new();
     if !running.is_empty() {
         problems.push(format!(
-            "[ceph-node] {lost} is not lost: it still runs {}. Add the node to the inventory so that its data is \
+            "[ceph-node] {lost_node} is not lost: it still runs {}. Add the node to the inventory so that its data is \
              moved before it is removed",
             running.join(", ")
         ));
     } else if !leftovers.osds.is_empty() && !is_data_available(&ceph_json(node, &["status"])?) {
         problems.push(format!(
-            "[ceph-data] some data cannot be read without the disks of {lost}, which may hold the only copy: bring \
-             the node online, or move its disks to another node. \"ceph health detail\" lists the affected data"
+            "[ceph-data] some data cannot be read without the disks of {lost_node}, which may hold the only replica: \
+             bring the node online, or move its disks to another node. \"ceph health detail\" lists the affected data"
         ));
     }
     Ok(problems)
@@ -124,9 +124,9 @@ fn current_problems(node: &Node, lost: &str, leftovers: &Leftovers) -> anyhow::R
 
 /// Removes the OSDs, the CRUSH bucket and the daemons of the lost node.
 pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
-    let lost = &request.lost;
-    let leftovers = Leftovers::query(run.node, lost)?;
-    let problems = current_problems(run.node, lost, &leftovers)?;
+    let lost_node = &request.lost;
+    let leftovers = Leftovers::query(run.node, lost_node)?;
+    let problems = current_problems(run.node, lost_node, &leftovers)?;
     ensure!(problems.is_empty(), "{}", problems.join("; "));
     let mut log = StepLog::default();
     for id in leftovers.osds.iter().map(|osd| osd.id.to_string()) {
@@ -135,25 +135,25 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
         })?;
     }
     if leftovers.has_bucket {
-        log.step(run, format!("forget the place of {lost}"), |run| {
-            run_ceph(run.node, &["osd", "crush", "rm", lost]).map(|()| String::new())
+        log.step(run, format!("forget the place of {lost_node}"), |run| {
+            run_ceph(run.node, &["osd", "crush", "rm", lost_node]).map(|()| String::new())
         })?;
     }
     for id in &leftovers.metadata_servers {
-        log.step(run, format!("forget the metadata server of {lost}"), |run| {
+        log.step(run, format!("forget the metadata server of {lost_node}"), |run| {
             remove_daemon(run, "mds", id).map(|()| String::new())
         })?;
     }
     for id in &leftovers.monitors {
-        log.step(run, format!("forget the monitor of {lost}"), |run| {
+        log.step(run, format!("forget the monitor of {lost_node}"), |run| {
             remove_daemon(run, "mon", id).map(|()| String::new())
         })?;
     }
     // Always remove the manager's key, because Ceph no longer lists a manager that is down.
-    run_ceph(run.node, &["auth", "rm", &format!("mgr.{lost}")])?;
-    config_keys::mark_removed(run.node, lost)?;
-    let remaining = Leftovers::query(run.node, lost)?;
-    ensure!(remaining.is_empty(), "Ceph still lists {} of {lost}", remaining.names().join(", "));
+    run_ceph(run.node, &["auth", "rm", &format!("mgr.{lost_node}")])?;
+    config_keys::mark_removed(run.node, lost_node)?;
+    let remaining = Leftovers::query(run.node, lost_node)?;
+    ensure!(remaining.is_empty(), "Ceph still lists {} of {lost_node}", remaining.names().join(", "));
     Ok(log.into_result())
 }
 

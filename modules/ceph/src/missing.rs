@@ -1,5 +1,5 @@
-//! Compares the current state of Ceph with the request and lists the steps that are still needed. This file only reads;
-//! `apply` runs the steps.
+//! Compares the current state of Ceph with the request and lists the steps that are still needed. This module changes
+//! nothing. The steps are run by `apply`.
 
 use std::time::Duration;
 
@@ -87,13 +87,13 @@ fn ports(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.services.is_empty() && request.osds.is_empty() {
         return Ok(Vec::new());
     }
-    let texts = match conf(node)? {
+    let network_lists = match conf(node)? {
         Some(conf) => [conf.public_network, conf.cluster_network],
         None => {
             [&request.network, &request.cluster_network].map(|network| network.clone().unwrap_or_default())
         }
     };
-    let networks = Network::parse_list(&texts.join(","))?;
+    let networks = Network::parse_list(&network_lists.join(","))?;
     Ok(if firewall::needs_update(node, &networks)? { vec![Step::Firewall(networks)] } else { Vec::new() })
 }
 
@@ -119,12 +119,12 @@ fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.services.is_empty() {
         return Ok(Vec::new());
     }
-    let present = ceph::local_daemons(node)?;
+    let local = ceph::local_daemons(node)?;
     // If Ceph does not respond, rely on the daemon directories alone.
     let status =
         if conf(node)?.is_some_and(|conf| !conf.monitors.is_empty()) { status(node).ok() } else { None };
     let is_up = |service: Service| {
-        let is_present = ceph::daemon_id(&present, service.short_name(), &request.own).is_some();
+        let is_present = ceph::daemon_id(&local, service.short_name(), &request.own).is_some();
         is_present && status.as_ref().is_none_or(|status| has_daemon(status, service, &request.own))
     };
     Ok(request
@@ -135,28 +135,28 @@ fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
         .collect())
 }
 
-pub(super) fn has_daemon(status: &Status, service: Service, own: &str) -> bool {
+pub(super) fn has_daemon(status: &Status, service: Service, own_name: &str) -> bool {
     let hosts = match service {
         Service::Mon => &status.quorum,
         Service::Mgr => &status.managers,
         Service::Mds => &status.metadata_servers,
     };
-    hosts.iter().any(|host| host == own)
+    hosts.iter().any(|host| host == own_name)
 }
 
 fn osds(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
     if request.osds.is_empty() {
         return Ok(Vec::new());
     }
-    let all = disks::list(node, &request.own, LIST_TIMEOUT)?;
-    let known = match conf(node)? {
+    let all_disks = disks::list(node, &request.own, LIST_TIMEOUT)?;
+    let ceph_status = match conf(node)? {
         None => Some(Status::default()),
-        // If Ceph does not respond, any OSD on a disk may belong to it.
+        // If Ceph does not respond, any OSD found on a disk may belong to this cluster.
         Some(_) => status(node).ok(),
     };
     let mut steps = Vec::new();
     for osd in &request.osds {
-        let disk = plan::find(&all, osd, known.as_ref(), &request.own, true)?;
+        let disk = plan::find(&all_disks, osd, ceph_status.as_ref(), &request.own, true)?;
         steps.extend(disk.map(|disk| Step::Osd(osd.clone(), disk.clone())));
     }
     Ok(steps)
@@ -172,7 +172,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
     let (pools, mut steps) = (ceph_json(&["osd", "pool", "ls", "detail"])?, Vec::new());
     let storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
-    let own = LocalCeph { monitors: &monitors };
+    let local_ceph = LocalCeph { monitors: &monitors };
     for requested in &request.pools {
         let Some(pool) =
             pools.as_array().into_iter().flatten().find(|pool| pool["pool_name"] == requested.name.as_str())
@@ -184,10 +184,10 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
         if !changes.is_empty() {
             steps.push(Step::Settings(requested.name.clone(), changes));
         }
-        // An erasure-coded pool is used through another pool, which has the storage (Ceph manual, "Erasure code",
-        // `--data-pool`).
+        // An erasure-coded pool is accessed through another pool, and the storage is defined on that other pool (Ceph
+        // manual, "Erasure code", `--data-pool`).
         let can_have_storage = pool["type"] != ERASURE_CODED;
-        if requested.storage && can_have_storage && !own.has_pool(&storages, &requested.name) {
+        if requested.storage && can_have_storage && !local_ceph.has_pool(&storages, &requested.name) {
             steps.push(Step::Storage(requested.name.clone()));
         }
     }
@@ -195,7 +195,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
         let existing = ceph_json(&["fs", "ls"])?;
         if !existing.as_array().into_iter().flatten().any(|filesystem| filesystem["name"] == name.as_str()) {
             steps.push(Step::Filesystem(name.clone()));
-        } else if !own.has_filesystem(&storages, name) {
+        } else if !local_ceph.has_filesystem(&storages, name) {
             // Proxmox VE adds the storage last, and skips it if the metadata server is slow to start.
             steps.push(Step::FilesystemStorage(name.clone()));
         }

@@ -1,4 +1,4 @@
-//! Reads the OSDs and pools from Ceph, and checks whether every copy of the data can still be stored after some OSDs
+//! Reads the OSDs and pools from Ceph, and checks whether every replica of the data can still be stored after some OSDs
 //! are removed.
 
 use std::collections::BTreeSet;
@@ -25,25 +25,25 @@ pub(super) fn pools(node: &Node) -> anyhow::Result<Vec<Pool>> {
     Ok(parse_pools(&pools, &ceph_json(node, &["osd", "crush", "rule", "dump"])?))
 }
 
-/// Returns the database devices of each given OSD that has a separate one: the underlying disks and the volume that the
-/// OSD uses.
+/// Returns the database devices of each given OSD that has a separate database: the underlying disks and the volume
+/// that the OSD uses.
 pub(super) fn databases(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<Vec<String>>> {
     let metadata = ceph_json(node, &["osd", "metadata"])?;
     let has_separate_database = |osd: &&Value| {
-        let is_requested = osd["id"].as_u64().is_some_and(|id| osds.iter().any(|one| u64::from(*one) == id));
+        let is_requested = osd["id"].as_u64().is_some_and(|id| osds.iter().any(|requested_id| u64::from(*requested_id) == id));
         is_requested && osd["bluefs_dedicated_db"] == "1"
     };
-    let text = |osd: &Value, key: &str| osd[key].as_str().unwrap_or_default().to_owned();
+    let field = |osd: &Value, key: &str| osd[key].as_str().unwrap_or_default().to_owned();
     let devices = |osd: &Value| {
-        let disks = text(osd, "bluefs_db_devices");
+        let disks = field(osd, "bluefs_db_devices");
         let disks = disks.split(',').filter(|name| !name.is_empty()).map(|name| format!("/dev/{name}"));
-        disks.chain([text(osd, "bluefs_db_dev_node")]).collect()
+        disks.chain([field(osd, "bluefs_db_dev_node")]).collect()
     };
     Ok(metadata.as_array().into_iter().flatten().filter(has_separate_database).map(devices).collect())
 }
 
-/// Returns those of the given OSDs whose disks Proxmox VE never lists, even if they are present (PVE/Diskmanage.pm,
-/// `get_disks`).
+/// Returns the subset of the given OSDs whose disks Proxmox VE never lists, even if the disks are present
+/// (PVE/Diskmanage.pm, `get_disks`).
 ///
 /// These are OSDs on several devices (multipath or RAID), on iSCSI, or on another type of device. The information comes
 /// from the metadata that each OSD reported to Ceph when it started.
@@ -54,11 +54,11 @@ pub(super) fn unlisted(node: &Node, osds: &[u32]) -> anyhow::Result<Vec<u32>> {
     let metadata = ceph_json(node, &["osd", "metadata"])?;
     let is_listed = |id: &u32| {
         let osd = metadata.as_array().into_iter().flatten().find(|osd| osd["id"] == *id);
-        let text = |key: &str| osd.and_then(|osd| osd[key].as_str()).unwrap_or_default();
-        let device = text("bluestore_bdev_devices");
-        let is_known = LISTED_DEVICE_PREFIXES.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
-        is_known
-            && !text("device_paths")
+        let field = |key: &str| osd.and_then(|osd| osd[key].as_str()).unwrap_or_default();
+        let device = field("bluestore_bdev_devices");
+        let has_listed_type = LISTED_DEVICE_PREFIXES.iter().any(|kind| device.starts_with(kind)) && !device.contains(',');
+        has_listed_type
+            && !field("device_paths")
                 .split(',')
                 .any(|path| path.starts_with(device) && path.contains("-iscsi-"))
     };
@@ -91,8 +91,8 @@ pub struct Osd {
     pub is_in: bool,
     /// Whether the OSD was destroyed and only its ID is reserved for a replacement disk.
     pub is_destroyed: bool,
-    total: u64,
-    used: u64,
+    total_kib: u64,
+    used_kib: u64,
 }
 
 /// A pool and its placement requirements.
@@ -100,9 +100,9 @@ pub struct Osd {
 pub struct Pool {
     /// The pool name.
     pub name: String,
-    /// The number of copies or erasure-coded chunks of each object.
+    /// The number of replicas or erasure-coded chunks of each object.
     pub size: usize,
-    /// The failure domain, which no two copies may share. Usually `host` or `osd`.
+    /// The failure domain, which no two replicas may share. Usually `host` or `osd`.
     pub domain: String,
     /// The device class that the pool is restricted to, if any.
     pub class: Option<String>,
@@ -118,8 +118,8 @@ impl Map {
     /// Queries Ceph for its OSDs, their usage and its pools.
     pub fn query(node: &Node) -> anyhow::Result<Self> {
         let tree = ceph_json(node, &["osd", "tree"])?;
-        let used = ceph_json(node, &["osd", "df"])?;
-        Ok(Self { osds: parse_osds(&tree, &used), pools: pools(node)? })
+        let usage = ceph_json(node, &["osd", "df"])?;
+        Ok(Self { osds: parse_osds(&tree, &usage), pools: pools(node)? })
     }
 
     /// Returns the OSD with the given ID.
@@ -131,9 +131,9 @@ impl Map {
         self.osds.iter().filter(move |osd| osd.is_up && osd.is_in && !leaving.contains(&osd.id))
     }
 
-    /// Counts the failure domains that the OSDs provide for a pool, and returns the count with their plural name.
-    /// Returns `None` for other domains such as racks, for which Ceph itself reports later whether the data could be
-    /// placed.
+    /// Counts the failure domains that the OSDs provide for a pool, and returns the count together with the plural noun
+    /// for messages. Returns `None` for other domain types such as racks. For those, Ceph itself reports later whether
+    /// the data could be placed.
     fn failure_domains<'m>(pool: &Pool, osds: impl Iterator<Item = &'m Osd>) -> Option<(usize, &'static str)> {
         let usable = osds.filter(|osd| pool.can_use(osd));
         match pool.domain.as_str() {
@@ -148,26 +148,27 @@ impl Map {
         self.remaining(leaving).filter(|osd| pool.can_use(osd)).map(|osd| osd.host.as_str()).collect()
     }
 
-    /// Describes each pool that could not place all its copies without the given OSDs. A pool that already has too few
-    /// failure domains is reported only if it would lose another one.
+    /// Describes each pool that could not place all its replicas without the given OSDs. A pool that already has too
+    /// few failure domains is reported only if it would lose another one.
     pub fn placement_problems(&self, leaving: &[u32]) -> Vec<String> {
-        let mut found = Vec::new();
+        let mut problems = Vec::new();
         for pool in &self.pools {
-            let Some((after, what)) = Self::failure_domains(pool, self.remaining(leaving)) else { continue };
+            let Some((after, domain_noun)) = Self::failure_domains(pool, self.remaining(leaving)) else { continue };
             let removed = self.osds.iter().filter(|osd| leaving.contains(&osd.id));
             let before = Self::failure_domains(pool, self.remaining(leaving).chain(removed)).map_or(0, |(before, _)| before);
             if after < pool.size && after < before {
-                found.push(format!(
-                    "pool {} needs {} copies on different {what}, but only {after} would remain",
+                problems.push(format!(
+                    "pool {} needs {} replicas on different {domain_noun}, but only {after} would remain",
                     pool.name, pool.size
                 ));
             }
         }
-        found
+        problems
     }
 
-    /// Describes the shortage if the remaining OSDs lack the capacity for the data of the given ones. Checks all OSDs
-    /// that a pool can use, and also those of each affected node if every node must hold a copy.
+    /// Describes the shortage if the remaining OSDs lack the capacity for the data of the OSDs being removed. Checks
+    /// the total of all OSDs that a pool can use and, if every node must hold a replica, the total on each affected
+    /// node.
     pub fn capacity_shortage(&self, leaving: &[u32]) -> Option<String> {
         let describe = |used: u64, capacity: u64, scope: &str| {
             (used as f64 > capacity as f64 * NEARFULL_RATIO).then(|| {
@@ -180,12 +181,12 @@ impl Map {
         };
         for pool in &self.pools {
             let usable: Vec<&Osd> = self.osds.iter().filter(|osd| pool.can_use(osd)).collect();
-            let sums = |in_scope: &dyn Fn(&Osd) -> bool| {
-                let used: u64 = usable.iter().filter(|osd| in_scope(osd)).map(|osd| osd.used).sum();
+            let used_and_capacity = |in_scope: &dyn Fn(&Osd) -> bool| {
+                let used: u64 = usable.iter().filter(|osd| in_scope(osd)).map(|osd| osd.used_kib).sum();
                 let remaining = self.remaining(leaving).filter(|osd| pool.can_use(osd) && in_scope(osd));
-                (used, remaining.map(|osd| osd.total).sum::<u64>())
+                (used, remaining.map(|osd| osd.total_kib).sum::<u64>())
             };
-            let (used, capacity) = sums(&|_| true);
+            let (used, capacity) = used_and_capacity(&|_| true);
             if let Some(text) = describe(used, capacity, "") {
                 return Some(text);
             }
@@ -196,7 +197,7 @@ impl Map {
             let is_affected =
                 |host: &&&str| usable.iter().any(|osd| osd.host == ***host && leaving.contains(&osd.id));
             for host in hosts.iter().filter(is_affected) {
-                let (used, capacity) = sums(&|osd| osd.host == *host);
+                let (used, capacity) = used_and_capacity(&|osd| osd.host == *host);
                 if let Some(text) = describe(used, capacity, &format!(" on {host}")) {
                     return Some(text);
                 }
@@ -212,8 +213,8 @@ fn parse_osds(tree: &Value, used: &Value) -> Vec<Osd> {
         nodes.iter().find(|node| node["children"].as_array().is_some_and(|children| children.contains(id)))
     };
     let used = |id: &Value, key: &str| {
-        let mut lines = used["nodes"].as_array().into_iter().flatten();
-        lines.find(|line| line["id"] == *id).and_then(|line| line[key].as_u64()).unwrap_or(0)
+        let mut rows = used["nodes"].as_array().into_iter().flatten();
+        rows.find(|row| row["id"] == *id).and_then(|row| row[key].as_u64()).unwrap_or(0)
     };
     let osd = |node: &&&Value| {
         let id = &node["id"];
@@ -232,8 +233,8 @@ fn parse_osds(tree: &Value, used: &Value) -> Vec<Osd> {
             is_up: node["status"] == "up",
             is_in: node["reweight"].as_f64().is_some_and(|weight| weight > 0.0),
             is_destroyed: node["status"] == "destroyed",
-            total: used(id, "kb"),
-            used: used(id, "kb_used"),
+            total_kib: used(id, "kb"),
+            used_kib: used(id, "kb_used"),
         })
     };
     nodes.iter().filter(|node| node["type"] == "osd").filter_map(|node| osd(&node)).collect()
@@ -274,13 +275,13 @@ mod tests {
     fn map(counts: &[u32], size: u64, used: u64) -> Map {
         let (mut nodes, mut usage, mut id, mut hosts) = (Vec::new(), Vec::new(), 0u32, Vec::new());
         for (number, count) in counts.iter().enumerate() {
-            let own: Vec<u32> = (id..id + count).collect();
+            let host_osds: Vec<u32> = (id..id + count).collect();
             let bucket = -2 - i64::try_from(number).unwrap();
             hosts.push(bucket);
             nodes.push(
-                json!({"id": bucket, "name": format!("pve{}", number + 1), "type": "host", "children": own}),
+                json!({"id": bucket, "name": format!("pve{}", number + 1), "type": "host", "children": host_osds}),
             );
-            for osd in &own {
+            for osd in &host_osds {
                 nodes.push(json!({"id": osd, "type": "osd", "status": "up", "reweight": 1, "crush_weight": 0.0078, "device_class": "hdd"}));
                 usage.push(json!({"id": osd, "kb": 8 << 20, "kb_used": used}));
             }
@@ -296,14 +297,14 @@ mod tests {
     }
 
     #[test]
-    fn pool_needs_as_many_nodes_as_it_has_copies() {
-        let three = map(&[2, 1, 1], 3, 0);
-        assert_eq!((three.osds[2].host.as_str(), three.osds[2].class.as_str()), ("pve2", "hdd"));
-        assert!(three.placement_problems(&[0]).is_empty(), "the other OSD on the same node can take the copies");
-        assert_eq!(three.placement_problems(&[2]), ["pool vm needs 3 copies on different nodes, but only 2 would remain"]);
+    fn pool_needs_as_many_nodes_as_it_has_replicas() {
+        let three_nodes = map(&[2, 1, 1], 3, 0);
+        assert_eq!((three_nodes.osds[2].host.as_str(), three_nodes.osds[2].class.as_str()), ("pve2", "hdd"));
+        assert!(three_nodes.placement_problems(&[0]).is_empty(), "the other OSD on the same node can store the replicas");
+        assert_eq!(three_nodes.placement_problems(&[2]), ["pool vm needs 3 replicas on different nodes, but only 2 would remain"]);
         assert!(map(&[1, 1, 1, 1], 3, 0).placement_problems(&[3]).is_empty());
         assert!(map(&[1, 1, 1], 2, 0).placement_problems(&[0]).is_empty());
-        // With two nodes and three copies, the third copy cannot be placed whichever OSD is removed.
+        // With two nodes and three replicas, the third replica cannot be placed whichever OSD is removed.
         assert!(map(&[2, 1], 3, 0).placement_problems(&[0]).is_empty());
         assert_eq!(map(&[2, 1], 3, 0).placement_problems(&[2]).len(), 1);
     }
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn capacity_is_checked_per_node_if_every_node_holds_a_copy() {
+    fn capacity_is_checked_per_node_if_every_node_holds_a_replica() {
         // Three nodes have two OSDs each, with 4.5 of 8 GiB used. The cluster as a whole can spare one OSD, but a
         // single node cannot.
         let full = map(&[2, 2, 2], 3, 9 << 19);
@@ -350,7 +351,7 @@ mod tests {
         assert!(map.placement_problems(&[0]).is_empty());
         let rules = json!([{"rule_id": 1, "steps": [{"op": "take", "item_name": "default~ssd"}, {"op": "chooseleaf_firstn", "type": "host"}]}]);
         map.pools = parse_pools(&json!([{"pool_name": "fast", "size": 3, "crush_rule": 1}]), &rules);
-        assert_eq!(map.placement_problems(&[0]), ["pool fast needs 3 copies on different nodes, but only 2 would remain"]);
+        assert_eq!(map.placement_problems(&[0]), ["pool fast needs 3 replicas on different nodes, but only 2 would remain"]);
         assert!(map.placement_problems(&[1]).is_empty());
     }
 

@@ -1,8 +1,8 @@
-//! Describes the refusals of [`crate::leave`], [`crate::lost`] and [`crate::destroy`] for the documentation.
+//! Documents the conditions under which [`crate::leave`], [`crate::lost`] and [`crate::destroy`] refuse to run.
 
 use formats::check::Check;
 
-/// Every refusal to remove OSDs, a lost node or all of Ceph.
+/// The preconditions for removing OSDs, a lost node or all of Ceph.
 pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "ceph-node",
@@ -20,7 +20,7 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::mandatory(
         "ceph-hosts",
-        "Enough nodes with OSDs remain to hold every copy of the data.",
+        "Enough nodes with OSDs remain to hold every replica of the data.",
         "Add OSDs on another node first, or reduce the size of the pool. To [replace a \
          disk](../collection/roles/ceph/README.md#replace-a-disk), add the new one to `pve_ceph_osds` first.",
         (),
@@ -40,7 +40,7 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::mandatory(
         "ceph-fsid",
-        "The ID given for the removal of all of Ceph is that of this cluster's Ceph.",
+        "When all of Ceph is removed, the specified fsid matches the Ceph cluster on these nodes.",
         "Check that this is the right cluster, and set `pve_ceph_destroy` to the output of `ceph fsid`.",
         (),
     ),

@@ -39,16 +39,16 @@ enum Volume {
 }
 
 /// Finds the daemons that are missing from this node.
-pub fn missing_daemons(node: &Node, own: &str) -> anyhow::Result<MissingDaemons> {
-    let mut daemons = ceph::all_daemons_on(node, own)?;
+pub fn missing_daemons(node: &Node, own_name: &str) -> anyhow::Result<MissingDaemons> {
+    let mut daemons = ceph::all_daemons_on(node, own_name)?;
     daemons.sort_by_key(|daemon| RESTORE_ORDER.iter().position(|kind| daemon.starts_with(kind)));
     if daemons.is_empty() || !installed(node)?.1.is_empty() {
         return Ok(MissingDaemons { daemons, ..MissingDaemons::default() });
     }
-    let (present, status, mut missing) = (ceph::local_daemons(node)?, status(node)?, MissingDaemons::default());
-    for daemon in daemons.into_iter().filter(|daemon| !present.contains(daemon) || !is_running(&status, daemon, own)) {
+    let (local, status, mut missing) = (ceph::local_daemons(node)?, status(node)?, MissingDaemons::default());
+    for daemon in daemons.into_iter().filter(|daemon| !local.contains(daemon) || !is_running(&status, daemon, own_name)) {
         match osd_id(&daemon) {
-            Some(id) if !present.contains(&daemon) && find_volume(node, id)?.is_none() => {
+            Some(id) if !local.contains(&daemon) && find_volume(node, id)?.is_none() => {
                 missing.without_disk.push(id)
             }
             _ => missing.daemons.push(daemon),
@@ -58,7 +58,7 @@ pub fn missing_daemons(node: &Node, own: &str) -> anyhow::Result<MissingDaemons>
 }
 
 /// Sets up one daemon again and waits until it is running.
-pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own: &str) -> anyhow::Result<()> {
+pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own_name: &str) -> anyhow::Result<()> {
     let node = run.node;
     let (kind, id) = daemon.split_once('.').with_context(|| format!("{daemon:?} is not a valid Ceph daemon name"))?;
     // Every node with a Ceph daemon has this symlink (PVE/Ceph/Tools.pm, `setup_pve_symlinks`).
@@ -68,22 +68,22 @@ pub(super) fn restore_daemon(run: &Run<'_>, daemon: &str, own: &str) -> anyhow::
             .with_context(|| format!("cannot create {LOCAL_CONF:?}"))?;
     }
     match osd_id(daemon) {
-        Some(number) => activate(node, number)?,
+        Some(osd_number) => activate(node, osd_number)?,
         None if ceph::local_daemons(node)?.iter().any(|name| name == daemon) => {}
         None => create_data_directory(node, kind, id)?,
     }
     services::systemctl(node, &["enable", "--now", &format!("ceph-{kind}@{id}.service")], TOOL_TIMEOUT)?;
-    wait_for_status(run, &format!("{daemon} on {own} to start"), |status| is_running(status, daemon, own))
+    wait_for_status(run, &format!("{daemon} on {own_name} to start"), |status| is_running(status, daemon, own_name))
 }
 
 fn osd_id(daemon: &str) -> Option<u32> {
     daemon.strip_prefix("osd.")?.parse().ok()
 }
 
-fn is_running(status: &Status, daemon: &str, own: &str) -> bool {
+fn is_running(status: &Status, daemon: &str, own_name: &str) -> bool {
     let mut services = [Service::Mon, Service::Mgr, Service::Mds].into_iter();
     match services.find(|service| daemon.starts_with(service.short_name())) {
-        Some(service) => has_daemon(status, service, own),
+        Some(service) => has_daemon(status, service, own_name),
         None => osd_id(daemon).is_some_and(|id| status.is_up(id)),
     }
 }
@@ -97,15 +97,15 @@ fn create_data_directory(node: &Node, kind: &str, id: &str) -> anyhow::Result<()
     node.remove_tree(&staging).with_context(|| format!("cannot remove {staging:?}"))?;
     node.create_private_dir(&staging)?;
     if kind == "mon" {
-        let [keyring, map] = ["keyring", "monmap"].map(|name| format!("{RUNTIME_DIR}/ceph-{name}"));
-        let store = ["--mkfs", "--conf", CONF, "--id", id, "--mon-data", &staging, "--log-file", "/dev/null"];
+        let [keyring, monmap] = ["keyring", "monmap"].map(|name| format!("{RUNTIME_DIR}/ceph-{name}"));
+        let mkfs_args = ["--mkfs", "--conf", CONF, "--id", id, "--mon-data", &staging, "--log-file", "/dev/null"];
         let mkfs =
-            Cmd::new("ceph-mon", store.into_iter().chain(["--monmap", &map, "--keyring", &keyring]), TOOL_TIMEOUT);
+            Cmd::new("ceph-mon", mkfs_args.into_iter().chain(["--monmap", &monmap, "--keyring", &keyring]), TOOL_TIMEOUT);
         let result = run_ceph(node, &["auth", "get", "mon.", "-o", &keyring])
-            .and_then(|()| run_ceph(node, &["mon", "getmap", "-o", &map]))
+            .and_then(|()| run_ceph(node, &["mon", "getmap", "-o", &monmap]))
             .and_then(|()| node.run_ok(&mkfs));
         node.remove(&keyring)?;
-        node.remove(&map)?;
+        node.remove(&monmap)?;
         result?;
     } else {
         run_ceph(node, &["auth", "get", &format!("{kind}.{id}"), "-o", &format!("{staging}/keyring")])?;
@@ -117,28 +117,28 @@ fn create_data_directory(node: &Node, kind: &str, id: &str) -> anyhow::Result<()
 /// Activates one OSD, and is safe to repeat. Avoids `activate --all`, which would also start the OSDs of another Ceph
 /// cluster.
 fn activate(node: &Node, id: u32) -> anyhow::Result<()> {
-    let number = id.to_string();
+    let osd_number = id.to_string();
     let volume = find_volume(node, id)?.with_context(|| format!("osd.{id} was not found on any disk of this node"))?;
     let args = match &volume {
-        Volume::Logical { uuid } => vec!["lvm", "activate", &number, uuid],
+        Volume::Logical { uuid } => vec!["lvm", "activate", &osd_number, uuid],
         Volume::Raw { device } => vec!["raw", "activate", "--device", device, "--no-systemd", "--no-tmpfs"],
     };
     node.run_ok(&Cmd::new("ceph-volume", args, TOOL_TIMEOUT)).map(drop)
 }
 
 fn find_volume(node: &Node, id: u32) -> anyhow::Result<Option<Volume>> {
-    let map = ceph_json(node, &["osd", "dump"])?;
-    let known = map["osds"].as_array().into_iter().flatten().find(|osd| osd["osd"] == id);
-    let uuid = known.and_then(|osd| osd["uuid"].as_str()).with_context(|| format!("osd.{id} does not exist in Ceph"))?;
-    let list = |kind: &str| -> anyhow::Result<Value> {
+    let osd_map = ceph_json(node, &["osd", "dump"])?;
+    let entry = osd_map["osds"].as_array().into_iter().flatten().find(|osd| osd["osd"] == id);
+    let uuid = entry.and_then(|osd| osd["uuid"].as_str()).with_context(|| format!("osd.{id} does not exist in Ceph"))?;
+    let list_volumes = |kind: &str| -> anyhow::Result<Value> {
         let output = node.run_ok(&Cmd::new("ceph-volume", [kind, "list", "--format", "json"], TOOL_TIMEOUT))?;
         serde_json::from_str(&output.stdout)
             .with_context(|| format!("ceph-volume {kind} list did not print valid JSON"))
     };
-    let logical = list("lvm")?;
-    let mut volumes = logical[id.to_string()].as_array().into_iter().flatten();
+    let lvm_volumes = list_volumes("lvm")?;
+    let mut volumes = lvm_volumes[id.to_string()].as_array().into_iter().flatten();
     if volumes.any(|volume| volume["tags"]["ceph.osd_fsid"] == uuid) {
         return Ok(Some(Volume::Logical { uuid: uuid.to_owned() }));
     }
-    Ok(list("raw")?[uuid]["device"].as_str().map(|device| Volume::Raw { device: device.to_owned() }))
+    Ok(list_volumes("raw")?[uuid]["device"].as_str().map(|device| Volume::Raw { device: device.to_owned() }))
 }

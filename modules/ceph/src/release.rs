@@ -6,7 +6,7 @@
 use formats::ceph::CephFacts;
 
 /// Major version numbers and their names as `pveceph install --version` expects them (PVE/Ceph/Releases.pm).
-const NAMES: [(u32, &str); 5] =
+const RELEASE_NAMES: [(u32, &str); 5] =
     [(16, "pacific"), (17, "quincy"), (18, "reef"), (19, "squid"), (20, "tentacle")];
 
 /// Returns the major number of a version such as 19.2.3.
@@ -16,20 +16,20 @@ pub(super) fn major(version: &str) -> Option<u32> {
 
 /// Returns the major number of a release given by the user, such as `squid`, `Squid`, `19` or `19.2`.
 pub fn number(text: &str) -> Option<u32> {
-    let by_name = NAMES.iter().find(|(_, name)| name.eq_ignore_ascii_case(text.trim()));
+    let by_name = RELEASE_NAMES.iter().find(|(_, name)| name.eq_ignore_ascii_case(text.trim()));
     by_name.map(|(number, _)| *number).or_else(|| major(text.trim()))
 }
 
 /// Returns the name of the release with this major number.
 pub fn name(number: u32) -> Option<&'static str> {
-    NAMES.iter().find(|(known, _)| *known == number).map(|(_, name)| *name)
+    RELEASE_NAMES.iter().find(|(major_number, _)| *major_number == number).map(|(_, name)| *name)
 }
 
 /// Returns the release that additional nodes must install, or `None` if no node has Ceph yet. During an upgrade this is
 /// the oldest installed release, because no daemon may be newer than the monitors.
 pub(super) fn in_use<'f>(nodes: impl Iterator<Item = &'f CephFacts>) -> Option<u32> {
-    // A node with daemons counts even if it lacks a package that was introduced later, such as `ceph-volume`. On any
-    // other node with missing packages, the installed ones may come from Debian.
+    // A node with daemons counts even if it lacks a package that was introduced later, such as `ceph-volume`. A node
+    // with missing packages and no daemons does not count, because its installed packages may come from Debian.
     let ceph_nodes = nodes.filter(|facts| facts.missing.is_empty() || !facts.daemons.is_empty());
     ceph_nodes.filter_map(|facts| major(facts.version.as_deref()?)).min()
 }
@@ -48,8 +48,8 @@ pub(super) fn choose(requested: Option<&str>, existing: Option<u32>) -> Result<O
         (None, None) => Ok(None),
         (requested, existing) => {
             let number = requested.or(existing).unwrap_or_default();
-            let known = name(number).map(|name| Some(name.to_owned()));
-            known.ok_or_else(|| format!("this collection does not know the name of Ceph release {number}"))
+            let release_name = name(number).map(|name| Some(name.to_owned()));
+            release_name.ok_or_else(|| format!("this collection does not know the name of Ceph release {number}"))
         }
     }
 }

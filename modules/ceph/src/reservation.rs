@@ -13,8 +13,8 @@ use serde_json::Value;
 use super::osds::{self, Osd};
 use super::{ceph_json, run_ceph};
 
-/// The journal mark that stores the reservation while it is absent from the CRUSH map.
-const MARK: &str = "ceph-place";
+/// The journal mark that stores the reservation while the OSD is absent from the CRUSH map.
+const JOURNAL_MARK: &str = "ceph-place";
 pub(super) const CONFIRM_FLAG: &str = "--yes-i-really-mean-it";
 
 /// The properties of an OSD that are preserved for its replacement.
@@ -30,41 +30,41 @@ pub struct Reservation {
     /// The weight in the CRUSH map.
     pub weight: f64,
     /// Lower IDs that were free and are temporarily occupied.
-    pub held: Vec<u32>,
+    #[serde(rename = "held")] pub placeholder_ids: Vec<u32>,
 }
 
 impl Reservation {
-    fn of(osd: &Osd) -> Self {
+    fn from_osd(osd: &Osd) -> Self {
         Self {
             id: osd.id,
             host: osd.host.clone(),
             class: osd.class.clone(),
             weight: osd.weight,
-            held: Vec::new(),
+            placeholder_ids: Vec::new(),
         }
     }
 }
 
 /// Records the reservation in the journal before the OSD is destroyed.
 pub fn record(run: &mut Run<'_>, osd: &Osd) -> anyhow::Result<()> {
-    run.mark(MARK, &serde_json::to_string(&Reservation::of(osd))?)
+    run.mark(JOURNAL_MARK, &serde_json::to_string(&Reservation::from_osd(osd))?)
 }
 
 /// Puts the recorded reservation back into the CRUSH map, unless an OSD has taken its ID. Also releases the temporarily
 /// occupied IDs.
 pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let Some(reservation) = run.mark_value(MARK).filter(|text| !text.is_empty()) else { return Ok(()) };
+    let Some(reservation) = run.mark_value(JOURNAL_MARK).filter(|text| !text.is_empty()) else { return Ok(()) };
     let reservation: Reservation = serde_json::from_str(reservation).context("cannot parse the journal mark \"ceph-place\"")?;
     let node = run.node;
     let existing = osd_ids(node)?;
-    for id in reservation.held.iter().filter(|id| existing.contains(id)) {
+    for id in reservation.placeholder_ids.iter().filter(|id| existing.contains(id)) {
         // `purge-new` only removes an OSD that has never started.
         run_ceph(node, &["osd", "purge-new", &id.to_string(), CONFIRM_FLAG])?;
     }
     let id = reservation.id.to_string();
     if !existing.contains(&reservation.id) {
         run_ceph(node, &["osd", "new", &uuid(node)?, &id])?;
-        // Otherwise Ceph would map data to the OSD, and that data would lack a copy until the new disk is added.
+        // Otherwise Ceph would map data to the OSD, and that data would lack a replica until the new disk is added.
         run_ceph(node, &["osd", "out", &id])?;
         run_ceph(node, &["osd", "destroy", &id, CONFIRM_FLAG])?;
         let (name, host) = (format!("osd.{id}"), format!("host={}", reservation.host));
@@ -72,26 +72,27 @@ pub fn restore(run: &mut Run<'_>) -> anyhow::Result<()> {
         if !reservation.class.is_empty() {
             run_ceph(node, &["osd", "crush", "set-device-class", &reservation.class, &name])?;
         }
-        let is_kept =
+        let is_reserved =
             osds::list(node)?.iter().any(|osd| osd.id == reservation.id && osd.is_destroyed && !osd.is_in);
-        ensure!(is_kept, "Ceph did not keep the ID of osd.{id} reserved");
+        ensure!(is_reserved, "Ceph did not keep the ID of osd.{id} reserved");
     }
-    run.mark(MARK, "")
+    run.mark(JOURNAL_MARK, "")
 }
 
-/// Frees the lowest reserved ID of a node and occupies all lower free IDs, so that the next OSD to be created gets it.
-/// Returns `None` if the node has no reservation. The caller must call [`restore`] afterwards, whatever the outcome.
-pub fn take(run: &mut Run<'_>, own: &str) -> anyhow::Result<Option<Reservation>> {
+/// Frees the lowest reserved ID of a node and occupies all lower free IDs, so that the next OSD to be created gets the
+/// reserved ID. Returns `None` if the node has no reservation. The caller must call [`restore`] afterwards, whatever
+/// the outcome.
+pub fn take(run: &mut Run<'_>, own_name: &str) -> anyhow::Result<Option<Reservation>> {
     let osds = osds::list(run.node)?;
-    let Some(osd) = osds.iter().filter(|osd| osd.is_destroyed && osd.host == own).min_by_key(|osd| osd.id)
+    let Some(osd) = osds.iter().filter(|osd| osd.is_destroyed && osd.host == own_name).min_by_key(|osd| osd.id)
     else {
         return Ok(None);
     };
     let existing = osd_ids(run.node)?;
-    let held: Vec<u32> = (0..osd.id).filter(|id| !existing.contains(id)).collect();
-    let reservation = Reservation { held, ..Reservation::of(osd) };
-    run.mark(MARK, &serde_json::to_string(&reservation)?)?;
-    for id in &reservation.held {
+    let placeholder_ids: Vec<u32> = (0..osd.id).filter(|id| !existing.contains(id)).collect();
+    let reservation = Reservation { placeholder_ids, ..Reservation::from_osd(osd) };
+    run.mark(JOURNAL_MARK, &serde_json::to_string(&reservation)?)?;
+    for id in &reservation.placeholder_ids {
         run_ceph(run.node, &["osd", "new", &uuid(run.node)?, &id.to_string()])?;
     }
     run_ceph(run.node, &["osd", "purge", &reservation.id.to_string(), CONFIRM_FLAG])?;

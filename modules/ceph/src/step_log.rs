@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 pub(super) struct StepLog(Vec<String>);
 
 impl StepLog {
-    /// Runs a step of the operation and records its name. The text that `work` returns becomes the step's detail in the
-    /// journal.
+    /// Runs a step of the operation and records its name. The text that `action` returns becomes the step's detail in
+    /// the journal.
     pub(super) fn step(
         &mut self,
         run: &mut Run<'_>,
         name: String,
-        work: impl FnOnce(&mut Run<'_>) -> anyhow::Result<String>,
+        action: impl FnOnce(&mut Run<'_>) -> anyhow::Result<String>,
     ) -> anyhow::Result<()> {
-        run.step(&name, |run| work(run).map(|detail| ((), detail)))?;
+        run.step(&name, |run| action(run).map(|detail| ((), detail)))?;
         self.0.push(name);
         Ok(())
     }

@@ -25,8 +25,8 @@ pub(super) use state::{JOURNAL, staged};
 const MIGRATION_TOOL: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
 /// The pve-manager version that the manual requires. Earlier versions lack some options.
 const REQUIRED_PACKAGE: &str = "pve-manager>=9.2.19";
-/// Time allowed after SIGTERM for the tool to release its locks and clear its flags. If it is killed, they remain for
-/// hours.
+/// Time allowed after SIGTERM for the tool to release its locks and clear its flags. If the tool is killed, the locks
+/// and flags remain for hours.
 const GRACE_PERIOD: Duration = Duration::from_secs(120);
 
 const REMOUNT_ACTION: &str = "mount CephFS with its new key where it was busy";
@@ -66,17 +66,17 @@ pub struct Plan {
     /// The reasons why the step cannot run.
     pub problems: Vec<String>,
     /// Instructions for what the administrator must do next.
-    pub next: Vec<String>,
+    pub next_instructions: Vec<String>,
     options: Vec<&'static str>,
 }
 
 /// Returns the journal target of the operation.
-pub fn target(own: &str) -> String {
-    format!("the keys of Ceph, from {own}")
+pub fn target(own_name: &str) -> String {
+    format!("the keys of Ceph, from {own_name}")
 }
 
-/// Inspects the keys and checks whether the step can run. Avoids the dry run of the migration tool, because it takes a
-/// lock and may write.
+/// Inspects the keys and checks whether the step can run. The dry run of the migration tool is not used, because it
+/// takes a lock and may make changes.
 pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
     ensure!(ceph::is_used(node)?, "Ceph is not set up on this cluster: run without pve_ceph_keys to set it up");
     let Some(keys) = Keys::read(node)? else {
@@ -99,45 +99,45 @@ pub fn plan(node: &Node, step: Step) -> anyhow::Result<Plan> {
 }
 
 fn decide(keys: &Keys, step: Step) -> Plan {
-    let mut plan = Plan { next: next_instructions(keys), ..Plan::default() };
-    let mut add = |option: &'static str, line: String| {
+    let mut plan = Plan { next_instructions: next_instructions(keys), ..Plan::default() };
+    let mut add_action = |option: &'static str, action: String| {
         plan.options.push(option);
-        plan.actions.push(line);
+        plan.actions.push(action);
     };
     let mut problem = None;
     match step {
         Step::Daemons if keys.needs_daemon_step() => {
-            add(
+            add_action(
                 "--rotate-cluster-keys",
                 "replace the keys of Ceph's daemons, and restart its monitors in turn".to_owned(),
             );
         }
         Step::Daemons => {}
-        _ if keys.has_old_daemons => problem = Some("the daemon keys must be replaced first: run with pve_ceph_keys=daemons".to_owned()),
+        _ if keys.has_old_daemon_keys => problem = Some("the daemon keys must be replaced first: run with pve_ceph_keys=daemons".to_owned()),
         Step::Clients if !keys.storage_users.is_empty() => {
-            let line = format!("give {} a new key beside the old one", keys.storage_users.join(", "));
-            add("--rotate-all-storage-keys", line);
+            let action = format!("give {} a new key beside the old one", keys.storage_users.join(", "));
+            add_action("--rotate-all-storage-keys", action);
             plan.options.push("--rotate-admin-key");
         }
         Step::Clients if keys.has_stale_mounts => {
-            add("--rotate-all-storage-keys", REMOUNT_ACTION.to_owned());
+            add_action("--rotate-all-storage-keys", REMOUNT_ACTION.to_owned());
         }
         Step::Clients => {}
         Step::ClientsRefreshed if !keys.storage_users.is_empty() => {
             let names = keys.storage_users.join(", ");
-            problem = Some(format!("{names} has no new key yet: run with pve_ceph_keys=clients first"));
+            problem = Some(format!("there is no new key for {names} yet: run with pve_ceph_keys=clients first"));
         }
         Step::ClientsRefreshed if keys.has_stale_mounts => problem = Some(BUSY_MOUNT_MESSAGE.to_owned()),
         Step::ClientsRefreshed => {
             // The tool fails if there is nothing to confirm.
             if !keys.unconfirmed.is_empty() {
-                add(
+                add_action(
                     "--confirm-all-clients-refreshed",
                     format!("end the old key of {}", keys.unconfirmed.join(", ")),
                 );
             }
-            if keys.allows_old && keys.other_clients.is_empty() && keys.orphans.is_empty() {
-                add("--restrict-ciphers", "let no key of the old type in any more".to_owned());
+            if keys.allows_old_key_type && keys.other_clients.is_empty() && keys.orphans.is_empty() {
+                add_action("--restrict-ciphers", "let no key of the old type in any more".to_owned());
             }
         }
     }
@@ -146,7 +146,7 @@ fn decide(keys: &Keys, step: Step) -> Plan {
 }
 
 fn next_instructions(keys: &Keys) -> Vec<String> {
-    let text = if keys.needs_daemon_step() {
+    let next_step = if keys.needs_daemon_step() {
         "Next: pve_ceph_keys=daemons.".to_owned()
     } else if !keys.storage_users.is_empty() {
         "Next: pve_ceph_keys=clients, once all clients support the new keys. Containers and CephFS require the node \
@@ -162,10 +162,11 @@ fn next_instructions(keys: &Keys) -> Vec<String> {
              the Ceph manual, then run with pve_ceph_keys=clients-refreshed to disable the old key type.",
             keys.other_clients.join(", ")
         )
-    } else if keys.allows_old {
+    } else if keys.allows_old_key_type {
         "Next: pve_ceph_keys=clients-refreshed, which disables the old key type.".to_owned()
     } else {
-        "All keys are new. Earlier archives from sddc.pve.backup contain the old keys, so create a new backup."
+        "All keys have been replaced. Earlier archives from sddc.pve.backup contain the old keys, so create a new \
+         backup."
             .to_owned()
     };
     let orphans = keys.orphans.iter().map(|name| {
@@ -176,7 +177,7 @@ fn next_instructions(keys: &Keys) -> Vec<String> {
         .then(|| format!("First: {BUSY_MOUNT_MESSAGE}."))
         .into_iter()
         .chain(orphans)
-        .chain([text])
+        .chain([next_step])
         .collect()
 }
 
@@ -195,7 +196,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             );
             let mut remaining = plan(run.node, request.step)?.actions;
             // The tool skips a busy mount, which `next_instructions` reports.
-            remaining.retain(|line| line != REMOUNT_ACTION);
+            remaining.retain(|action| action != REMOUNT_ACTION);
             ensure!(remaining.is_empty(), "the Proxmox migration tool did not {}: {}", remaining.join(", "), failure_reason(&output));
             Ok(String::new())
         })?;
@@ -206,8 +207,8 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
 /// Extracts the reason for a failure. The tool prints everything on standard output: the reason starts with `FAIL:` and
 /// is followed by its details.
 fn failure_reason(output: &Output) -> String {
-    let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    match lines.iter().position(|line| line.starts_with("FAIL:")) {
+    let lines: Vec<&str> = output.stdout.lines().map(str::trim).filter(|action| !action.is_empty()).collect();
+    match lines.iter().position(|action| action.starts_with("FAIL:")) {
         Some(first) => lines[first..].iter().take(12).copied().collect::<Vec<_>>().join(" | "),
         None => super::last_lines(output),
     }

@@ -8,17 +8,17 @@ use serde_json::Value;
 
 use crate::ceph_json;
 
-/// The file in which the migration tool records its progress (PVE/Ceph/KeyMigration.pm). It remains after the migration
-/// and contains old secrets.
+/// The file in which the migration tool records its progress (PVE/Ceph/KeyMigration.pm). The file remains after the
+/// migration and contains old secrets.
 pub(crate) const JOURNAL: &str = "/etc/pve/priv/cephx-key-migration.json";
 /// The old, insecure key type.
 const OLD_KEY_TYPE: &str = "aes";
 /// The name prefix of the client that unlocks an encrypted OSD. It is followed by the UUID of the OSD.
-const LOCKBOX: &str = "client.osd-lockbox.";
+const LOCKBOX_PREFIX: &str = "client.osd-lockbox.";
 /// The name prefixes of the clients that are part of the Ceph cluster itself.
-const INTERNAL_CLIENT_PREFIXES: [&str; 2] = ["client.bootstrap-", LOCKBOX];
-const CRASH: &str = "client.crash";
-const ADMIN: &str = "client.admin";
+const INTERNAL_CLIENT_PREFIXES: [&str; 2] = ["client.bootstrap-", LOCKBOX_PREFIX];
+const CRASH_CLIENT: &str = "client.crash";
+const ADMIN_CLIENT: &str = "client.admin";
 /// The journal entries that have a value only while the tool is running.
 const IN_PROGRESS_ENTRIES: [&str; 4] = ["live_swap", "lockbox", "noout_owned", "preferred_cipher_was"];
 
@@ -26,7 +26,7 @@ const IN_PROGRESS_ENTRIES: [&str; 4] = ["live_swap", "lockbox", "noout_owned", "
 #[derive(Debug, Default)]
 pub(super) struct Keys {
     /// Whether a daemon or an internal client has an old key, or service tickets use the old type.
-    pub(super) has_old_daemons: bool,
+    pub(super) has_old_daemon_keys: bool,
     /// Whether the migration tool was interrupted.
     pub(super) is_interrupted: bool,
     /// The users of Proxmox VE storages that have only an old key.
@@ -36,30 +36,31 @@ pub(super) struct Keys {
     /// Old lockbox keys of OSDs that no longer exist. `pveceph osd destroy` leaves them behind, and the tool does not
     /// replace them.
     pub(super) orphans: Vec<String>,
-    /// The clients that have a new key whose use the administrator has not confirmed yet.
+    /// The clients that have been given a new key, but for which the administrator has not yet confirmed that the key
+    /// is in use.
     pub(super) unconfirmed: Vec<String>,
     /// Whether a CephFS was busy and could not be remounted with its new key.
     pub(super) has_stale_mounts: bool,
     /// Whether the monitors still accept keys of the old type.
-    pub(super) allows_old: bool,
+    pub(super) allows_old_key_type: bool,
 }
 
 impl Keys {
     /// Reads the state from Ceph and the journal. Returns `None` if the monitors support only one key type.
     pub(super) fn read(node: &Node) -> anyhow::Result<Option<Self>> {
-        let map = ceph_json(node, &["mon", "dump"])?;
-        let Some(tickets) = map["auth_service_cipher"]["name"].as_str() else { return Ok(None) };
+        let monitor_map = ceph_json(node, &["mon", "dump"])?;
+        let Some(ticket_cipher) = monitor_map["auth_service_cipher"]["name"].as_str() else { return Ok(None) };
         let (journal, users) =
             (journal(node)?, users(&node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default()));
         let is_unconfirmed = |name: &&String| journal["client_refresh"][name]["cleared"].is_null();
         let mut keys = Self {
-            has_old_daemons: tickets == OLD_KEY_TYPE,
+            has_old_daemon_keys: ticket_cipher == OLD_KEY_TYPE,
             is_interrupted: IN_PROGRESS_ENTRIES.iter().any(|key| has_content(&journal[key]))
-                || has_unfinished(&journal)
+                || has_unfinished_rotation(&journal)
                 || has_content(&journal["mon_keyring"]) && !has_content(&journal["mon_key_complete"]),
             unconfirmed: names(&journal["client_refresh"]).iter().filter(is_unconfirmed).cloned().collect(),
             has_stale_mounts: has_stale_mounts(&journal),
-            allows_old: map["auth_allowed_ciphers"]
+            allows_old_key_type: monitor_map["auth_allowed_ciphers"]
                 .as_array()
                 .into_iter()
                 .flatten()
@@ -70,22 +71,22 @@ impl Keys {
         let osds = osds["osds"].as_array().context("the Ceph OSD map contains no list of OSDs")?;
         let osd_uuids = Vec::from_iter(osds.iter().filter_map(|osd| osd["uuid"].as_str()));
         for secret in dump["data"]["secrets"].as_array().context("Ceph did not return a list of keys")? {
-            let text = |key: &str| secret["entity"][key].as_str().unwrap_or_default();
-            let name = format!("{}.{}", text("type_str"), text("id"));
+            let entity_field = |key: &str| secret["entity"][key].as_str().unwrap_or_default();
+            let name = format!("{}.{}", entity_field("type_str"), entity_field("id"));
             if secret["auth"]["key"]["type_str"] != OLD_KEY_TYPE
                 || keys.unconfirmed.contains(&name) && is_staged(secret)
             {
                 continue;
             }
-            if let Some(uuid) = name.strip_prefix(LOCKBOX)
+            if let Some(uuid) = name.strip_prefix(LOCKBOX_PREFIX)
                 && !osd_uuids.contains(&uuid)
             {
                 keys.orphans.push(name);
-            } else if text("type_str") != "client"
-                || name == CRASH
+            } else if entity_field("type_str") != "client"
+                || name == CRASH_CLIENT
                 || INTERNAL_CLIENT_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
             {
-                keys.has_old_daemons = true;
+                keys.has_old_daemon_keys = true;
             } else if users.contains(&name) {
                 keys.storage_users.push(name);
             } else {
@@ -96,7 +97,7 @@ impl Keys {
     }
 
     pub(super) fn needs_daemon_step(&self) -> bool {
-        self.has_old_daemons || self.is_interrupted
+        self.has_old_daemon_keys || self.is_interrupted
     }
 }
 
@@ -110,24 +111,24 @@ fn journal(node: &Node) -> anyhow::Result<Value> {
     serde_json::from_str(&text).map_err(|error| anyhow!("{JOURNAL} is corrupt at line {}", error.line()))
 }
 
-/// Returns the admin user and the users of the storages on this cluster's own Ceph. Like the tool, it skips storages
-/// with `monhost`.
+/// Returns the admin user and the users of the storages backed by this cluster's own Ceph. Storages with `monhost` are
+/// skipped, as they are by the migration tool.
 fn users(storages: &str) -> Vec<String> {
-    let local = sections(storages)
+    let local_storages = sections(storages)
         .filter(|section| ["rbd", "cephfs"].contains(&section.kind) && section.value("monhost").is_none());
-    let named = local.filter_map(|section| section.value("username")).map(|name| format!("client.{name}"));
-    named.chain([ADMIN.to_owned()]).collect()
+    let configured_users = local_storages.filter_map(|section| section.value("username")).map(|name| format!("client.{name}"));
+    configured_users.chain([ADMIN_CLIENT.to_owned()]).collect()
 }
 
 /// Returns whether the key of a daemon was saved or rotated after its migration last completed
 /// (PVE/Ceph/KeyMigration.pm, `unfinished_entities`).
-fn has_unfinished(journal: &Value) -> bool {
-    let begun = [names(&journal["rotated"]), names(&journal["previous_keys"])].concat();
-    begun.iter().filter(|name| ["mgr.", "mds.", "osd."].iter().any(|kind| name.starts_with(kind))).any(
+fn has_unfinished_rotation(journal: &Value) -> bool {
+    let started_entities = [names(&journal["rotated"]), names(&journal["previous_keys"])].concat();
+    started_entities.iter().filter(|name| ["mgr.", "mds.", "osd."].iter().any(|kind| name.starts_with(kind))).any(
         |name| {
-            let began =
+            let started_at =
                 journal["rotated"][name].as_u64().max(journal["previous_keys"][name]["saved"].as_u64());
-            journal["done"][name].as_u64().is_none_or(|done| Some(done) < began)
+            journal["done"][name].as_u64().is_none_or(|finished_at| Some(finished_at) < started_at)
         },
     )
 }

@@ -76,7 +76,7 @@ fn refusal(fake: &Fake, step: &str) -> String {
 }
 
 /// Returns the options of each call to the migration tool.
-fn options(fake: &Fake) -> Vec<String> {
+fn tool_options(fake: &Fake) -> Vec<String> {
     let prefix = format!("{MIGRATION_TOOL} --apply --assume-yes ");
     fake.calls()
         .iter()
@@ -91,20 +91,20 @@ fn steps_run_once_in_order_and_only_the_last_revokes_keys() {
     assert!(refusal(&fake, "clients").contains("the daemon keys must be replaced first"));
     assert!(refusal(&fake, "clients-refreshed").contains("the daemon keys must be replaced first"));
     for (step, next) in
-        [("daemons", "=clients,"), ("clients", "locks out"), ("clients-refreshed", "All keys are new")]
+        [("daemons", "=clients,"), ("clients", "locks out"), ("clients-refreshed", "All keys have been replaced")]
     {
-        let before = options(&fake);
-        assert_eq!((&call(&fake, step, true)["changed"], options(&fake)), (&json!(true), before));
-        let done = call(&fake, step, false);
-        assert!(done["changed"] == true && done["next"].to_string().contains(next), "{done:?}");
+        let before = tool_options(&fake);
+        assert_eq!((&call(&fake, step, true)["changed"], tool_options(&fake)), (&json!(true), before));
+        let result = call(&fake, step, false);
+        assert!(result["changed"] == true && result["next"].to_string().contains(next), "{result:?}");
         assert_eq!(call(&fake, step, false)["changed"], false, "{step}");
         if step == "daemons" {
-            assert!(refusal(&fake, "clients-refreshed").contains("client.admin has no new key yet"));
+            assert!(refusal(&fake, "clients-refreshed").contains("there is no new key for client.admin yet"));
         }
         assert_eq!(staged(&fake.node()).unwrap().len(), usize::from(step == "clients"));
     }
     assert_eq!(
-        options(&fake),
+        tool_options(&fake),
         [
             "--rotate-cluster-keys",
             "--rotate-all-storage-keys --rotate-admin-key",
@@ -116,11 +116,11 @@ fn steps_run_once_in_order_and_only_the_last_revokes_keys() {
 #[test]
 fn old_key_type_stays_allowed_while_an_external_client_uses_it() {
     let (fake, answers) = cluster();
-    let other = json!({"entity": {"type_str": "client", "id": "k8s"}, "auth": {"key": {"type_str": "aes"}}});
-    answers.lock().unwrap()["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap().push(other);
-    let last = ["daemons", "clients", "clients-refreshed"].map(|step| call(&fake, step, false));
-    assert_eq!(options(&fake)[2], "--confirm-all-clients-refreshed");
-    assert!(last[2]["next"].to_string().contains("No storage of this cluster uses client.k8s"));
+    let external_client = json!({"entity": {"type_str": "client", "id": "k8s"}, "auth": {"key": {"type_str": "aes"}}});
+    answers.lock().unwrap()["auth dump-keys"]["data"]["secrets"].as_array_mut().unwrap().push(external_client);
+    let results = ["daemons", "clients", "clients-refreshed"].map(|step| call(&fake, step, false));
+    assert_eq!(tool_options(&fake)[2], "--confirm-all-clients-refreshed");
+    assert!(results[2]["next"].to_string().contains("No storage of this cluster uses client.k8s"));
     // The user of a storage on an external Ceph cluster is not migrated.
     let storages = "rbd: far\n\tmonhost 10.0.0.9\n\tusername k8s\n";
     fake.write("/etc/pve/storage.cfg", storages);
@@ -130,7 +130,7 @@ fn old_key_type_stays_allowed_while_an_external_client_uses_it() {
 }
 
 /// Writes a journal with a staged key and the given record of its CephFS mounts.
-fn with_mounts(fake: &Fake, record: Value) {
+fn write_mount_journal(fake: &Fake, record: Value) {
     let for_admin = |value: Value| json!({"client.admin": value});
     let journal = json!({"staged": for_admin(json!({})), "client_refresh": for_admin(json!({})), "mount_refresh": for_admin(record)});
     fake.write(JOURNAL, journal.to_string());
@@ -144,12 +144,12 @@ fn refreshed_mounts_do_not_block_the_last_step() {
             call(&fake, step, false);
         }
         // The tool was interrupted before it inspected the mounts.
-        with_mounts(&fake, json!({"pending": pending}));
+        write_mount_journal(&fake, json!({"pending": pending}));
         assert_eq!(call(&fake, "clients", true)["changed"], true);
-        with_mounts(&fake, json!({"pending": pending, "finished": 7}));
+        write_mount_journal(&fake, json!({"pending": pending, "finished": 7}));
         assert_eq!(call(&fake, "clients", false)["changed"], false);
-        let last = call(&fake, "clients-refreshed", false);
-        assert!(last["next"].to_string().contains("All keys are new"), "{last:?}");
+        let result = call(&fake, "clients-refreshed", false);
+        assert!(result["next"].to_string().contains("All keys have been replaced"), "{result:?}");
     }
 }
 
@@ -175,10 +175,10 @@ fn lockbox_key_of_a_destroyed_osd_only_delays_the_cipher_restriction() {
         let result = call(&fake, step, false);
         assert!(result["next"].to_string().contains("ceph auth rm client.osd-lockbox.1234"), "{result:?}");
     }
-    assert_eq!(options(&fake)[2], "--confirm-all-clients-refreshed");
+    assert_eq!(tool_options(&fake)[2], "--confirm-all-clients-refreshed");
     with_lockbox("");
     call(&fake, "clients-refreshed", false);
-    assert_eq!(options(&fake)[3], "--restrict-ciphers");
+    assert_eq!(tool_options(&fake)[3], "--restrict-ciphers");
 }
 
 #[test]
@@ -187,9 +187,9 @@ fn busy_mount_is_reported_and_keeps_the_old_key_valid() {
     for step in ["daemons", "clients"] {
         call(&fake, step, false);
     }
-    with_mounts(&fake, json!({"pending": {"cephfs": {"pve2": 1}}}));
-    let again = call(&fake, "clients", false);
-    assert!(again["next"][0].to_string().contains("eject its ISOs"), "{again:?}");
+    write_mount_journal(&fake, json!({"pending": {"cephfs": {"pve2": 1}}}));
+    let rerun = call(&fake, "clients", false);
+    assert!(rerun["next"][0].to_string().contains("eject its ISOs"), "{rerun:?}");
     assert!(refusal(&fake, "clients-refreshed").contains("a CephFS is busy"));
 }
 
@@ -218,8 +218,8 @@ fn interrupted_migration_resumes_even_if_it_left_a_daemon_stopped() {
         assert_eq!(!call(&fake, "daemons", false).contains_key("failed"), resumes, "{journal}");
     }
     fake.write(JOURNAL, r#"{"previous_keys": {"osd.1": {"key": "AQsecret" x"#);
-    let damaged = refusal(&fake, "daemons");
-    assert!(damaged.contains("is corrupt") && !damaged.contains("AQsecret"), "{damaged}");
+    let message = refusal(&fake, "daemons");
+    assert!(message.contains("is corrupt") && !message.contains("AQsecret"), "{message}");
 }
 
 #[test]
@@ -230,5 +230,5 @@ fn migration_is_refused_with_old_ceph_without_the_tool_or_during_a_restart() {
     let lock = json!({"pve/ceph-bulk-restart/lock/cluster-osd": json!({"timestamp": u32::MAX}).to_string()});
     answers.lock().unwrap()["config-key dump pve/ceph-bulk-restart/"] = lock;
     assert!(refusal(&fake, "daemons").contains("Proxmox VE is restarting Ceph daemons"));
-    assert!(options(&fake).is_empty());
+    assert!(tool_options(&fake).is_empty());
 }

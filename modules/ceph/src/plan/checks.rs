@@ -7,8 +7,8 @@ use formats::check::Check;
 use formats::finding::Finding;
 use formats::network::Network;
 
-use super::disks::Refused;
-use super::{Chosen, Host, Plan, Service, Successor, DesiredState, undersized};
+use super::disks::RefusedDisks;
+use super::{SelectedDisks, Host, Plan, Service, Successor, DesiredState, undersized};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -53,15 +53,15 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "ceph-hosts",
-        "At least as many nodes have OSDs as a pool has copies.",
+        "The number of nodes with OSDs is at least the number of replicas of each pool.",
         "Add disks on more nodes to `pve_ceph_osds`, or reduce the size of the pool.",
         hosts,
     ),
     Check::warning(
         "ceph-short-pools",
         "All other pools can become healthy too, such as the pool that Ceph creates for its managers.",
-        "Add disks on more nodes, or reduce the number of copies with `pveceph pool set POOL --size N`.",
-        short_pools,
+        "Add disks on more nodes, or reduce the number of replicas with `pveceph pool set POOL --size N`.",
+        undersized_pool_check,
     ),
     Check::error(
         "ceph-staged-keys",
@@ -93,21 +93,21 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
 /// The maximum clock offset in seconds: `mon_clock_drift_allowed` (Ceph manual, "Monitor config reference").
 const MAX_CLOCK_OFFSET: f64 = 0.05;
 /// The memory that each OSD needs, in MiB (`osd_memory_target`).
-const OSD_MEMORY: u64 = 4096;
+const OSD_MEMORY_MIB: u64 = 4096;
 
-/// The input of the checks: the plan and the intermediate results of planning.
+/// The input to the checks: the plan and the intermediate results of planning.
 pub(super) struct Subject<'a> {
     pub(super) desired: &'a DesiredState,
     pub(super) plan: &'a Plan,
-    pub(super) osds: &'a Chosen,
-    pub(super) refused: &'a Refused,
+    pub(super) osds: &'a SelectedDisks,
+    pub(super) refused: &'a RefusedDisks,
     /// The reasons why the requested nodes and OSDs cannot be removed.
     pub(super) removal_problems: Vec<String>,
     /// The reason why no release could be chosen for installation.
     pub(super) release_error: Option<String>,
     /// The number of nodes that have OSDs once the plan is applied.
-    pub(super) hosts: usize,
-    /// The pools that need more copies than there are such nodes, with their number of copies.
+    pub(super) osd_host_count: usize,
+    /// The pools that have more replicas than there are nodes with OSDs, each with its number of replicas.
     pub(super) undersized_pools: &'a BTreeMap<String, usize>,
 }
 
@@ -134,9 +134,9 @@ fn reinstalled(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
         if is_down && !facts.daemons.iter().any(|daemon| daemon.starts_with("mon.")) {
             problems.push(format!("{} has lost its monitor", host.name));
         }
-        let leaves = |id: &u32| plan.leaving.get(&host.name).is_some_and(|leaving| leaving.osds.contains(id));
+        let is_removed = |id: &u32| plan.leaving.get(&host.name).is_some_and(|leaving| leaving.osds.contains(id));
         for id in
-            status.osds.get(&host.name).into_iter().flatten().filter(|id| !status.is_up(**id) && !leaves(id))
+            status.osds.get(&host.name).into_iter().flatten().filter(|id| !status.is_up(**id) && !is_removed(id))
         {
             let has_disk = facts.disks.iter().any(|disk| disk.osds.contains(id));
             if has_disk && !facts.daemons.contains(&format!("osd.{id}")) {
@@ -148,20 +148,20 @@ fn reinstalled(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
 }
 
 fn networks(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (others, addresses) = (changed_networks(desired, plan), address_problems(desired, plan));
-    let hint = match addresses.is_empty() {
+    let (changed, address_errors) = (changed_networks(desired, plan), address_problems(desired, plan));
+    let hint = match address_errors.is_empty() {
         true => "\"grep network /etc/pve/ceph.conf\" shows the current networks",
         false => {
             "give each of these nodes exactly one address in the network (/etc/network/interfaces), or choose \
              another network"
         }
     };
-    let problems = [multiple_initial_networks(desired), multiple_osd_networks(desired, plan), others, addresses].concat();
+    let problems = [multiple_initial_networks(desired), multiple_osd_networks(desired, plan), changed, address_errors].concat();
     Finding::failed_if_any(&problems, hint)
 }
 
 fn disks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let problems: Vec<String> = subject.refused.iter().map(|(name, why)| format!("{name}: {why}")).collect();
+    let problems: Vec<String> = subject.refused.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
     let hint = "correct pve_ceph_osds: \"sddc.pve.ceph --check\" lists the usable disks of each node";
     Finding::failed_if_any(&problems, hint)
 }
@@ -175,14 +175,14 @@ fn release(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 /// Detects a Ceph cluster whose monitors are on other hosts and do not respond to these nodes. `pveceph` cannot add
-/// anything to such a cluster (PVE/API2/Ceph/MON.pm, `createmon`), but would report this only after the packages are
-/// installed.
+/// anything to such a cluster (PVE/API2/Ceph/MON.pm, `createmon`), but it would only report this after the packages
+/// have been installed.
 fn unreachable_external_ceph(desired: &DesiredState) -> Option<String> {
-    let known = || desired.hosts.iter().filter_map(|host| host.facts.as_ref());
-    let monitors = &known().find_map(|facts| facts.conf.as_ref())?.monitors;
+    let inspected = || desired.hosts.iter().filter_map(|host| host.facts.as_ref());
+    let monitors = &inspected().find_map(|facts| facts.conf.as_ref())?.monitors;
     let has_monitor = |facts: &CephFacts| facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
     let is_unreachable =
-        !monitors.is_empty() && !known().any(|facts| facts.status.is_some() || has_monitor(facts));
+        !monitors.is_empty() && !inspected().any(|facts| facts.status.is_some() || has_monitor(facts));
     is_unreachable.then(|| {
         format!(
             "/etc/pve/ceph.conf lists monitors that are not on any of these nodes ({}), and Ceph does not respond",
@@ -198,46 +198,47 @@ fn unchecked_nodes(desired: &DesiredState) -> Vec<String> {
     unchecked.map(|host| format!("{} could not be checked and may already have Ceph", host.name)).collect()
 }
 
-/// Reports a list of networks for a new Ceph cluster, because `pveceph init` accepts only one.
+/// Reports an option that lists several networks for a new Ceph cluster, because `pveceph init` accepts only one
+/// network.
 fn multiple_initial_networks(desired: &DesiredState) -> Vec<String> {
     let is_configured =
         desired.hosts.iter().filter_map(|host| host.facts.as_ref()).any(|facts| facts.conf.is_some());
-    let problems =
+    let options =
         [("pve_ceph_network", &desired.network), ("pve_ceph_cluster_network", &desired.cluster_network)];
-    let problems = problems.iter().filter(|(_, networks)| !is_configured && networks.len() > 1);
-    problems
+    let options = options.iter().filter(|(_, networks)| !is_configured && networks.len() > 1);
+    options
         .map(|(variable, _)| format!("a new Ceph cluster must start with a single network, but {variable} lists several"))
         .collect()
 }
 
-/// Reports a list of OSD networks in ceph.conf if OSDs are to be created. `pveceph osd create` looks for an address in
-/// a single network, and `ip` rejects a list (PVE/API2/Ceph/OSD.pm, `createosd`). This would fail only after all other
-/// work is done.
+/// Reports that ceph.conf lists several OSD networks, if OSDs are to be created. `pveceph osd create` looks for an
+/// address in a single network, and `ip` rejects a list (PVE/API2/Ceph/OSD.pm, `createosd`). Without this check, the
+/// run would fail only after all other work is done.
 fn multiple_osd_networks(desired: &DesiredState, plan: &Plan) -> Vec<String> {
     let is_configured =
         desired.hosts.iter().filter_map(|host| host.facts.as_ref()).any(|facts| facts.conf.is_some());
-    let text = if plan.cluster_network.is_empty() { &plan.network } else { &plan.cluster_network };
-    if !is_configured || plan.osds.is_empty() || Network::parse_list(text).map_or(0, |networks| networks.len()) < 2 {
+    let network_list = if plan.cluster_network.is_empty() { &plan.network } else { &plan.cluster_network };
+    if !is_configured || plan.osds.is_empty() || Network::parse_list(network_list).map_or(0, |networks| networks.len()) < 2 {
         return Vec::new();
     }
     vec![format!(
-        "Proxmox VE cannot create an OSD because ceph.conf lists several networks for OSDs ({text}): run \
+        "Proxmox VE cannot create an OSD because ceph.conf lists several networks for OSDs ({network_list}): run \
          \"ceph-volume lvm create --data DISK\" on the node instead"
     )]
 }
 
-/// Reports requested networks that differ from the existing ones, which cannot be changed here because daemons use
-/// them.
+/// Reports requested networks that differ from the existing ones. The existing networks cannot be changed because
+/// daemons are using them.
 fn changed_networks(desired: &DesiredState, plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
-    for (what, variable, requested, existing) in [
+    for (network_kind, variable, requested, existing) in [
         ("public", "pve_ceph_network", &desired.network, &plan.network),
         ("cluster", "pve_ceph_cluster_network", &desired.cluster_network, &plan.cluster_network),
     ] {
-        let known = Network::parse_list(existing).unwrap_or_default();
-        if let Some(requested) = requested.iter().find(|requested| !known.is_empty() && !known.contains(requested)) {
+        let existing_networks = Network::parse_list(existing).unwrap_or_default();
+        if let Some(requested) = requested.iter().find(|requested| !existing_networks.is_empty() && !existing_networks.contains(requested)) {
             problems.push(format!(
-                "the Ceph {what} network is {existing}, not {requested}: correct or unset {variable}"
+                "the Ceph {network_kind} network is {existing}, not {requested}: correct or unset {variable}"
             ));
         }
     }
@@ -255,27 +256,27 @@ fn address_problems(desired: &DesiredState, plan: &Plan) -> Vec<String> {
         let services = plan.services.get(&host.name).map_or(&[][..], Vec::as_slice);
         let is_new_monitor =
             services.contains(&Service::Mon) && !facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
-        for (what, text, is_needed) in [
+        for (network_kind, network_list, is_needed) in [
             ("public", &plan.network, has_osds || !services.is_empty()),
             ("cluster", &plan.cluster_network, has_osds),
         ] {
-            let networks = Network::parse_list(text).unwrap_or_default();
+            let networks = Network::parse_list(network_list).unwrap_or_default();
             if !is_needed || networks.is_empty() {
                 continue;
             }
-            let own = |network: &Network| -> Vec<&str> {
-                let all = facts.addresses.iter().map(|own| own.address.as_str());
-                all.filter(|own| network.contains(own)).collect()
+            let addresses_in = |network: &Network| -> Vec<&str> {
+                let host_addresses = facts.addresses.iter().map(|entry| entry.address.as_str());
+                host_addresses.filter(|address| network.contains(address)).collect()
             };
             // A new monitor needs exactly one address in each public network (PVE/API2/Ceph/MON.pm).
-            let needs_every_network = is_new_monitor && what == "public";
-            let has_none = |network: &Network| own(network).is_empty();
-            if networks.iter().all(has_none) || needs_every_network && networks.iter().any(has_none) {
-                problems.push(format!("{} has no address in the {what} network {text}", host.name));
+            let needs_every_network = is_new_monitor && network_kind == "public";
+            let has_no_address = |network: &Network| addresses_in(network).is_empty();
+            if networks.iter().all(has_no_address) || needs_every_network && networks.iter().any(has_no_address) {
+                problems.push(format!("{} has no address in the {network_kind} network {network_list}", host.name));
             }
-            for network in networks.iter().filter(|network| needs_every_network && own(network).len() > 1) {
-                let several = own(network).join(", ");
-                problems.push(format!("{} has more than one address in the public network {network}: {several}", host.name));
+            for network in networks.iter().filter(|network| needs_every_network && addresses_in(network).len() > 1) {
+                let address_list = addresses_in(network).join(", ");
+                problems.push(format!("{} has more than one address in the public network {network}: {address_list}", host.name));
             }
         }
     }
@@ -287,7 +288,7 @@ fn clocks(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Findin
     let mut problems = Vec::new();
     // Only nodes with a monitor are checked, because OSDs tolerate an offset of several seconds.
     let has_monitor =
-        |host: &&Host| plan.services.get(&host.name).is_some_and(|own| own.contains(&Service::Mon));
+        |host: &&Host| plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
     for host in desired.hosts.iter().filter(has_monitor) {
         match host.facts.as_ref().map(|facts| facts.clock_offset) {
             Some(None) => problems.push(format!("the clock of {} is not synchronised", host.name)),
@@ -305,9 +306,9 @@ fn memory(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Findin
     for host in &desired.hosts {
         let Some(facts) = &host.facts else { continue };
         let existing = facts.daemons.iter().filter(|daemon| daemon.starts_with("osd.")).count();
-        let new: u32 = osds.get(&host.name).into_iter().flatten().map(|(osd, _)| osd.osds.unwrap_or(1)).sum();
-        let count = existing as u64 + u64::from(new);
-        if count > 0 && facts.memory < count * OSD_MEMORY {
+        let new_osds: u32 = osds.get(&host.name).into_iter().flatten().map(|(osd, _)| osd.osds.unwrap_or(1)).sum();
+        let count = existing as u64 + u64::from(new_osds);
+        if count > 0 && facts.memory < count * OSD_MEMORY_MIB {
             problems.push(format!("{} has only {} GiB of memory for {count} OSDs", host.name, facts.memory >> 10));
         }
     }
@@ -325,8 +326,8 @@ fn encryption(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Fi
     if !statuses.next().is_some_and(all_encrypted) {
         return Finding::passed("");
     }
-    let new = osds.iter().flat_map(|(name, disks)| disks.iter().map(move |(osd, _)| (name, osd)));
-    let problems: Vec<String> = new
+    let new_osds = osds.iter().flat_map(|(name, disks)| disks.iter().map(move |(osd, _)| (name, osd)));
+    let problems: Vec<String> = new_osds
         .filter(|(_, osd)| !osd.encrypted)
         .map(|(name, osd)| {
             format!("{name}: all existing OSDs are encrypted, but the new OSD on {} would not be", osd.device)
@@ -337,8 +338,8 @@ fn encryption(&Subject { desired, osds, .. }: &Subject<'_>) -> anyhow::Result<Fi
     Finding::failed_if_any(&problems, hint)
 }
 
-fn short_pools(&Subject { undersized_pools, hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Some(max_copies) = undersized_pools.values().max() else { return Finding::passed("") };
+fn undersized_pool_check(&Subject { undersized_pools, osd_host_count: hosts, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(max_replicas) = undersized_pools.values().max() else { return Finding::passed("") };
     let names = Vec::from_iter(undersized_pools.keys().map(String::as_str)).join(", ");
     // Ceph rejects a pool size of 1, so do not suggest it.
     let alternative = match hosts {
@@ -350,7 +351,7 @@ fn short_pools(&Subject { undersized_pools, hosts, .. }: &Subject<'_>) -> anyhow
     };
     Finding::failed(
         format!(
-            "Ceph cannot become healthy: {max_copies} nodes need OSDs to hold the copies of {names}, but only {hosts} \
+            "Ceph cannot become healthy: {max_replicas} nodes need OSDs to hold the replicas of {names}, but only {hosts} \
              would have any"
         ),
         format!("add disks on more nodes to pve_ceph_osds{alternative}. Until then, the update and upgrade playbooks refuse to \
@@ -358,13 +359,13 @@ fn short_pools(&Subject { undersized_pools, hosts, .. }: &Subject<'_>) -> anyhow
     )
 }
 
-/// Refuses new monitors during a key migration, because a new monitor may revoke the old key when it first sees the new
-/// one (Proxmox VE manual, "Migrate Cephx Keys").
+/// Refuses new monitors during a key migration, because a new monitor may revoke a client's old key as soon as it sees
+/// the new key (Proxmox VE manual, "Migrate Cephx Keys").
 fn staged_keys(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut problems = Vec::new();
     for (host, facts) in desired.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?))) {
         let has_monitor = facts.daemons.iter().any(|daemon| daemon.starts_with("mon."));
-        let gets_monitor = plan.services.get(&host.name).is_some_and(|own| own.contains(&Service::Mon));
+        let gets_monitor = plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
         if gets_monitor && !has_monitor && !facts.staged_keys.is_empty() {
             problems.push(format!(
                 "{} would get a monitor while {} has both an old and a new key",
@@ -379,14 +380,14 @@ fn staged_keys(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
     )
 }
 
-fn hosts(&Subject { desired, plan, hosts, undersized_pools, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    if plan.is_without_disks {
+fn hosts(&Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    if plan.has_no_disks {
         return Finding::passed("");
     }
     let all_facts: Vec<&CephFacts> = desired.hosts.iter().filter_map(|host| host.facts.as_ref()).collect();
-    let copies = |name: &str| all_facts.iter().find_map(|facts| facts.copies.get(name)).copied();
-    // A pool keeps its current size unless another one is requested. When nodes are removed, existing pools count even
-    // if they are not in the request.
+    let current_size = |name: &str| all_facts.iter().find_map(|facts| facts.copies.get(name)).copied();
+    // A pool keeps its current size unless a different size is requested. When nodes are removed, existing pools count
+    // even if they are not in the request.
     let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
     if plan.leaving.values().any(|leaving| leaving.successor == Successor::None) {
         sizes.extend(all_facts.iter().flat_map(|facts| &facts.copies).map(|(name, size)| (name.as_str(), *size)));
@@ -394,7 +395,7 @@ fn hosts(&Subject { desired, plan, hosts, undersized_pools, .. }: &Subject<'_>) 
     for pool in &desired.pools {
         let exists = all_facts.iter().any(|facts| facts.pools.contains(&pool.name));
         let size = match pool.size {
-            None if exists => copies(&pool.name),
+            None if exists => current_size(&pool.name),
             _ => Some(pool.initial_size() as usize),
         };
         sizes.extend(size.map(|size| (pool.name.as_str(), size)));
@@ -406,11 +407,11 @@ fn hosts(&Subject { desired, plan, hosts, undersized_pools, .. }: &Subject<'_>) 
     sizes.extend(inactive.map(|(name, size)| (name.as_str(), *size)));
     // A pool that already has too few nodes is no worse off as long as it loses none of them.
     let current_hosts = all_facts.iter().find_map(|facts| facts.status.as_ref()).map_or(0, |status| status.osds.len());
-    let is_kept = |name: &str, size: usize| hosts >= current_hosts && copies(name) == Some(size);
-    let too_large = sizes.into_iter().filter(|(name, size)| *size > hosts && !is_kept(name, *size));
+    let is_unaffected = |name: &str, size: usize| hosts >= current_hosts && current_size(name) == Some(size);
+    let too_large = sizes.into_iter().filter(|(name, size)| *size > hosts && !is_unaffected(name, *size));
     let problems: Vec<String> = too_large
         .map(|(name, size)| {
-            format!("pool {name} needs {size} copies on different nodes, but only {hosts} would have OSDs")
+            format!("pool {name} needs {size} replicas on different nodes, but only {hosts} would have OSDs")
         })
         .collect();
     Finding::failed_if_any(

@@ -9,31 +9,31 @@ use super::DesiredState;
 use super::leaving::{format_osds, parse_osd_id, without_disk};
 
 /// The disks that get new OSDs, by node.
-pub(super) type Chosen = BTreeMap<String, Vec<(DesiredOsd, Disk)>>;
+pub(super) type SelectedDisks = BTreeMap<String, Vec<(DesiredOsd, Disk)>>;
 
 /// The disks that cannot get an OSD, as pairs of node name and reason.
-pub(super) type Refused = Vec<(String, String)>;
+pub(super) type RefusedDisks = Vec<(String, String)>;
 
 /// Resolves the specified disks into those that get new OSDs and those that are refused.
-pub(super) fn osds(desired: &DesiredState, status: Option<&Status>) -> (Chosen, Refused) {
-    let (mut chosen, mut refused) = (Chosen::new(), Refused::new());
+pub(super) fn osds(desired: &DesiredState, status: Option<&Status>) -> (SelectedDisks, RefusedDisks) {
+    let (mut selected, mut refused) = (SelectedDisks::new(), RefusedDisks::new());
     for host in desired.hosts.iter().filter(|host| !desired.drain.contains(&host.name)) {
         let Some(facts) = &host.facts else { continue };
-        let mut new: Vec<(DesiredOsd, Disk)> = Vec::new();
-        let mut refuse = |why: String| refused.push((host.name.clone(), why));
+        let mut new_osds: Vec<(DesiredOsd, Disk)> = Vec::new();
+        let mut refuse = |reason: String| refused.push((host.name.clone(), reason));
         for osd in &host.osds {
             let has_ceph_volume = !facts.missing.iter().any(|name| name == "ceph-volume");
             match find(&facts.disks, osd, status, &host.name, has_ceph_volume) {
-                Ok(Some(disk)) if new.iter().any(|(_, other)| other.device == disk.device) => {
+                Ok(Some(disk)) if new_osds.iter().any(|(_, other)| other.device == disk.device) => {
                     refuse(format!("{} is specified twice", osd.device));
                 }
-                Ok(Some(disk)) => match node_sharing_disk(&chosen, disk) {
+                Ok(Some(disk)) => match node_sharing_disk(&selected, disk) {
                     Some(other) => refuse(format!(
                         "{} is the same disk as one that gets an OSD on {other}, for example a shared SAN disk: \
                          specify it for only one node",
                         osd.device
                     )),
-                    None => new.push((osd.clone(), disk.clone())),
+                    None => new_osds.push((osd.clone(), disk.clone())),
                 },
                 Ok(None) => {}
                 // The missing disk may belong to the OSD that is being removed.
@@ -46,22 +46,22 @@ pub(super) fn osds(desired: &DesiredState, status: Option<&Status>) -> (Chosen, 
                 }
             }
         }
-        for (osd, _) in &new {
+        for (osd, _) in &new_osds {
             let Some(name) = &osd.db_device else { continue };
             let database = disks::find(&facts.disks, name).ok();
-            if database.is_some_and(|disk| new.iter().any(|(_, other)| other.device == disk.device)) {
+            if database.is_some_and(|disk| new_osds.iter().any(|(_, other)| other.device == disk.device)) {
                 refuse(format!("{name} cannot hold both an OSD and the database of another OSD"));
             }
         }
-        chosen.insert(host.name.clone(), new);
+        selected.insert(host.name.clone(), new_osds);
     }
-    (chosen, refused)
+    (selected, refused)
 }
 
 /// Returns the node that already gets an OSD on the same physical disk, if any.
-fn node_sharing_disk<'c>(chosen: &'c Chosen, disk: &Disk) -> Option<&'c String> {
-    let mut others = chosen.iter();
-    others
+fn node_sharing_disk<'c>(selected: &'c SelectedDisks, disk: &Disk) -> Option<&'c String> {
+    let mut other_nodes = selected.iter();
+    other_nodes
         .find(|(_, disks)| disks.iter().any(|(_, other)| disks::is_shared(other, disk)))
         .map(|(name, _)| name)
 }
@@ -77,40 +77,40 @@ fn missing_disk_advice(diskless: &[u32]) -> String {
 }
 
 /// Returns whether a disk is missing or unreadable.
-fn is_missing_or_unreadable(all: &[Disk], name: &str) -> bool {
-    let problem = disks::find(all, name).map(|disk| disk.fault.clone().unwrap_or_default());
+fn is_missing_or_unreadable(all_disks: &[Disk], name: &str) -> bool {
+    let problem = disks::find(all_disks, name).map(|disk| disk.fault.clone().unwrap_or_default());
     problem.map_or(true, |problem| problem.starts_with("it can't be read"))
 }
 
-/// Returns whether an OSD of the node that no longer works is being replaced or drained.
+/// Returns whether a failed OSD on the node is being replaced or drained.
 fn removes_failed_osd(desired: &DesiredState, status: Option<&Status>, name: &str) -> bool {
     let Some(status) = status else { return false };
     let ids = desired.replace.iter().chain(&desired.drain).filter_map(|requested| parse_osd_id(requested));
-    let has = |osds: &BTreeMap<String, Vec<u32>>, id| osds.get(name).is_some_and(|own| own.contains(&id));
+    let is_on_node = |osds: &BTreeMap<String, Vec<u32>>, id| osds.get(name).is_some_and(|host_osds| host_osds.contains(&id));
     let mut failed = ids.filter(|id| status.kept.contains(id) || !status.working.contains(id));
-    failed.any(|id| has(&status.osds, id) || has(&status.kept_by_host, id))
+    failed.any(|id| is_on_node(&status.osds, id) || is_on_node(&status.kept_by_host, id))
 }
 
 /// Returns the disk on which to create the OSDs, or `None` if they already exist. `status` is `None` if Ceph does not
 /// respond.
 pub(crate) fn find<'d>(
-    all: &'d [Disk],
+    all_disks: &'d [Disk],
     osd: &DesiredOsd,
     status: Option<&Status>,
-    own: &str,
+    own_name: &str,
     has_ceph_volume: bool,
 ) -> anyhow::Result<Option<&'d Disk>> {
-    let disk = disks::find(all, &osd.device)?;
-    let is_on_node = |status: &Status, id| status.osds.get(own).is_some_and(|ids| ids.contains(id));
+    let disk = disks::find(all_disks, &osd.device)?;
+    let is_on_node = |status: &Status, id| status.osds.get(own_name).is_some_and(|ids| ids.contains(id));
     let stray = disk.osds.iter().find(|id| status.is_some_and(|status| !is_on_node(status, id)));
     if let Some((stray, status)) = stray.zip(status) {
         let (name, remedy) = (&osd.device, disks::remedy(disk, &osd.device, has_ceph_volume));
-        // The disk may have been moved here with its data, which could be the only copy.
+        // The disk may have been moved here with its data, which could be the only replica.
         if let Some((listed_host, _)) = status.osds.iter().find(|(_, ids)| ids.contains(stray)) {
             anyhow::bail!(
                 "{name} holds osd.{stray}, but Ceph lists osd.{stray} on {listed_host}. If \"ceph-volume lvm list {name}\" \
                  shows the same cluster fsid as \"ceph fsid\", do not wipe it: if it was moved here, run \
-                 \"ceph-volume lvm activate --all\" on {own}. Otherwise it belongs to another Ceph cluster: {remedy}"
+                 \"ceph-volume lvm activate --all\" on {own_name}. Otherwise it belongs to another Ceph cluster: {remedy}"
             );
         }
         anyhow::bail!(
@@ -119,23 +119,23 @@ pub(crate) fn find<'d>(
         );
     }
     if !disk.osds.is_empty() {
-        disks::ensure_unique_osd_ids(all)?;
+        disks::ensure_unique_osd_ids(all_disks)?;
         return Ok(None);
     }
     ensure_empty(disk, &osd.device, has_ceph_volume)?;
     if let Some(name) = &osd.db_device {
-        let database = database(all, name, has_ceph_volume)?;
+        let database = database(all_disks, name, has_ceph_volume)?;
         anyhow::ensure!(
             database.device != disk.device,
-            "{name} cannot be both the data disk of an OSD and its own database device"
+            "{name} cannot be both the data disk and the database device of the same OSD"
         );
     }
     Ok(Some(disk))
 }
 
 /// Finds a database disk, which must be empty or already hold databases of other OSDs.
-pub(crate) fn database<'d>(all: &'d [Disk], name: &str, has_ceph_volume: bool) -> anyhow::Result<&'d Disk> {
-    let disk = disks::find(all, name)?;
+pub(crate) fn database<'d>(all_disks: &'d [Disk], name: &str, has_ceph_volume: bool) -> anyhow::Result<&'d Disk> {
+    let disk = disks::find(all_disks, name)?;
     if disk.databases == 0 {
         ensure_empty(disk, name, has_ceph_volume)?;
     }
@@ -155,17 +155,17 @@ fn ensure_empty(disk: &Disk, name: &str, has_ceph_volume: bool) -> anyhow::Resul
 pub(super) fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
     let mut lines = vec![format!("  {name}:")];
     for disk in disks.iter().filter(|disk| disk.fault.is_none() && disk.osds.is_empty()) {
-        let words = [format_size(disk.size), disk.kind.clone(), disk.model.clone()];
-        let words: Vec<String> =
-            words.into_iter().filter(|word| !word.is_empty() && word != "unknown").collect();
-        lines.push(format!("    - {}  # {}", disk.path, words.join(" ")));
+        let details = [format_size(disk.size), disk.kind.clone(), disk.model.clone()];
+        let details: Vec<String> =
+            details.into_iter().filter(|detail| !detail.is_empty() && detail != "unknown").collect();
+        lines.push(format!("    - {}  # {}", disk.path, details.join(" ")));
     }
     for disk in disks.iter().filter(|disk| disk.fault.is_some() || !disk.osds.is_empty()) {
-        let why = match disk.osds.as_slice() {
+        let reason = match disk.osds.as_slice() {
             [] => disk.fault.clone().unwrap_or_default(),
             osds => format!("it holds {}", format_osds(osds)),
         };
-        lines.push(format!("    # unusable: {} ({}): {why}", disk.path, format_size(disk.size)));
+        lines.push(format!("    # unusable: {} ({}): {reason}", disk.path, format_size(disk.size)));
     }
     if disks.is_empty() {
         lines.push("    # no disks that Proxmox VE can use".to_owned());

@@ -22,7 +22,7 @@ pub enum Successor {
     /// The replacement OSD already exists and takes over the data. The documented value is `existing`, but journals and
     /// plans keep the spelling `there`.
     #[serde(alias = "existing")]
-    There,
+    #[serde(rename = "there")] Existing,
 }
 
 /// The OSDs and daemons to remove from a node.
@@ -74,20 +74,20 @@ pub(super) fn parse_osd_id(requested: &str) -> Option<u32> {
 
 /// Returns the node that has an OSD or has its ID reserved.
 fn node_of(status: &Status, id: u32) -> Option<&String> {
-    let mut all = status.osds.iter().chain(&status.kept_by_host);
-    all.find(|(_, ids)| ids.contains(&id)).map(|(name, _)| name)
+    let mut osds_by_host = status.osds.iter().chain(&status.kept_by_host);
+    osds_by_host.find(|(_, ids)| ids.contains(&id)).map(|(name, _)| name)
 }
 
 /// Plans the removals for drained nodes and OSDs and for replaced disks.
-pub(super) fn leaving(desired: &DesiredState, status: &Status, new: &BTreeMap<String, Vec<DesiredOsd>>) -> Removals {
+pub(super) fn leaving(desired: &DesiredState, status: &Status, new_osds: &BTreeMap<String, Vec<DesiredOsd>>) -> Removals {
     let mut removals = Removals::default();
     for requested in &desired.drain {
         drain(desired, status, requested, &mut removals);
     }
     for requested in &desired.replace {
-        replace(desired, status, new, requested, &mut removals);
+        replace(desired, status, new_osds, requested, &mut removals);
     }
-    for (name, osds) in new {
+    for (name, osds) in new_osds {
         let planned = removals.by_node.get(name).map_or(&[][..], |leaving| &leaving.osds);
         let diskless = implicitly_replaced(desired, status, name, planned, osds.len());
         if !diskless.is_empty() {
@@ -113,9 +113,9 @@ fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mu
         }
         return;
     }
-    let is_known = |names: &[String]| names.iter().any(|name| name == requested);
+    let contains_node = |names: &[String]| names.iter().any(|name| name == requested);
     let has_osds = status.osds.contains_key(requested) || status.kept_by_host.contains_key(requested);
-    if has_osds || is_known(&status.monitors) || is_known(&status.metadata_servers) {
+    if has_osds || contains_node(&status.monitors) || contains_node(&status.metadata_servers) {
         removals.lost.push(requested.to_owned());
         return;
     }
@@ -127,8 +127,8 @@ fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mu
             "osd.{id} is on {node}, which was not checked: if {node} is permanently lost, specify the node instead \
              of its OSDs"
         )),
-        found => {
-            let name = found.map_or_else(|| requested.to_owned(), |(id, _)| format!("osd.{id}"));
+        unmatched => {
+            let name = unmatched.map_or_else(|| requested.to_owned(), |(id, _)| format!("osd.{id}"));
             if status.gone.contains(&name) {
                 removals.already_removed.push(name);
             } else {
@@ -165,54 +165,54 @@ fn describe_hosts(status: &Status) -> String {
 fn replace(
     desired: &DesiredState,
     status: &Status,
-    new: &BTreeMap<String, Vec<DesiredOsd>>,
+    new_osds: &BTreeMap<String, Vec<DesiredOsd>>,
     requested: &str,
     removals: &mut Removals,
 ) {
-    let host = |name: &String| desired.hosts.iter().find(|host| host.name == *name);
+    let find_host = |name: &String| desired.hosts.iter().find(|find_host| find_host.name == *name);
     let osd_id = parse_osd_id(requested);
     if osd_id.is_some_and(|id| status.kept.contains(&id)) {
         return;
     }
-    let by_disk = |host: &Host| {
-        let disks = host.facts.iter().flat_map(|facts| &facts.disks);
+    let by_disk = |find_host: &Host| {
+        let disks = find_host.facts.iter().flat_map(|facts| &facts.disks);
         let mut matching =
             disks.filter(|disk| disk.device == *requested || disk.names.iter().any(|name| name == requested));
-        matching.find(|disk| !disk.osds.is_empty()).map(|disk| (host.name.clone(), disk.osds.clone()))
+        matching.find(|disk| !disk.osds.is_empty()).map(|disk| (find_host.name.clone(), disk.osds.clone()))
     };
-    let found: Vec<(String, Vec<u32>)> = match osd_id {
+    let candidates: Vec<(String, Vec<u32>)> = match osd_id {
         Some(id) => node_of(status, id).map(|name| (name.clone(), vec![id])).into_iter().collect(),
         None => desired.hosts.iter().filter_map(by_disk).collect(),
     };
-    let (name, osds) = match found.as_slice() {
+    let (name, osds) = match candidates.as_slice() {
         [] => return removals.problems.push(format!("OSD {requested} does not exist")),
-        [one] => one.clone(),
+        [single_match] => single_match.clone(),
         // Nodes with identical hardware have the same by-path disk names.
-        several => {
+        multiple_matches => {
             let matches: Vec<String> =
-                several.iter().map(|(name, osds)| format!("{} on {name}", format_osds(osds))).collect();
+                multiple_matches.iter().map(|(name, osds)| format!("{} on {name}", format_osds(osds))).collect();
             return removals.problems.push(format!(
                 "{requested} matches the disks of {}: specify the OSD by its ID",
                 matches.join(" and ")
             ));
         }
     };
-    if let Some(neighbours) = host(&name).and_then(|host| unspecified_neighbours(host, &osds, &desired.replace)) {
+    if let Some(neighbours) = find_host(&name).and_then(|find_host| unspecified_neighbours(find_host, &osds, &desired.replace)) {
         return removals.problems.push(format!(
             "the disk of OSD {requested} also holds {neighbours}: to replace the disk, list all of its OSDs in \
              pve_ceph_replace"
         ));
     }
-    let successor = match new.get(&name) {
-        _ if osds.iter().all(|id| status.succeeded.contains(id)) => Successor::There,
+    let successor = match new_osds.get(&name) {
+        _ if osds.iter().all(|id| status.succeeded.contains(id)) => Successor::Existing,
         None => Successor::Later,
-        // If both OSDs can exist side by side, no copy is missing at any time.
-        Some(new) if osds.iter().any(|id| status.is_up(*id)) && !shares_database(host(&name), new) => {
-            Successor::There
+        // If both OSDs can exist side by side, no replica is missing at any time.
+        Some(new_osds) if osds.iter().any(|id| status.is_up(*id)) && !shares_database(find_host(&name), new_osds) => {
+            Successor::Existing
         }
         Some(_) => Successor::Now,
     };
-    let device = host(&name).and_then(|host| specified_device(host, &osds));
+    let device = find_host(&name).and_then(|find_host| specified_device(find_host, &osds));
     if let Some(device) =
         device.filter(|_| successor == Successor::Later && osds.iter().all(|id| status.working.contains(id)))
     {
@@ -227,12 +227,12 @@ fn replace(
 
 /// Returns the OSDs with missing disks that new disks replace implicitly, one for each new disk that does not already
 /// replace another OSD. This lets the administrator swap a disk in its bay and simply rerun the playbook.
-fn implicitly_replaced(desired: &DesiredState, status: &Status, name: &str, others: &[u32], new: usize) -> Vec<u32> {
+fn implicitly_replaced(desired: &DesiredState, status: &Status, name: &str, planned: &[u32], new_disk_count: usize) -> Vec<u32> {
     let facts = desired.hosts.iter().find(|host| host.name == name).and_then(|host| host.facts.as_ref());
     let diskless = facts.map_or_else(Vec::new, |facts| without_disk(facts, status, name));
-    let waiting = status.kept_by_host.get(name).map_or(0, Vec::len);
-    let spare_disks = new.saturating_sub(others.len() + waiting);
-    diskless.into_iter().filter(|id| !others.contains(id)).take(spare_disks).collect()
+    let reserved_count = status.kept_by_host.get(name).map_or(0, Vec::len);
+    let spare_disks = new_disk_count.saturating_sub(planned.len() + reserved_count);
+    diskless.into_iter().filter(|id| !planned.contains(id)).take(spare_disks).collect()
 }
 
 /// Returns the OSDs of a node that are not running and whose disks are no longer present.
@@ -244,17 +244,17 @@ pub(super) fn without_disk(facts: &CephFacts, status: &Status, name: &str) -> Ve
     if node_osds().any(|id| status.is_up(*id) && !is_on_a_disk(id)) {
         return Vec::new();
     }
-    let is_gone = |id: &&u32| {
+    let is_missing = |id: &&u32| {
         !is_on_a_disk(id) && !status.is_up(**id) && !status.kept.contains(id) && !facts.unlisted.contains(id)
     };
-    node_osds().filter(is_gone).copied().collect()
+    node_osds().filter(is_missing).copied().collect()
 }
 
-/// Returns whether a new OSD puts its database on a disk that already holds databases. There may be no space on it
+/// Returns whether a new OSD puts its database on a disk that already holds databases. That disk may have no free space
 /// until the old OSD is removed.
-fn shares_database(host: Option<&Host>, new: &[DesiredOsd]) -> bool {
+fn shares_database(host: Option<&Host>, new_osds: &[DesiredOsd]) -> bool {
     let Some(facts) = host.and_then(|host| host.facts.as_ref()) else { return false };
-    let mut devices = new.iter().filter_map(|osd| osd.db_device.as_ref());
+    let mut devices = new_osds.iter().filter_map(|osd| osd.db_device.as_ref());
     devices.any(|name| disks::find(&facts.disks, name).is_ok_and(|disk| disk.databases > 0))
 }
 
@@ -267,10 +267,10 @@ fn unspecified_neighbours(host: &Host, osds: &[u32], replace: &[String]) -> Opti
     let mut disks = host.facts.iter().flat_map(|facts| &facts.disks);
     let disk = disks.find(|disk| osds.iter().any(|id| disk.osds.contains(id)))?;
     let is_specified = |id: &u32| {
-        osds.contains(id) || replace.iter().any(|one| one.trim_start_matches("osd.") == id.to_string())
+        osds.contains(id) || replace.iter().any(|entry| entry.trim_start_matches("osd.") == id.to_string())
     };
-    let others: Vec<u32> = disk.osds.iter().copied().filter(|id| !is_specified(id)).collect();
-    (!others.is_empty()).then(|| format_osds(&others))
+    let unspecified: Vec<u32> = disk.osds.iter().copied().filter(|id| !is_specified(id)).collect();
+    (!unspecified.is_empty()).then(|| format_osds(&unspecified))
 }
 
 /// Returns the disk of the given OSDs if it is one of the disks specified for the host.

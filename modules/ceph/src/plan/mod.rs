@@ -19,7 +19,7 @@ use tools::ceph;
 
 use super::{Service, firewall, release};
 use checks::{CHECKS, Subject};
-use disks::Chosen;
+use disks::SelectedDisks;
 pub(super) use disks::{database, find};
 pub use leaving::{Leaving, Successor};
 
@@ -79,12 +79,12 @@ pub struct Plan {
     pub cluster_network: String,
     /// The nodes on which packages are missing.
     pub install: Vec<String>,
-    /// The release to install on them. `None` lets Proxmox VE choose, if no node has Ceph yet.
+    /// The release to install on those nodes. `None` if no node has Ceph yet and Proxmox VE chooses the release.
     pub release: Option<String>,
     /// The networks for which the Proxmox VE firewall needs a rule.
-    pub let_in: Vec<String>,
+    #[serde(rename = "let_in")] pub networks_to_allow: Vec<String>,
     /// The node that gets the first monitor, if there is no monitor yet.
-    pub first: Option<String>,
+    #[serde(rename = "first")] pub first_monitor_host: Option<String>,
     /// The daemons, other than OSDs, that each node should run afterwards.
     pub services: BTreeMap<String, Vec<Service>>,
     /// The nodes that get new OSDs.
@@ -93,17 +93,17 @@ pub struct Plan {
     pub osds: BTreeMap<String, Vec<DesiredOsd>>,
     /// Whether the nodes must create their OSDs one at a time. Ceph gives the lowest free ID in the cluster to the
     /// first request, but the IDs of replaced OSDs must stay with their nodes.
-    pub osds_in_turn: bool,
+    #[serde(rename = "osds_in_turn")] pub create_osds_sequentially: bool,
     /// The OSDs and daemons to remove from each node.
     pub leaving: BTreeMap<String, Leaving>,
     /// The permanently lost nodes that still have entries in Ceph.
     pub lost: Vec<String>,
     /// The nodes and OSDs to be drained that an earlier run has already removed.
-    pub unknown: Vec<String>,
+    #[serde(rename = "unknown")] pub already_removed: Vec<String>,
     /// Whether no OSD exists and none was requested.
-    pub is_without_disks: bool,
-    /// The validation checks that cannot pass with so few nodes, and that the caller should not wait for.
-    pub out_of_reach: Vec<&'static str>,
+    #[serde(rename = "is_without_disks")] pub has_no_disks: bool,
+    /// The validation checks that cannot pass with so few nodes. The caller should not wait for them.
+    #[serde(rename = "out_of_reach")] pub unsatisfiable_checks: Vec<&'static str>,
     /// A one-line description of each planned change.
     pub steps: Vec<String>,
     /// A listing of each node's usable disks, with the reason why each other disk cannot be used.
@@ -112,34 +112,34 @@ pub struct Plan {
 
 /// Computes the plan and runs the checks on it.
 pub fn plan(desired: &DesiredState) -> Plan {
-    let known = || desired.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?)));
-    let status = known().find_map(|(_, facts)| facts.status.clone()).unwrap_or_default();
-    let conf = known().find_map(|(_, facts)| facts.conf.clone());
+    let inspected_hosts = || desired.hosts.iter().filter_map(|host| Some((host, host.facts.as_ref()?)));
+    let status = inspected_hosts().find_map(|(_, facts)| facts.status.clone()).unwrap_or_default();
+    let conf = inspected_hosts().find_map(|(_, facts)| facts.conf.clone());
     let mut plan = Plan { services: services(desired, &status), ..Plan::default() };
-    let own = |host: &Host| {
-        let address = host.facts.as_ref()?.addresses.iter().find(|own| own.address == host.address)?;
+    let host_network = |host: &Host| {
+        let address = host.facts.as_ref()?.addresses.iter().find(|candidate| candidate.address == host.address)?;
         Network::containing(&address.address, address.prefix)
     };
-    let text = |networks: &[Network]| networks.iter().map(Network::to_string).collect::<Vec<_>>().join(",");
+    let join_networks = |networks: &[Network]| networks.iter().map(Network::to_string).collect::<Vec<_>>().join(",");
     (plan.network, plan.cluster_network) = match &conf {
         Some(conf) => (conf.public_network.clone(), conf.cluster_network.clone()),
         None => {
-            let own = desired.hosts.iter().find_map(own).filter(|_| desired.network.is_empty());
-            let network = text(&desired.network.iter().copied().chain(own).collect::<Vec<_>>());
+            let default_network = desired.hosts.iter().find_map(host_network).filter(|_| desired.network.is_empty());
+            let network = join_networks(&desired.network.iter().copied().chain(default_network).collect::<Vec<_>>());
             let cluster_network = if desired.cluster_network.is_empty() {
                 network.clone()
             } else {
-                text(&desired.cluster_network)
+                join_networks(&desired.cluster_network)
             };
             (network, cluster_network)
         }
     };
     plan.install =
-        known().filter(|(_, facts)| !facts.missing.is_empty()).map(|(host, _)| host.name.clone()).collect();
+        inspected_hosts().filter(|(_, facts)| !facts.missing.is_empty()).map(|(host, _)| host.name.clone()).collect();
     let release = match plan.install.is_empty() {
         true => Ok(None),
         false => {
-            let in_use = status.release.or_else(|| release::in_use(known().map(|(_, facts)| facts)));
+            let in_use = status.release.or_else(|| release::in_use(inspected_hosts().map(|(_, facts)| facts)));
             release::choose(desired.release.as_deref(), in_use)
         }
     };
@@ -147,41 +147,41 @@ pub fn plan(desired: &DesiredState) -> Plan {
     let conf_is_absent = conf.is_none();
     if conf.is_none_or(|conf| conf.monitors.is_empty()) {
         let has_monitor =
-            |host: &&Host| plan.services.get(&host.name).is_some_and(|own| own.contains(&Service::Mon));
-        plan.first = desired.hosts.iter().find(has_monitor).map(|host| host.name.clone());
+            |host: &&Host| plan.services.get(&host.name).is_some_and(|assigned| assigned.contains(&Service::Mon));
+        plan.first_monitor_host = desired.hosts.iter().find(has_monitor).map(|host| host.name.clone());
     }
     // If Ceph is configured but does not respond, any OSD on a disk may belong to it.
-    let is_known = conf_is_absent || !status.monitors.is_empty();
-    let (osds, refused) = disks::osds(desired, is_known.then_some(&status));
-    for (name, new) in osds.iter().filter(|(_, new)| !new.is_empty()) {
-        plan.osds.insert(name.clone(), new.iter().map(|(osd, _)| osd.clone()).collect());
+    let is_status_known = conf_is_absent || !status.monitors.is_empty();
+    let (osds, refused) = disks::osds(desired, is_status_known.then_some(&status));
+    for (name, new_osds) in osds.iter().filter(|(_, new_osds)| !new_osds.is_empty()) {
+        plan.osds.insert(name.clone(), new_osds.iter().map(|(osd, _)| osd.clone()).collect());
     }
     plan.osd_hosts = plan.osds.keys().cloned().collect();
-    plan.let_in = networks_to_allow(desired, &plan);
+    plan.networks_to_allow = networks_to_allow(desired, &plan);
     let removals = leaving::leaving(desired, &status, &plan.osds);
-    (plan.leaving, plan.lost, plan.unknown) = (removals.by_node, removals.lost, removals.already_removed);
-    plan.osds_in_turn =
+    (plan.leaving, plan.lost, plan.already_removed) = (removals.by_node, removals.lost, removals.already_removed);
+    plan.create_osds_sequentially =
         !status.kept.is_empty() || plan.leaving.values().any(|leaving| !leaving.osds.is_empty());
     let is_permanent = |leaving: &&Leaving| leaving.successor == Successor::None;
-    let leaves = |name: &String, id: &u32| {
+    let is_removed = |name: &String, id: &u32| {
         plan.leaving.get(name).filter(is_permanent).is_some_and(|leaving| leaving.osds.contains(id))
     };
     // Removing a node that is already lost does not reduce the number of nodes available for data.
     let is_lost =
         |name: &String| plan.lost.contains(name) && plan.leaving.values().any(|leaving| is_permanent(&leaving));
     let keeps_an_osd =
-        |(name, ids): &(&String, &Vec<u32>)| !is_lost(name) && ids.iter().any(|id| !leaves(name, id));
+        |(name, ids): &(&String, &Vec<u32>)| !is_lost(name) && ids.iter().any(|id| !is_removed(name, id));
     let hosts = status.osds.iter().filter(keeps_an_osd).map(|(name, _)| name);
     // A refused disk still counts, because it is intended for an OSD.
     let hosts: BTreeSet<&String> =
         hosts.chain(&plan.osd_hosts).chain(refused.iter().map(|(name, _)| name)).collect();
-    plan.is_without_disks = hosts.is_empty() && refused.is_empty();
+    plan.has_no_disks = hosts.is_empty() && refused.is_empty();
     // A node also counts if it has an OSD ID reserved for a replacement disk.
     let host_count = hosts.iter().copied().chain(status.kept_by_host.keys()).collect::<BTreeSet<_>>().len();
-    let new = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
-    let undersized_pools = undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new).sum());
-    plan.out_of_reach.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
-    plan.out_of_reach
+    let new_osds = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
+    let undersized_pools = undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osds).sum());
+    plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
+    plan.unsatisfiable_checks
         .extend(undersized_pools.values().any(|size| undersized::is_inactive(*size, host_count)).then_some("ceph-data"));
     let subject = Subject {
         undersized_pools: &undersized_pools,
@@ -191,11 +191,11 @@ pub fn plan(desired: &DesiredState) -> Plan {
         refused: &refused,
         removal_problems: removals.problems,
         release_error: release.err(),
-        hosts: hosts.len(),
+        osd_host_count: hosts.len(),
     };
     plan.checks = Selection::ignoring(&desired.ignore).run(CHECKS, &subject);
     plan.steps = steps(desired, &plan, &osds);
-    plan.disks = known().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
+    plan.disks = inspected_hosts().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
     plan
 }
 
@@ -206,82 +206,82 @@ pub fn checks() -> Vec<Check> {
 
 /// Returns the Ceph networks that an enabled firewall still blocks.
 fn networks_to_allow(desired: &DesiredState, plan: &Plan) -> Vec<String> {
-    let mut filtering = desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.let_in.as_ref());
+    let mut firewall_sources = desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.let_in.as_ref());
     let networks = Network::parse_list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
-    let blocked = filtering.next().map(|allowed| firewall::blocked_networks(&networks, allowed));
+    let blocked = firewall_sources.next().map(|allowed| firewall::blocked_networks(&networks, allowed));
     blocked.unwrap_or_default().iter().map(Network::to_string).collect()
 }
 
 /// Assigns monitors, managers and metadata servers to nodes, keeping the existing ones. The default number of monitors
 /// is odd and at most five, because an even number tolerates no additional failure.
 fn services(desired: &DesiredState, status: &Status) -> BTreeMap<String, Vec<Service>> {
-    let stays = |name: &&String| !desired.drain.contains(name);
-    let names: Vec<&String> = desired.hosts.iter().map(|host| &host.name).filter(stays).collect();
+    let is_retained = |name: &&String| !desired.drain.contains(name);
+    let names: Vec<&String> = desired.hosts.iter().map(|host| &host.name).filter(is_retained).collect();
     let count = names.len().min(MAX_MONITORS);
     let count = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
-    let fill_up = |existing: &[String], count: usize, preferred: &[String]| -> Vec<String> {
-        let mut chosen: Vec<String> = existing.iter().filter(stays).cloned().collect();
+    let select_hosts = |existing: &[String], count: usize, preferred: &[String]| -> Vec<String> {
+        let mut selected: Vec<String> = existing.iter().filter(is_retained).cloned().collect();
         for name in preferred.iter().chain(names.iter().copied()) {
-            if chosen.len() < count && !chosen.contains(name) {
-                chosen.push(name.clone());
+            if selected.len() < count && !selected.contains(name) {
+                selected.push(name.clone());
             }
         }
-        chosen
+        selected
     };
-    let monitors = desired.monitors.clone().unwrap_or_else(|| fill_up(&status.monitors, count, &[]));
+    let monitors = desired.monitors.clone().unwrap_or_else(|| select_hosts(&status.monitors, count, &[]));
     let managers = desired
         .managers
         .clone()
-        .unwrap_or_else(|| fill_up(&status.managers, count.min(monitors.len()), &monitors));
-    let metadata = desired.metadata_servers.clone().unwrap_or_else(|| match desired.filesystem {
-        Some(_) => fill_up(&status.metadata_servers, METADATA_SERVERS.min(names.len()), &monitors),
+        .unwrap_or_else(|| select_hosts(&status.managers, count.min(monitors.len()), &monitors));
+    let metadata_servers = desired.metadata_servers.clone().unwrap_or_else(|| match desired.filesystem {
+        Some(_) => select_hosts(&status.metadata_servers, METADATA_SERVERS.min(names.len()), &monitors),
         None => Vec::new(),
     });
     let mut services: BTreeMap<String, Vec<Service>> = BTreeMap::new();
-    for (kind, hosts) in [(Service::Mon, monitors), (Service::Mgr, managers), (Service::Mds, metadata)] {
-        for name in hosts.into_iter().filter(|name| stays(&name)) {
+    for (kind, hosts) in [(Service::Mon, monitors), (Service::Mgr, managers), (Service::Mds, metadata_servers)] {
+        for name in hosts.into_iter().filter(|name| is_retained(&name)) {
             services.entry(name).or_default().push(kind);
         }
     }
     services
 }
 
-fn steps(desired: &DesiredState, plan: &Plan, osds: &Chosen) -> Vec<String> {
+fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<String> {
     let mut steps = Vec::new();
-    if !plan.let_in.is_empty() {
-        steps.push(format!("allow Ceph traffic from {} in the Proxmox VE firewall", plan.let_in.join(", ")));
+    if !plan.networks_to_allow.is_empty() {
+        steps.push(format!("allow Ceph traffic from {} in the Proxmox VE firewall", plan.networks_to_allow.join(", ")));
     }
     steps.extend(plan.lost.iter().map(|name| format!("remove the lost node {name} from Ceph")));
     for host in &desired.hosts {
         let Some(facts) = &host.facts else { continue };
-        let mut parts = Vec::new();
+        let mut additions = Vec::new();
         if !facts.missing.is_empty() {
-            parts.push("Ceph's packages".to_owned());
+            additions.push("the Ceph packages".to_owned());
         }
         for service in plan.services.get(&host.name).into_iter().flatten() {
             if ceph::daemon_id(&facts.daemons, service.short_name(), &host.name).is_none() {
-                parts.push(format!("a {}", service.display_name()));
+                additions.push(format!("a {}", service.display_name()));
             }
         }
         for (osd, disk) in osds.get(&host.name).into_iter().flatten() {
             let count = osd.osds.unwrap_or(1);
-            let what = if count == 1 { "an OSD".to_owned() } else { format!("{count} OSDs") };
-            parts.push(format!("{what} on {} ({})", osd.device, disks::format_size(disk.size)));
+            let description = if count == 1 { "an OSD".to_owned() } else { format!("{count} OSDs") };
+            additions.push(format!("{description} on {} ({})", osd.device, disks::format_size(disk.size)));
         }
-        if !parts.is_empty() {
-            steps.push(format!("{} gets {}", host.name, parts.join(", ")));
+        if !additions.is_empty() {
+            steps.push(format!("{}: add {}", host.name, additions.join(", ")));
         }
         if let Some(leaving) = plan.leaving.get(&host.name) {
             let osds = leaving.osds.iter().map(|id| format!("osd.{id}"));
-            let services = leaving.services.iter().map(|service| format!("its {}", service.display_name()));
-            let what: Vec<String> = osds.chain(services).collect();
+            let services = leaving.services.iter().map(|service| format!("the {}", service.display_name()));
+            let description: Vec<String> = osds.chain(services).collect();
             let suffix = match leaving.successor {
                 Successor::None => "",
                 Successor::Later => " (reserving the OSD ID for a replacement disk)",
                 Successor::Now => " (reusing the OSD ID for the new disk)",
-                Successor::There => " once the data has moved to the new disk",
+                Successor::Existing => " once the data has moved to the new disk",
             };
-            steps.push(format!("{} loses {}{suffix}", host.name, what.join(", ")));
+            steps.push(format!("{}: remove {}{suffix}", host.name, description.join(", ")));
         }
     }
     steps

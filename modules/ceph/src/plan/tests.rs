@@ -13,7 +13,7 @@ fn disk(name: &str) -> Disk {
 
 fn host(number: u8) -> Host {
     let address = format!("10.88.0.1{number}");
-    let own = |address: &str| Address {
+    let interface_address = |address: &str| Address {
         address: address.to_owned(),
         prefix: 24,
         interface: "eno1".into(),
@@ -22,7 +22,7 @@ fn host(number: u8) -> Host {
     let facts = CephFacts {
         node: format!("pve{number}"),
         missing: vec!["ceph-osd".to_owned()],
-        addresses: vec![own(&address), own(&format!("10.89.0.1{number}"))],
+        addresses: vec![interface_address(&address), interface_address(&format!("10.89.0.1{number}"))],
         clock_offset: Some(0.001),
         memory: 64 << 10,
         disks: vec![disk("a"), Disk { fault: Some("it is mounted".into()), ..disk("b") }],
@@ -45,12 +45,12 @@ fn facts(desired: &mut DesiredState, index: usize) -> &mut CephFacts {
 fn fresh_nodes_get_packages_daemons_and_osds() {
     let plan = plan(&fresh_cluster(4));
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
-    assert_eq!((plan.network.as_str(), plan.first.as_deref()), ("10.88.0.0/24", Some("pve1")));
+    assert_eq!((plan.network.as_str(), plan.first_monitor_host.as_deref()), ("10.88.0.0/24", Some("pve1")));
     assert_eq!(plan.services.len(), 3);
     assert_eq!(plan.osd_hosts.len(), 4);
     assert_eq!(
         plan.steps[0],
-        "pve1 gets Ceph's packages, a monitor, a manager, an OSD on /dev/disk/by-id/a (8.6 GB)"
+        "pve1: add the Ceph packages, a monitor, a manager, an OSD on /dev/disk/by-id/a (8.6 GB)"
     );
     assert_eq!(
         plan.disks[..3],
@@ -67,9 +67,9 @@ fn managers_are_placed_with_the_monitors_and_existing_ones_are_kept() {
     let names = |numbers: &[u8]| Vec::from_iter(numbers.iter().map(|number| format!("pve{number}")));
     let desired = DesiredState { monitors: Some(names(&[1, 2, 3])), ..fresh_cluster(5) };
     for (existing, expected) in [(&[][..], [1, 2, 3]), (&[5], [1, 2, 5])] {
-        let mut chosen = services(&desired, &Status { managers: names(existing), ..Status::default() });
-        chosen.retain(|_, services| services.contains(&Service::Mgr));
-        assert_eq!(Vec::from_iter(chosen.into_keys()), names(&expected));
+        let mut assigned = services(&desired, &Status { managers: names(existing), ..Status::default() });
+        assigned.retain(|_, services| services.contains(&Service::Mgr));
+        assert_eq!(Vec::from_iter(assigned.into_keys()), names(&expected));
     }
 }
 
@@ -119,7 +119,7 @@ fn each_check_fails_with_the_expected_finding() {
         (
             "ceph-hosts",
             |desired| desired.hosts[0].osds.clear(),
-            "pool vm needs 3 copies on different nodes, but only 2 would have OSDs",
+            "pool vm needs 3 replicas on different nodes, but only 2 would have OSDs",
         ),
         (
             "ceph-disks",
@@ -142,14 +142,14 @@ fn each_check_fails_with_the_expected_finding() {
             "is specified twice",
         ),
     ];
-    for (id, break_state, text) in cases {
+    for (id, break_state, expected) in cases {
         let mut desired = fresh_cluster(3);
         break_state(&mut desired);
-        let found = |desired: &DesiredState| plan(desired).checks.into_iter().find(|check| check.id == id).unwrap();
-        let check = found(&desired);
-        assert!(check.is_fatal() && check.finding.contains(text), "{id}: {check:?}");
+        let find_check = |desired: &DesiredState| plan(desired).checks.into_iter().find(|check| check.id == id).unwrap();
+        let check = find_check(&desired);
+        assert!(check.is_fatal() && check.finding.contains(expected), "{id}: {check:?}");
         desired.ignore = vec![id.to_owned()];
-        assert_eq!(found(&desired).is_fatal(), id == "ceph-disks");
+        assert_eq!(find_check(&desired).is_fatal(), id == "ceph-disks");
     }
     let mut low_memory = fresh_cluster(3);
     facts(&mut low_memory, 1).memory = 2048;
@@ -182,8 +182,8 @@ fn existing_daemons_are_kept_and_a_new_node_gets_only_its_osds() {
     }
     let plan = plan(&desired);
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
-    assert_eq!((plan.first, plan.osd_hosts), (None, vec!["pve4".to_owned()]));
-    assert_eq!(plan.steps, ["pve4 gets Ceph's packages, an OSD on /dev/disk/by-id/a (8.6 GB)"]);
+    assert_eq!((plan.first_monitor_host, plan.osd_hosts), (None, vec!["pve4".to_owned()]));
+    assert_eq!(plan.steps, ["pve4: add the Ceph packages, an OSD on /dev/disk/by-id/a (8.6 GB)"]);
 }
 
 /// Returns a running cluster of four nodes with one OSD each and monitors on three of them.
@@ -223,13 +223,13 @@ fn monitor_of_a_drained_node_is_moved_to_another_node() {
     desired.drain = vec!["pve2".to_owned()];
     let plan = plan(&desired);
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
-    assert_eq!(plan.steps, ["pve2 loses osd.1, its manager, its monitor", "pve4 gets a monitor, a manager"]);
+    assert_eq!(plan.steps, ["pve2: remove osd.1, the manager, the monitor", "pve4: add a monitor, a manager"]);
     desired.drain = vec!["pve9".to_owned()];
-    let mistyped = fatal_lines(&super::plan(&desired).checks).concat();
-    assert!(mistyped.contains("no node or OSD named pve9: it has pve1 (osd.0), pve2 (osd.1)"), "{mistyped}");
+    let errors = fatal_lines(&super::plan(&desired).checks).concat();
+    assert!(errors.contains("no node or OSD named pve9: it has pve1 (osd.0), pve2 (osd.1)"), "{errors}");
     statuses(&mut desired).for_each(|status| status.gone = vec!["pve9".to_owned()]);
-    assert_eq!(super::plan(&desired).unknown, ["pve9"]);
-    // Draining one of three nodes leaves too few for three copies.
+    assert_eq!(super::plan(&desired).already_removed, ["pve9"]);
+    // Draining one of three nodes leaves too few nodes for three replicas.
     desired.hosts.truncate(3);
     desired.drain = vec!["pve4".to_owned(), "pve3".to_owned()];
     assert!(fatal_lines(&super::plan(&desired).checks).iter().any(|line| line.contains("but only 2 would have OSDs")));
@@ -246,7 +246,7 @@ fn sizes_of_existing_pools_are_checked_before_any_node_is_drained() {
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
     desired.drain = vec!["pve3".to_owned(), "pve4".to_owned()];
     let message = fatal_lines(&plan(&desired).checks).concat();
-    assert!(message.contains("pool old needs 3 copies on different nodes, but only 2 would have OSDs"), "{message}");
+    assert!(message.contains("pool old needs 3 replicas on different nodes, but only 2 would have OSDs"), "{message}");
     assert!(!message.contains("pool vm"), "{message}");
 }
 
@@ -260,7 +260,7 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
         let (name, id) = if requested.starts_with('/') { ("pve1", 0) } else { ("pve3", 2) };
         assert_eq!(
             plan.steps,
-            [format!("{name} loses osd.{id} (reserving the OSD ID for a replacement disk)")],
+            [format!("{name}: remove osd.{id} (reserving the OSD ID for a replacement disk)")],
             "{requested}"
         );
     }
@@ -271,23 +271,23 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
         facts.status.iter_mut().for_each(|status| status.working = vec![0, 1, 2]);
     }
     let plan = super::plan(&desired);
-    // A running OSD stays until the new disk has its data. A failed OSD is removed first.
-    assert_eq!(plan.leaving["pve3"].successor, Successor::There);
+    // A running OSD stays until its data has moved to the new disk. A failed OSD is removed first.
+    assert_eq!(plan.leaving["pve3"].successor, Successor::Existing);
     assert_eq!(plan.osds["pve3"][0].device, "/dev/disk/by-id/b");
     let mut failed = desired.clone();
     let facts = failed.hosts.iter_mut().flat_map(|host| &mut host.facts);
     facts.flat_map(|facts| &mut facts.status).for_each(|status| status.working.retain(|id| *id != 2));
     assert_eq!(super::plan(&failed).leaving["pve3"].successor, Successor::Now);
-    // An OSD that was already marked out is still running, and keeps its data until the new one has it.
+    // An OSD that was already marked out is still running, and stays until its data has moved to the new OSD.
     statuses(&mut failed).for_each(|status| status.idle = vec![2]);
-    assert_eq!(super::plan(&failed).leaving["pve3"].successor, Successor::There);
+    assert_eq!(super::plan(&failed).leaving["pve3"].successor, Successor::Existing);
     desired.replace = vec!["7".to_owned()];
     assert!(fatal_lines(&super::plan(&desired).checks)[0].contains("OSD 7 does not exist"));
     desired.replace = vec!["/dev/disk/by-id/a".to_owned()];
-    let refused = fatal_lines(&super::plan(&desired).checks).concat();
+    let errors = fatal_lines(&super::plan(&desired).checks).concat();
     assert!(
-        refused.contains("osd.0 on pve1 and osd.1 on pve2") && refused.contains("by its ID"),
-        "{refused}"
+        errors.contains("osd.0 on pve1 and osd.1 on pve2") && errors.contains("by its ID"),
+        "{errors}"
     );
     // The ID is already reserved.
     desired.replace = vec!["7".to_owned()];
@@ -335,9 +335,9 @@ fn missing_disk_does_not_prevent_replacing_its_osd() {
         status.kept = vec![2];
         status.kept_by_host = [("pve3".to_owned(), vec![2])].into();
     }
-    let again = super::plan(&desired);
-    assert!(fatal_lines(&again.checks).is_empty(), "{:?}", again.checks);
-    assert!(again.leaving.is_empty() && again.osds_in_turn);
+    let rerun = super::plan(&desired);
+    assert!(fatal_lines(&rerun.checks).is_empty(), "{:?}", rerun.checks);
+    assert!(rerun.leaving.is_empty() && rerun.create_osds_sequentially);
 }
 
 #[test]
@@ -350,14 +350,14 @@ fn disk_swapped_in_the_same_bay_replaces_the_failed_osd() {
     assert_eq!(
         plan.steps,
         [
-            "pve2 gets an OSD on /dev/disk/by-id/a (8.6 GB)",
-            "pve2 loses osd.1 (reusing the OSD ID for the new disk)"
+            "pve2: add an OSD on /dev/disk/by-id/a (8.6 GB)",
+            "pve2: remove osd.1 (reusing the OSD ID for the new disk)"
         ]
     );
     // An OSD is not replaced merely because its daemon is not running.
     facts(&mut desired, 1).disks[0].osds = vec![1];
     assert!(super::plan(&desired).leaving.is_empty());
-    // The disk of a running OSD is not listed, so the disk of another OSD may be present too.
+    // Proxmox VE does not list the disk of a running OSD, so the disk of another OSD may also be present but unlisted.
     facts(&mut desired, 1).disks[0].osds.clear();
     statuses(&mut desired).for_each(|status| status.osds.get_mut("pve2").unwrap().push(9));
     statuses(&mut desired).for_each(|status| status.working.push(9));
@@ -372,10 +372,10 @@ fn disk_swapped_in_the_same_bay_replaces_the_failed_osd() {
     statuses(&mut desired).for_each(|status| status.idle.clear());
     // The disk is missing and has no replacement yet.
     facts(&mut desired, 1).disks.clear();
-    let refused = fatal_lines(&super::plan(&desired).checks).concat();
+    let errors = fatal_lines(&super::plan(&desired).checks).concat();
     assert!(
-        refused.contains("-e pve_ceph_replace=1") && refused.contains("pve_ceph_drain=osd.1"),
-        "{refused}"
+        errors.contains("-e pve_ceph_replace=1") && errors.contains("pve_ceph_drain=osd.1"),
+        "{errors}"
     );
 }
 
@@ -384,21 +384,21 @@ fn single_osd_or_reserved_id_can_be_removed_permanently() {
     let mut desired = running_cluster();
     desired.hosts[2].osds.clear();
     desired.drain = vec!["osd.2".to_owned()];
-    let pools = super::plan(&desired);
-    assert_eq!(pools.leaving["pve3"], Leaving { osds: vec![2], ..Leaving::default() });
-    assert!(fatal_lines(&pools.checks).is_empty(), "{:?}", pools.checks);
+    let drain_plan = super::plan(&desired);
+    assert_eq!(drain_plan.leaving["pve3"], Leaving { osds: vec![2], ..Leaving::default() });
+    assert!(fatal_lines(&drain_plan.checks).is_empty(), "{:?}", drain_plan.checks);
     statuses(&mut desired).for_each(|status| {
         status.osds.remove("pve3");
         status.kept = vec![2];
         status.kept_by_host = [("pve3".to_owned(), vec![2])].into();
     });
-    assert_eq!(super::plan(&desired).steps, ["pve3 loses osd.2"]);
+    assert_eq!(super::plan(&desired).steps, ["pve3: remove osd.2"]);
     statuses(&mut desired).for_each(|status| {
         (status.kept, status.kept_by_host) = Default::default();
         status.gone = vec!["osd.2".to_owned()];
     });
-    let done = super::plan(&desired);
-    assert_eq!((done.unknown, done.steps.is_empty()), (vec!["osd.2".to_owned()], true));
+    let rerun = super::plan(&desired);
+    assert_eq!((rerun.already_removed, rerun.steps.is_empty()), (vec!["osd.2".to_owned()], true));
 }
 
 #[test]
@@ -410,7 +410,7 @@ fn lost_node_is_removed_from_ceph() {
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
     assert_eq!((&plan.lost, plan.leaving.len()), (&vec!["pve4".to_owned()], 0));
     assert_eq!(plan.steps, ["remove the lost node pve4 from Ceph"]);
-    // Its OSDs cannot be specified individually, because their loss cannot be verified.
+    // The OSDs of a lost node cannot be specified individually, because their loss cannot be verified.
     desired.drain = vec!["osd.3".to_owned()];
     assert!(fatal_lines(&super::plan(&desired).checks)[0].contains("osd.3 is on pve4, which was not checked"));
 }
@@ -428,10 +428,10 @@ fn networks_are_compared_by_value_not_by_spelling() {
     desired.cluster_network = Network::parse_list("10.89.0.7/24").unwrap();
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
     desired.network = Network::parse_list("10.88.0.0/16").unwrap();
-    let refused = fatal_lines(&plan(&desired).checks).concat();
+    let errors = fatal_lines(&plan(&desired).checks).concat();
     assert!(
-        refused.contains("is 10.88.0.11/24, not 10.88.0.0/16") && refused.contains("correct or unset"),
-        "{refused}"
+        errors.contains("is 10.88.0.11/24, not 10.88.0.0/16") && errors.contains("correct or unset"),
+        "{errors}"
     );
 }
 
@@ -444,8 +444,8 @@ fn new_osds_are_refused_if_ceph_conf_lists_several_osd_networks() {
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
     facts(&mut desired, 0).disks[1].fault = None;
     desired.hosts[0].osds.push(DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() });
-    let refused = fatal_lines(&plan(&desired).checks).concat();
-    assert!(refused.contains("several networks for OSDs (10.88.0.0/24, 10.89.0.0/24)"), "{refused}");
+    let errors = fatal_lines(&plan(&desired).checks).concat();
+    assert!(errors.contains("several networks for OSDs (10.88.0.0/24, 10.89.0.0/24)"), "{errors}");
 }
 
 #[test]
@@ -463,8 +463,8 @@ fn node_is_checked_only_for_what_its_daemons_need() {
     desired.pools[0].size = Some(2);
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
     facts(&mut desired, 1).addresses.truncate(1);
-    let refused = fatal_lines(&plan(&desired).checks).concat();
-    assert!(refused.contains("pve2 has no address in the cluster network 10.89.0.0/24"), "{refused}");
+    let errors = fatal_lines(&plan(&desired).checks).concat();
+    assert!(errors.contains("pve2 has no address in the cluster network 10.89.0.0/24"), "{errors}");
 }
 
 #[test]
@@ -472,9 +472,9 @@ fn enabled_firewall_gets_a_rule_for_ceph() {
     let mut desired = running_cluster();
     assert!(plan(&desired).steps.is_empty());
     facts(&mut desired, 0).let_in = Some(Vec::new());
-    let closed = plan(&desired);
-    assert_eq!(closed.let_in, ["10.88.0.0/24"]);
-    assert_eq!(closed.steps, ["allow Ceph traffic from 10.88.0.0/24 in the Proxmox VE firewall"]);
+    let blocked_plan = plan(&desired);
+    assert_eq!(blocked_plan.networks_to_allow, ["10.88.0.0/24"]);
+    assert_eq!(blocked_plan.steps, ["allow Ceph traffic from 10.88.0.0/24 in the Proxmox VE firewall"]);
     facts(&mut desired, 0).let_in = Some(vec!["10.88.0.0/16".to_owned()]);
     assert!(plan(&desired).steps.is_empty());
 }
@@ -488,8 +488,8 @@ fn additional_node_gets_the_release_of_the_other_nodes() {
     facts(&mut desired, 3).missing = vec!["ceph-osd".to_owned()];
     assert_eq!(plan(&desired).release.as_deref(), Some("squid"));
     desired.release = Some("tentacle".to_owned());
-    let refused = fatal_lines(&plan(&desired).checks).concat();
-    assert!(refused.contains("the other nodes have Ceph squid (19), not tentacle"), "{refused}");
+    let errors = fatal_lines(&plan(&desired).checks).concat();
+    assert!(errors.contains("the other nodes have Ceph squid (19), not tentacle"), "{errors}");
     desired.ignore = vec!["ceph-release".to_owned()];
     assert_eq!(fatal_lines(&plan(&desired).checks).len(), 1);
     // If nothing has to be installed, the requested release is not compared with the current one.
@@ -515,12 +515,12 @@ fn remedy_warns_against_wiping_a_disk_that_was_moved_with_its_data() {
     let mut desired = running_cluster();
     facts(&mut desired, 0).disks[1].osds = vec![2];
     desired.hosts[0].osds[0].device = "/dev/disk/by-id/b".to_owned();
-    let refused = fatal_lines(&plan(&desired).checks).concat();
+    let errors = fatal_lines(&plan(&desired).checks).concat();
     assert!(
-        refused.contains("Ceph lists osd.2 on pve3") && refused.contains("do not wipe it"),
-        "{refused}"
+        errors.contains("Ceph lists osd.2 on pve3") && errors.contains("do not wipe it"),
+        "{errors}"
     );
-    assert!(refused.contains("\"ceph-volume lvm activate --all\" on pve1"), "{refused}");
+    assert!(errors.contains("\"ceph-volume lvm activate --all\" on pve1"), "{errors}");
 }
 
 #[test]
@@ -531,8 +531,8 @@ fn unencrypted_osd_is_refused_if_all_existing_osds_are_encrypted() {
     facts(&mut desired, 0).disks[1].fault = None;
     let second = DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() };
     desired.hosts[0].osds.push(second);
-    let refused = fatal_lines(&plan(&desired).checks).concat();
-    assert!(refused.contains("but the new OSD on /dev/disk/by-id/b would not be"), "{refused}");
+    let errors = fatal_lines(&plan(&desired).checks).concat();
+    assert!(errors.contains("but the new OSD on /dev/disk/by-id/b would not be"), "{errors}");
     desired.hosts[0].osds[1].encrypted = true;
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
     desired.hosts[0].osds[1].encrypted = false;
@@ -546,13 +546,13 @@ fn shared_san_disk_gets_an_osd_on_only_one_node() {
     for number in 0..3 {
         facts(&mut desired, number).disks[0].names.push("/dev/disk/by-id/wwn-0x600".to_owned());
     }
-    let refused = fatal_lines(&plan(&desired).checks).concat();
+    let errors = fatal_lines(&plan(&desired).checks).concat();
     assert!(
-        refused.contains("pve2: /dev/disk/by-id/a is the same disk as one that gets an OSD on pve1"),
-        "{refused}"
+        errors.contains("pve2: /dev/disk/by-id/a is the same disk as one that gets an OSD on pve1"),
+        "{errors}"
     );
     // The disk is the problem, so the refusal must not also report too few nodes.
-    assert!(!refused.contains("ceph-hosts"), "{refused}");
+    assert!(!errors.contains("ceph-hosts"), "{errors}");
 }
 
 #[test]
@@ -571,8 +571,8 @@ fn unreachable_external_ceph_is_refused() {
     let mut desired = fresh_cluster(3);
     let conf = GlobalConf { monitors: vec!["10.0.0.5".to_owned()], ..GlobalConf::default() };
     (0..3).for_each(|number| facts(&mut desired, number).conf = Some(conf.clone()));
-    let refused = fatal_lines(&plan(&desired).checks).concat();
-    assert!(refused.contains("monitors that are not on any of these nodes (10.0.0.5)"), "{refused}");
+    let errors = fatal_lines(&plan(&desired).checks).concat();
+    assert!(errors.contains("monitors that are not on any of these nodes (10.0.0.5)"), "{errors}");
     // A local monitor that is merely stopped is started again.
     facts(&mut desired, 1).daemons = vec!["mon.pve2".to_owned()];
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
@@ -598,7 +598,7 @@ fn pool_that_already_has_too_few_nodes_does_not_block_the_plan() {
     }
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
     desired.pools[0].size = Some(4);
-    assert!(fatal_lines(&plan(&desired).checks)[0].contains("needs 4 copies"));
+    assert!(fatal_lines(&plan(&desired).checks)[0].contains("needs 4 replicas"));
 }
 
 #[test]
@@ -606,10 +606,10 @@ fn plan_without_specified_disks_is_flagged_but_not_refused() {
     let mut desired = fresh_cluster(3);
     desired.hosts.iter_mut().for_each(|host| host.osds.clear());
     let plan = plan(&desired);
-    assert!(plan.is_without_disks && fatal_lines(&plan.checks).is_empty());
+    assert!(plan.has_no_disks && fatal_lines(&plan.checks).is_empty());
 }
 
-/// Returns `count` nodes with `osds` OSDs each, and a pool with one copy per node.
+/// Returns `count` nodes with `osds` OSDs each, and a pool with one replica per node.
 fn small_cluster(count: u8, osds: u32) -> DesiredState {
     let mut desired = fresh_cluster(count);
     desired.pools[0].size = Some(count.into());
@@ -621,32 +621,32 @@ fn small_cluster(count: u8, osds: u32) -> DesiredState {
 fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
     let reported = |desired: &DesiredState| {
         let plan = plan(desired);
-        let found = plan.checks.iter().find(|found| found.id == "ceph-short-pools").unwrap();
-        (found.finding.clone(), plan.out_of_reach, fatal_lines(&plan.checks).concat())
+        let check = plan.checks.iter().find(|check| check.id == "ceph-short-pools").unwrap();
+        (check.finding.clone(), plan.unsatisfiable_checks, fatal_lines(&plan.checks).concat())
     };
-    let (finding, out_of_reach, refusal) = reported(&small_cluster(2, 2));
+    let (finding, unsatisfiable, errors) = reported(&small_cluster(2, 2));
     assert_eq!(
         finding,
-        "Ceph cannot become healthy: 3 nodes need OSDs to hold the copies of .mgr, but only 2 would have any"
+        "Ceph cannot become healthy: 3 nodes need OSDs to hold the replicas of .mgr, but only 2 would have any"
     );
-    assert_eq!((out_of_reach, refusal.as_str()), (vec!["ceph-copies"], ""));
+    assert_eq!((unsatisfiable, errors.as_str()), (vec!["ceph-copies"], ""));
     assert_eq!(reported(&small_cluster(1, 3)).1, ["ceph-copies", "ceph-data"]);
-    // The managers do not create their pool while there are fewer OSDs than copies.
+    // The managers do not create their pool while there are fewer OSDs than replicas.
     assert!(reported(&small_cluster(2, 1)).1.is_empty() && reported(&small_cluster(3, 2)).1.is_empty());
 
     let mut repaired = small_cluster(2, 2);
     facts(&mut repaired, 0).own_copies.insert(".mgr".to_owned(), 2);
     assert!(reported(&repaired).1.is_empty());
     facts(&mut repaired, 0).copies.insert("theirs".to_owned(), 3);
-    assert!(reported(&repaired).0.contains("copies of theirs,"));
-    let mut by_default = small_cluster(2, 2);
-    facts(&mut by_default, 0).default_copies =
+    assert!(reported(&repaired).0.contains("replicas of theirs,"));
+    let mut with_lower_default = small_cluster(2, 2);
+    facts(&mut with_lower_default, 0).default_copies =
         formats::ceph::default_pool_size("[global]\n\tosd pool default size = 2\n");
-    assert!(reported(&by_default).1.is_empty());
+    assert!(reported(&with_lower_default).1.is_empty());
 
     let with_filesystem = |count| reported(&DesiredState { filesystem: Some("files".to_owned()), ..small_cluster(count, 1) });
     assert!(with_filesystem(2).0.contains("files_data, files_metadata") && with_filesystem(2).2.is_empty());
-    assert!(with_filesystem(1).2.contains("[ERROR ceph-hosts] pool files_data needs 3 copies"));
+    assert!(with_filesystem(1).2.contains("[ERROR ceph-hosts] pool files_data needs 3 replicas"));
 }
 
 #[test]
@@ -656,10 +656,10 @@ fn no_monitor_is_added_while_a_client_has_two_keys() {
         facts(&mut desired, index).staged_keys = vec!["client.admin".to_owned()];
         facts(&mut desired, index).daemons.extend((index < 2).then(|| format!("mon.pve{}", index + 1)));
     }
-    let refusal = fatal_lines(&plan(&desired).checks).concat();
+    let errors = fatal_lines(&plan(&desired).checks).concat();
     assert!(
-        refusal.starts_with("[ERROR ceph-staged-keys] pve3 would get a monitor while client.admin"),
-        "{refusal}"
+        errors.starts_with("[ERROR ceph-staged-keys] pve3 would get a monitor while client.admin"),
+        "{errors}"
     );
     desired.monitors = Some(vec!["pve1".to_owned(), "pve2".to_owned()]);
     assert!(fatal_lines(&plan(&desired).checks).is_empty());

@@ -24,14 +24,14 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let osds = disks(&args.osds, "this node")?;
     let mut session = Session::begin(node, args.timeout, is_check, Change::KIND, crate::target)?;
     session.audit = args.audit;
-    let own = session.facts.node.clone();
-    session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text));
+    let own_name = session.facts.node.clone();
+    session.describe_attempt(&args.cluster_name, None, vec![own_name.clone()]);
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message));
     }
     let request = Request {
         cluster_name: args.cluster_name,
-        own: own.clone(),
+        own: own_name.clone(),
         repository: args.repository,
         version: args.version,
         network: args.network,
@@ -43,13 +43,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         pools: args.pools,
         filesystem: args.filesystem,
     };
-    let pending = session.inspect("check what is missing", |node| crate::pending_steps(node, &request))?;
-    let lines: Vec<String> = pending.iter().map(Step::name).collect();
+    let pending = session.inspect("determine the missing components", |node| crate::pending_steps(node, &request))?;
+    let step_names: Vec<String> = pending.iter().map(Step::name).collect();
     let missing_disk_warnings = || -> anyhow::Result<Vec<String>> {
-        let osds = if args.reinstalled { reinstall::missing_daemons(node, &own)?.without_disk } else { Vec::new() };
+        let osds = if args.reinstalled { reinstall::missing_daemons(node, &own_name)?.without_disk } else { Vec::new() };
         let warning = |id| {
             format!(
-                "osd.{id} was not found on any disk of {own}: put its disk back, or run sddc.pve.ceph -e \
+                "osd.{id} was not found on any disk of {own_name}: put its disk back, or run sddc.pve.ceph -e \
                  pve_ceph_replace={id}"
             )
         };
@@ -58,15 +58,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     if pending.is_empty() {
         session.warnings.extend(missing_disk_warnings()?);
         return Ok(session
-            .outcome(session.attached.is_some(), format!("Ceph on {own} is already configured as requested"))
+            .outcome(session.attached.is_some(), format!("Ceph on {own_name} is already configured as requested"))
             .with("did", json!([])));
     }
     if is_check {
-        return Ok(session.outcome(true, format!("{own} would {}", lines.join(", "))).with("did", lines));
+        return Ok(session.outcome(true, format!("{own_name} would {}", step_names.join(", "))).with("did", step_names));
     }
-    let result = session.perform(Change::Make(request))?;
+    let result = session.perform(Change::Create(request))?;
     session.warnings.extend(missing_disk_warnings()?);
-    Ok(session.outcome(true, format!("completed on {own}: {}", lines.join(", "))).with("did", &result["did"]))
+    Ok(session.outcome(true, format!("completed on {own_name}: {}", step_names.join(", "))).with("did", &result["did"]))
 }
 
 #[cfg(test)]

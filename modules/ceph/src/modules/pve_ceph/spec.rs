@@ -39,7 +39,7 @@ pub struct Args {
     pub services: Vec<Service>,
     #[option(like = OSDS)]
     pub osds: Vec<Value>,
-    /// IDs of the OSDs to remove once the new OSDs have their data. They are recorded in Ceph, so that
+    /// IDs of the OSDs to remove once their data has moved to the new OSDs. The IDs are recorded in Ceph, so that
     /// M(sddc.pve.pve_ceph_plan_info) can resume the replacement after an interruption.
     #[option(default = [])]
     pub replaces: Vec<u32>,

@@ -1,5 +1,5 @@
-//! Tests setting up Ceph on a node with a fake `pveceph`. Like the real one, its `pool create` exits with 0 even when
-//! it fails.
+//! Tests setting up Ceph on a node with a fake `pveceph`. As with the real program, `pool create` exits with 0 even
+//! when it fails.
 
 use std::fs::File;
 use std::os::unix::fs::symlink;
@@ -14,11 +14,11 @@ use serde_json::{Map, Value, json};
 use super::*;
 
 const DISK: &str = "/dev/disk/by-id/ata-Disk_1";
-const STATUS: &str = "/var/lib/dpkg/status";
+const DPKG_STATUS: &str = "/var/lib/dpkg/status";
 
 /// The state of the fake Ceph cluster.
 #[derive(Default)]
-struct Ceph {
+struct FakeCeph {
     mon: Vec<&'static str>,
     mgr: Vec<&'static str>,
     osds: Vec<u32>,
@@ -28,20 +28,20 @@ struct Ceph {
     class: Option<&'static str>,
 }
 
-impl Ceph {
+impl FakeCeph {
     fn run(&mut self, machine: &mut fake::Machine, line: &str) -> Option<Output> {
-        let words: Vec<&str> = line.split(' ').collect();
-        let option = |name: &str| words.iter().position(|word| *word == name).map(|at| words[at + 1]);
+        let args: Vec<&str> = line.split(' ').collect();
+        let option = |name: &str| args.iter().position(|arg| *arg == name).map(|index| args[index + 1]);
         let respond =
             |value: Value| Some(Output { code: Some(0), stdout: value.to_string(), stderr: String::new() });
         let host = |ids: &[&str]| if ids.is_empty() { json!({}) } else { json!({"pve1": ids}) };
         let osds = || if self.osds.is_empty() { json!({}) } else { json!({"pve1": self.osds}) };
         if line.starts_with("env ") && line.contains("pveceph install") {
-            let mut status = machine.read(STATUS);
+            let mut status = machine.read(DPKG_STATUS);
             for name in ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"] {
                 status += &format!("\nPackage: {name}\nStatus: install ok installed\nVersion: 19.2.3-pve1\n");
             }
-            machine.write(STATUS, status);
+            machine.write(DPKG_STATUS, status);
         } else if line.contains(" quorum_status ") {
             return respond(json!({"quorum_names": self.mon}));
         } else if line.contains(" node ls ") {
@@ -78,10 +78,10 @@ impl Ceph {
         } else if line.starts_with("pveceph pool create ") && !self.refuses_pools {
             let number = |name: &str| option(name).unwrap().parse::<u32>().unwrap();
             self.pools.push(
-                json!({"pool_name": words[3], "size": number("--size"), "min_size": number("--min_size"),
+                json!({"pool_name": args[3], "size": number("--size"), "min_size": number("--min_size"),
                                    "pg_autoscale_mode": option("--pg_autoscale_mode")}),
             );
-            machine.write("/etc/pve/storage.cfg", format!("rbd: {0}\n\tpool {0}\n", words[3]));
+            machine.write("/etc/pve/storage.cfg", format!("rbd: {0}\n\tpool {0}\n", args[3]));
         } else if line.starts_with("pveceph pool set ") {
             self.pools[0]["size"] = json!(option("--size").unwrap().parse::<u32>().unwrap());
         } else if !line.starts_with("pveceph ") && !line.starts_with("wipefs ") {
@@ -92,12 +92,12 @@ impl Ceph {
     }
 }
 
-fn node() -> (Fake, Arc<Mutex<Ceph>>) {
+fn node() -> (Fake, Arc<Mutex<FakeCeph>>) {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
     std::fs::create_dir_all(fake.path("/dev/disk/by-id")).unwrap();
     File::create(fake.path("/dev/sdb")).unwrap().set_len(1 << 20).unwrap();
     symlink("../../sdb", fake.path(DISK)).unwrap();
-    let ceph = Arc::new(Mutex::new(Ceph::default()));
+    let ceph = Arc::new(Mutex::new(FakeCeph::default()));
     let cluster = ceph.clone();
     fake.on(move |machine, cmd| cluster.lock().unwrap().run(machine, &cmd.line()).map(Ok));
     (fake, ceph)
@@ -119,7 +119,7 @@ fn full_setup_is_idempotent() {
     let predicted = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_setup()), true)));
     assert_eq!(predicted["changed"], true, "{predicted:?}");
     assert_unchanged(&fake, &before);
-    let did = json!([
+    let expected_steps = json!([
         "install Ceph's packages",
         "write ceph.conf",
         "make a monitor",
@@ -128,14 +128,14 @@ fn full_setup_is_idempotent() {
         "make pool vm"
     ]);
     let result = call(&fake, full_setup());
-    assert_eq!(result["did"], did, "{result:?}");
+    assert_eq!(result["did"], expected_steps, "{result:?}");
     let calls = fake.calls();
     assert!(
         calls.iter().any(|call| call.contains("pveceph install --repository no-subscription")),
         "{calls:?}"
     );
-    let again = call(&fake, full_setup());
-    assert_eq!((&again["changed"], &again["msg"]), (&json!(false), &json!("Ceph on pve1 is already configured as requested")));
+    let rerun = call(&fake, full_setup());
+    assert_eq!((&rerun["changed"], &rerun["msg"]), (&json!(false), &json!("Ceph on pve1 is already configured as requested")));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn failed_pool_creation_is_reported_despite_exit_status_zero() {
     larger["pools"][0]["min_size"] = json!(2);
     let result = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, larger), true)));
     assert_eq!(result["did"], json!(["set size 2, min_size 2 of pool vm"]));
-    // The pool keeps its single copy if no size is specified.
+    // The pool keeps its single replica if no size is specified.
     let mut without_size = full_setup();
     without_size["pools"] = json!([{"name": "vm"}]);
     assert_eq!(
@@ -202,11 +202,11 @@ fn failed_osd_creation_reports_its_cause_and_the_next_run_reuses_the_disk() {
         msg.contains("did not succeed: stderr: mkfs failed: (5) Input/output error | command 'ceph-volume"),
         "{msg}"
     );
-    let again = call(&fake, full_setup());
+    let rerun = call(&fake, full_setup());
     assert_eq!(
-        again.get("did"),
+        rerun.get("did"),
         Some(&json!([format!("make an OSD of {DISK}"), "make pool vm"])),
-        "{again:?}"
+        "{rerun:?}"
     );
 }
 
@@ -233,23 +233,23 @@ fn osd_disk_cannot_be_its_own_database_device() {
     let mut args = full_setup();
     args["osds"] = json!([{"device": DISK, "db_device": DISK}]);
     let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
-    assert!(msg.contains("and its own database device"), "{msg}");
+    assert!(msg.contains("and the database device of the same OSD"), "{msg}");
     assert!(ceph.lock().unwrap().osds.is_empty());
 }
 
 #[test]
 fn rerun_completes_the_setup_after_a_kill_at_any_command() {
-    for number in 1.. {
+    for kill_point in 1.. {
         let (fake, ceph) = node();
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, full_setup()))).is_some() {
-            assert!(number > 10);
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation(&MODULE, full_setup()))).is_some() {
+            assert!(kill_point > 10);
             break;
         }
         let result = call(&fake, full_setup());
-        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
-        assert_eq!(call(&fake, full_setup())["changed"], false, "killed at {number}");
+        assert!(result.get("failed").is_none(), "killed at {kill_point}: {result:?}");
+        assert_eq!(call(&fake, full_setup())["changed"], false, "killed at {kill_point}");
         let ceph = ceph.lock().unwrap();
-        assert_eq!((ceph.osds.len(), ceph.pools.len()), (1, 1), "killed at {number}");
+        assert_eq!((ceph.osds.len(), ceph.pools.len()), (1, 1), "killed at {kill_point}");
     }
 }
 
@@ -268,7 +268,7 @@ fn reinstalled_node_activates_its_osds_and_warns_about_missing_disks() {
     fake.answer("ceph-volume raw list --format json", 0, "{}");
     let cluster = ceph.clone();
     fake.on(move |machine, cmd| {
-        let answer = match cmd.line() {
+        let response = match cmd.line() {
             line if line.contains(" osd dump ") => {
                 json!({"osds": [{"osd": 0, "uuid": "a"}, {"osd": 1, "uuid": "b"}]})
             }
@@ -280,7 +280,7 @@ fn reinstalled_node_activates_its_osds_and_warns_about_missing_disks() {
             }
             _ => return None,
         };
-        Some(Ok(Output { code: Some(0), stdout: answer.to_string(), stderr: String::new() }))
+        Some(Ok(Output { code: Some(0), stdout: response.to_string(), stderr: String::new() }))
     });
     let args = json!({"cluster_name": "oracle", "reinstalled": true});
     let result = call(&fake, args.clone());
@@ -306,7 +306,7 @@ fn first_monitor_waits_until_monitors_of_a_purged_ceph_are_discarded() {
         is_early.then_some(Ok(Output { code: Some(255), stdout: String::new(), stderr }))
     });
     let result = call(&fake, full_setup());
-    assert!(result.get("did").is_some_and(|did| did[2] == "make a monitor"), "{result:?}");
+    assert!(result.get("did").is_some_and(|steps| steps[2] == "make a monitor"), "{result:?}");
 }
 
 #[test]

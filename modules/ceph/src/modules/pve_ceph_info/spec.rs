@@ -7,7 +7,8 @@ use serde::Deserialize;
 /// The validated arguments of the module.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Timeout for each command, in seconds. The module reads from a disk if nothing else shows that it is in use.
+    /// Timeout for each command, in seconds. The module reads the contents of a disk if there is no other sign that the
+    /// disk is in use.
     #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }

@@ -21,12 +21,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let Args { cluster_name, step, audit, timeout } = args;
     let mut session = Session::begin(node, timeout, is_check, Change::KIND, keys::target)?;
     session.audit = audit;
-    let own = session.facts.node.clone();
-    session.describe_attempt(&cluster_name, None, vec![own.clone()]);
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text).with("next", [""; 0]));
+    let own_name = session.facts.node.clone();
+    session.describe_attempt(&cluster_name, None, vec![own_name.clone()]);
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message).with("next", [""; 0]));
     }
-    let plan = session.inspect("look at the keys", |node| {
+    let plan = session.inspect("inspect the keys", |node| {
         settings::ensure_member(node, &cluster_name)?;
         keys::plan(node, step)
     })?;
@@ -36,12 +36,12 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let actions = plan.actions.join(", ");
     if actions.is_empty() {
         let outcome = session.outcome(session.attached.is_some(), "this step is already complete");
-        return Ok(outcome.with("next", plan.next));
+        return Ok(outcome.with("next", plan.next_instructions));
     }
     if is_check {
-        return Ok(session.outcome(true, format!("{own} would {actions}")).with("next", [""; 0]));
+        return Ok(session.outcome(true, format!("{own_name} would {actions}")).with("next", [""; 0]));
     }
-    session.perform(Change::Keys(Request { cluster_name, own: own.clone(), step }))?;
-    let next = session.inspect("look at the keys", |node| keys::plan(node, step))?.next;
-    Ok(session.outcome(true, format!("completed on {own}: {actions}")).with("next", next))
+    session.perform(Change::Keys(Request { cluster_name, own: own_name.clone(), step }))?;
+    let next = session.inspect("inspect the keys", |node| keys::plan(node, step))?.next_instructions;
+    Ok(session.outcome(true, format!("completed on {own_name}: {actions}")).with("next", next))
 }

@@ -25,8 +25,8 @@ pub struct Args {
     /// V(clients) gives C(client.admin) and the users of the Proxmox VE storages a new key, while the old one remains
     /// valid.
     ///
-    /// V(clients-refreshed) confirms that every client uses its new key. A client that does not may keep working until
-    /// it next connects.
+    /// V(clients-refreshed) confirms that every client uses its new key. A client that still uses its old key may keep
+    /// working until it next connects.
     #[option(choices = ["daemons", "clients", "clients-refreshed"])]
     pub step: Step,
     #[option(like = AUDIT)]
@@ -43,8 +43,8 @@ const TABLE: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
     check_mode_details: &[
-        "Reports the remaining actions. The Proxmox migration tool is not run, so its own refusals are not \
-         predicted.",
+        "Reports the remaining actions. The Proxmox migration tool is not run, so check mode cannot predict whether \
+         the tool would refuse.",
     ],
     supports_diff: false,
     examples: EXAMPLES,

@@ -28,7 +28,7 @@ const OPERATION_TIMEOUT_SECS: u64 = 1800;
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     match (args.fsid.clone(), args.lost.clone()) {
         (Some(fsid), _) => destroy_ceph(node, is_check, args, fsid),
-        (None, Some(lost)) => remove_lost_node(node, is_check, args, lost),
+        (None, Some(lost_node)) => remove_lost_node(node, is_check, args, lost_node),
         (None, None) => remove_daemons(node, is_check, args),
     }
 }
@@ -41,69 +41,69 @@ fn begin<'n>(
 ) -> Result<Session<'n>, Failure> {
     let mut session = Session::begin(node, OPERATION_TIMEOUT_SECS, is_check, Change::KIND, target)?;
     session.audit = args.audit;
-    let own = session.facts.node.clone();
-    session.describe_attempt(&args.cluster_name, None, vec![own]);
+    let own_name = session.facts.node.clone();
+    session.describe_attempt(&args.cluster_name, None, vec![own_name]);
     Ok(session)
 }
 
-fn refuse(session: &mut Session<'_>, own: &str, problems: &[String]) -> Failure {
-    let what = format!("nothing was changed: Ceph cannot be removed from {own}");
-    session.refusal(&what, problems).with("refusals", problems)
+fn refuse(session: &mut Session<'_>, own_name: &str, problems: &[String]) -> Failure {
+    let summary = format!("nothing was changed: Ceph cannot be removed from {own_name}");
+    session.refusal(&summary, problems).with("refusals", problems)
 }
 
 fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     let mut session = begin(node, is_check, &args, crate::leave_target)?;
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text).with("is_done", false));
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message).with("is_done", false));
     }
-    let own = session.facts.node.clone();
+    let own_name = session.facts.node.clone();
     let mut request = Request {
         cluster_name: args.cluster_name,
-        own: own.clone(),
+        own: own_name.clone(),
         osds: args.osds,
         services: args.services,
         successor: args.successor,
         ..Request::default()
     };
-    if !session.inspect("look for Ceph", destroy::is_set_up)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
+    if !session.inspect("check whether Ceph is set up", destroy::is_set_up)? {
+        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own_name}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let map = session.inspect("look at the OSDs", Map::query)?;
-    let services = session.inspect("look at the daemons", |node| leave::present_services(node, &request))?;
-    let leaving: Vec<String> = request.present(&map).iter().map(|osd| format!("osd.{}", osd.id)).collect();
+    let map = session.inspect("inspect the OSDs", Map::query)?;
+    let services = session.inspect("inspect the daemons", |node| leave::existing_services(node, &request))?;
+    let leaving: Vec<String> = request.existing_osds(&map).iter().map(|osd| format!("osd.{}", osd.id)).collect();
     let names: Vec<String> = leaving
         .iter()
         .cloned()
         .chain(services.iter().map(|service| format!("its {}", service.display_name())))
         .collect();
-    let mut did: Vec<Value> = Vec::new();
+    let mut completed_steps: Vec<Value> = Vec::new();
     if names.is_empty() {
         let outcome =
-            session.outcome(session.attached.is_some(), format!("{own} has none of the specified OSDs or daemons"));
-        return Ok(outcome.with("is_done", true).with("did", did));
+            session.outcome(session.attached.is_some(), format!("{own_name} has none of the specified OSDs or daemons"));
+        return Ok(outcome.with("is_done", true).with("did", completed_steps));
     }
     // Once the data of an OSD has moved, the checks for space elsewhere no longer apply.
     let mut progress =
-        session.inspect("ask whether the data is elsewhere", |node| leave::pending_recovery(node, &map, &request))?;
+        session.inspect("check whether the data is stored elsewhere", |node| leave::pending_recovery(node, &map, &request))?;
     if let Some(progress) = &progress {
         let problems = leave::problems(&map, &request, progress, is_check);
         if !problems.is_empty() {
-            return Err(refuse(&mut session, &own, &problems));
+            return Err(refuse(&mut session, &own_name, &problems));
         }
     }
     if is_check {
         return Ok(session
-            .outcome(true, format!("would remove from {own}: {}", names.join(", ")))
+            .outcome(true, format!("would remove from {own_name}: {}", names.join(", ")))
             .with("is_done", false)
-            .with("did", did));
+            .with("did", completed_steps));
     }
     let mut perform = |session: &mut Session<'_>, request: &Request| -> Result<(), Failure> {
         let result = session.perform(Change::Leave(request.clone()))?;
-        did.extend(result["did"].as_array().cloned().unwrap_or_default());
+        completed_steps.extend(result["did"].as_array().cloned().unwrap_or_default());
         Ok(())
     };
-    if progress.is_some() && request.present(&map).iter().any(|osd| osd.is_in) {
+    if progress.is_some() && request.existing_osds(&map).iter().any(|osd| osd.is_in) {
         perform(&mut session, &request)?;
     }
     if progress.is_some() {
@@ -111,88 +111,88 @@ fn remove_daemons(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Fa
         progress = session.inspect("wait for the data to move", |node| leave::wait_for_recovery(node, &request, deadline))?;
     }
     if let Some(progress) = progress {
-        let line = progress.summary();
+        let summary = progress.summary();
         return Ok(session
-            .outcome(!did.is_empty(), format!("{}: {line}", leaving.join(", ")))
+            .outcome(!completed_steps.is_empty(), format!("{}: {summary}", leaving.join(", ")))
             .with("is_done", false)
-            .with("did", did));
+            .with("did", completed_steps));
     }
-    request.is_emptied = true;
-    request.disks = session.inspect("look at the disks", |node| leave::freed_disks(node, &request))?;
+    request.is_drained = true;
+    request.disks = session.inspect("inspect the disks", |node| leave::freed_disks(node, &request))?;
     perform(&mut session, &request)?;
     Ok(session
-        .outcome(true, format!("removed from {own}: {}", names.join(", ")))
+        .outcome(true, format!("removed from {own_name}: {}", names.join(", ")))
         .with("is_done", true)
-        .with("did", did))
+        .with("did", completed_steps))
 }
 
-fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost: String) -> Result<Outcome, Failure> {
-    if !is_node_name(&lost) {
-        return Err(Failure::new(format!("{lost:?} is not a valid node name")));
+fn remove_lost_node(node: &Node, is_check: bool, args: Args, lost_node: String) -> Result<Outcome, Failure> {
+    if !is_node_name(&lost_node) {
+        return Err(Failure::new(format!("{lost_node:?} is not a valid node name")));
     }
-    let mut session = begin(node, is_check, &args, crate::forget_target)?;
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text).with("is_done", false));
+    let mut session = begin(node, is_check, &args, crate::lost_node_target)?;
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message).with("is_done", false));
     }
-    let is_set_up = session.inspect("look for Ceph", destroy::is_set_up)?;
-    let query = |node: &Node| if is_set_up { Leftovers::query(node, &lost) } else { Ok(Leftovers::default()) };
-    let leftovers = session.inspect("check what Ceph knows of it", query)?;
+    let is_set_up = session.inspect("check whether Ceph is set up", destroy::is_set_up)?;
+    let query = |node: &Node| if is_set_up { Leftovers::query(node, &lost_node) } else { Ok(Leftovers::default()) };
+    let leftovers = session.inspect("find the Ceph entries of the lost node", query)?;
     if leftovers.is_empty() {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph has no entries for {lost}"));
+        let outcome = session.outcome(session.attached.is_some(), format!("Ceph has no entries for {lost_node}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
-    let problems = session.inspect("check whether it is gone", |node| lost::problems(node, &lost))?;
+    let problems = session.inspect("verify that the node is lost", |node| lost::problems(node, &lost_node))?;
     if !problems.is_empty() {
-        let what = format!("nothing was changed: {lost} cannot be removed from Ceph yet");
-        return Err(session.refusal(&what, &problems).with("refusals", &problems));
+        let summary = format!("nothing was changed: {lost_node} cannot be removed from Ceph yet");
+        return Err(session.refusal(&summary, &problems).with("refusals", &problems));
     }
     let names = leftovers.names().join(", ");
     if is_check {
-        let outcome = session.outcome(true, format!("would remove {names} of {lost} from Ceph"));
+        let outcome = session.outcome(true, format!("would remove {names} of {lost_node} from Ceph"));
         return Ok(outcome.with("is_done", false).with("did", json!([])));
     }
-    let own = session.facts.node.clone();
-    let request = lost::Request { cluster_name: args.cluster_name, own, lost: lost.clone() };
-    let result = session.perform(Change::Forget(request))?;
-    let outcome = session.outcome(true, format!("removed {names} of {lost} from Ceph"));
+    let own_name = session.facts.node.clone();
+    let request = lost::Request { cluster_name: args.cluster_name, own: own_name, lost: lost_node.clone() };
+    let result = session.perform(Change::RemoveLostNode(request))?;
+    let outcome = session.outcome(true, format!("removed {names} of {lost_node} from Ceph"));
     Ok(outcome.with("is_done", true).with("did", &result["did"]))
 }
 
 fn destroy_ceph(node: &Node, is_check: bool, args: Args, fsid: String) -> Result<Outcome, Failure> {
-    let mut session = begin(node, is_check, &args, crate::end_target)?;
-    if let Some(text) = session.unfinished.take() {
-        return Ok(session.outcome(true, text).with("is_done", false));
+    let mut session = begin(node, is_check, &args, crate::destroy_target)?;
+    if let Some(message) = session.unfinished.take() {
+        return Ok(session.outcome(true, message).with("is_done", false));
     }
-    let own = session.facts.node.clone();
-    if !session.inspect("look for Ceph", destroy::is_set_up)? {
-        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own}"));
+    let own_name = session.facts.node.clone();
+    if !session.inspect("check whether Ceph is set up", destroy::is_set_up)? {
+        let outcome = session.outcome(session.attached.is_some(), format!("Ceph is not set up on {own_name}"));
         return Ok(outcome.with("is_done", true).with("did", json!([])));
     }
     let mut request = destroy::Request {
         cluster_name: args.cluster_name,
-        own: own.clone(),
+        own: own_name.clone(),
         fsid,
-        only_lets_go: args.unmount,
+        detach_only: args.unmount,
         ..destroy::Request::default()
     };
-    let problems = session.inspect("check who uses it", |node| destroy::problems(node, &request))?;
+    let problems = session.inspect("check whether Ceph is still in use", |node| destroy::problems(node, &request))?;
     if !problems.is_empty() {
-        return Err(refuse(&mut session, &own, &problems));
+        return Err(refuse(&mut session, &own_name, &problems));
     }
     if is_check {
-        let text = format!("would remove Ceph and its data from {own}");
-        return Ok(session.outcome(true, text).with("is_done", false).with("did", json!([])));
+        let message = format!("would remove Ceph and its data from {own_name}");
+        return Ok(session.outcome(true, message).with("is_done", false).with("did", json!([])));
     }
     if !args.unmount {
-        request.disks = session.inspect("look at the disks", |node| destroy::osd_disks(node, &own))?;
+        request.disks = session.inspect("inspect the disks", |node| destroy::osd_disks(node, &own_name))?;
     }
-    let result = session.perform(Change::End(request))?;
+    let result = session.perform(Change::Destroy(request))?;
     if args.unmount {
-        let outcome = session.outcome(true, format!("{own} no longer uses any storage on Ceph"));
+        let outcome = session.outcome(true, format!("{own_name} no longer uses any storage on Ceph"));
         return Ok(outcome.with("is_done", false).with("did", &result["did"]));
     }
     Ok(session
-        .outcome(true, format!("Ceph was removed from {own}"))
+        .outcome(true, format!("Ceph was removed from {own_name}"))
         .with("is_done", true)
         .with("did", &result["did"]))
 }

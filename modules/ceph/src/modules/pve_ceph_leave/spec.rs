@@ -23,15 +23,16 @@ pub struct Args {
     /// Daemons to remove from this node after the OSDs. Daemons on other nodes must exist to take over their work.
     #[option(choices = ["mon", "mgr", "mds"], default = [])]
     pub services: Vec<Service>,
-    /// Whether the OSDs are replaced: not at all (V(none)), by a disk that is added V(later), by a disk that is in the
-    /// node V(now), or by an V(existing) OSD. V(there) is the former name of V(existing).
+    /// Whether and when the OSDs are replaced: not at all (V(none)), by a disk that is added later (V(later)), by a
+    /// disk that is already in the node (V(now)), or by an OSD that already exists (V(existing)). V(there) is the
+    /// former name of V(existing).
     ///
     /// With V(none), the OSDs are removed permanently and their disks are wiped.
     ///
     /// With V(later) and V(now), the ID, class and weight of each OSD stay reserved in the CRUSH map until
-    /// M(sddc.pve.pve_ceph) creates an OSD on the node. With V(now), an OSD can be removed even if its copies cannot be
-    /// moved elsewhere, as long as all data can be read without it. With V(later), this applies only to an OSD that is
-    /// down.
+    /// M(sddc.pve.pve_ceph) creates an OSD on the node. With V(now), an OSD can be removed even if its replicas cannot
+    /// be moved elsewhere, as long as all data can be read without it. With V(later), this applies only to an OSD that
+    /// is down.
     ///
     /// With V(existing), the OSD on the other disk already exists and takes over the data. No ID is reserved.
     #[option(choices = ["none", "later", "now", "existing", "there"], default = "none")]
@@ -48,8 +49,8 @@ pub struct Args {
     pub lost: Option<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Time to wait for the data of the OSDs to move, in seconds. When it expires, RV(is_done) is V(false) and the next
-    /// call continues. The module fails if no data has moved in that time.
+    /// Time to wait for the data of the OSDs to move, in seconds. When this time has elapsed, RV(is_done) is V(false)
+    /// and the next call resumes the removal. The module fails if no data has moved in that time.
     #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -70,8 +71,8 @@ const TABLE: Spec = Spec {
             .elements(Kind::Str)
             .sample(r#"["mark osd.3 out", "destroy osd.3"]"#),
         Ret::new("refusals", Kind::List, &[
-            "The reasons for the refusal, each with an ID: V(ceph-node), V(ceph-hosts), V(ceph-space), V(ceph-data), \
-             V(ceph-fsid), V(ceph-guests).",
+            "The reasons for the refusal, each with an ID: V(ceph-node), V(ceph-flags), V(ceph-hosts), \
+             V(ceph-space), V(ceph-data), V(ceph-fsid), V(ceph-nodes), V(ceph-guests).",
         ])
         .elements(Kind::Str)
         .returned("on refusal"),

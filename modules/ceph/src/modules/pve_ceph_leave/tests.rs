@@ -23,7 +23,7 @@ struct Osd {
 }
 
 /// The state of the fake Ceph cluster, with one OSD per node.
-struct Ceph {
+struct FakeCeph {
     osds: BTreeMap<u32, Osd>,
     size: u32,
     /// The number of objects left to move. Each query reduces it by `speed`.
@@ -42,7 +42,7 @@ struct Ceph {
     start_limited_units: Vec<&'static str>,
 }
 
-impl Ceph {
+impl FakeCeph {
     fn new(hosts: u32, size: u32) -> Self {
         let names = ["pve1", "pve2", "pve3", "pve4"];
         let osd = |id: u32| (id, Osd { host: names[id as usize], status: "up", is_in: true });
@@ -64,9 +64,9 @@ impl Ceph {
         let mut nodes =
             vec![json!({"id": -1, "type": "root", "name": "default", "children": [-2, -3, -4, -5]})];
         for (number, host) in self.hosts.iter().enumerate() {
-            let own: Vec<&u32> =
+            let host_osds: Vec<&u32> =
                 self.osds.iter().filter(|(_, osd)| osd.host == *host).map(|(id, _)| id).collect();
-            nodes.push(json!({"id": -2 - i64::try_from(number).unwrap(), "type": "host", "name": host, "children": own}));
+            nodes.push(json!({"id": -2 - i64::try_from(number).unwrap(), "type": "host", "name": host, "children": host_osds}));
         }
         for (id, osd) in &self.osds {
             nodes.push(json!({"id": id, "type": "osd", "status": osd.status, "reweight": u8::from(osd.is_in), "device_class": "ssd",
@@ -76,10 +76,10 @@ impl Ceph {
     }
 
     /// Moves some data off an OSD that is out, and returns whether it is safe to destroy.
-    fn is_safe(&mut self, id: u32) -> bool {
+    fn is_safe_to_destroy(&mut self, id: u32) -> bool {
         let Some(osd) = self.osds.get(&id).cloned() else { return true };
-        let places = self.osds.values().filter(|osd| osd.is_in && osd.status == "up").count();
-        if !osd.is_in && places >= self.size as usize {
+        let usable_osds = self.osds.values().filter(|osd| osd.is_in && osd.status == "up").count();
+        if !osd.is_in && usable_osds >= self.size as usize {
             self.objects = self.objects.saturating_sub(self.speed);
         }
         !osd.is_in && self.objects == 0
@@ -89,13 +89,13 @@ impl Ceph {
         let line = line
             .strip_prefix("ceph --conf /etc/pve/ceph.conf --connect-timeout 55 ")
             .map_or(line.to_owned(), |rest| format!("ceph {rest}"));
-        let words: Vec<&str> = line.split(' ').collect();
+        let argv: Vec<&str> = line.split(' ').collect();
         let respond = |code: i32, value: Value| {
             Some(Output { code: Some(code), stdout: value.to_string(), stderr: String::new() })
         };
-        let id = || words.iter().find_map(|word| word.parse::<u32>().ok()).unwrap();
+        let id = || argv.iter().find_map(|arg| arg.parse::<u32>().ok()).unwrap();
         let exit_with = |is_success: bool| respond(if is_success { 0 } else { 16 }, json!({}));
-        match words[..] {
+        match argv[..] {
             ["ceph", "osd", "tree", ..] => respond(0, self.tree()),
             ["ceph", "osd", "df", ..] => respond(
                 0,
@@ -129,7 +129,7 @@ impl Ceph {
                 json!([{"id": 2, "bluefs_dedicated_db": "1", "bluefs_db_devices": "sdc", "bluefs_db_dev_node": "/dev/dm-3"},
                        {"id": 3, "bluefs_dedicated_db": "0"}]),
             ),
-            ["ceph", "osd", "safe-to-destroy", ..] => exit_with(self.is_safe(id())),
+            ["ceph", "osd", "safe-to-destroy", ..] => exit_with(self.is_safe_to_destroy(id())),
             ["ceph", "osd", "ok-to-stop", ..] | ["ceph", "mon", "ok-to-rm", ..] => exit_with(true),
             ["ceph", "osd", "out", ..] => {
                 self.osds.get_mut(&id()).unwrap().is_in = false;
@@ -137,7 +137,7 @@ impl Ceph {
             }
             ["ceph", "osd", "new", ..] => {
                 let osd = Osd { host: "pve3", status: "new", is_in: false };
-                assert!(self.osds.insert(words[4].parse().unwrap(), osd).is_none());
+                assert!(self.osds.insert(argv[4].parse().unwrap(), osd).is_none());
                 exit_with(true)
             }
             ["ceph", "osd", "destroy", ..] => {
@@ -155,8 +155,8 @@ impl Ceph {
             }
             ["ceph", "osd", "crush", ..] | ["ceph", "auth", "rm", "mgr.pve4"] => exit_with(true),
             ["ceph", "mon", "dump", ..] => {
-                let all: Vec<Value> = self.monitors.iter().map(|name| json!({ "name": name })).collect();
-                respond(0, json!({ "mons": all }))
+                let monitors: Vec<Value> = self.monitors.iter().map(|name| json!({ "name": name })).collect();
+                respond(0, json!({ "mons": monitors }))
             }
             ["systemctl", "stop", unit] => {
                 let id = unit.trim_start_matches("ceph-osd@").trim_end_matches(".service").parse().unwrap();
@@ -178,10 +178,10 @@ impl Ceph {
                 std::fs::remove_file(machine.path("/var/lib/ceph/osd/ceph-2/whoami")).unwrap();
                 exit_with(true)
             }
-            ["pveceph", "mon", "destroy", own] => {
-                self.monitors.retain(|name| *name != own);
+            ["pveceph", "mon", "destroy", monitor] => {
+                self.monitors.retain(|name| *name != monitor);
                 // `pveceph` requires the directory to exist, even for the monitor of another node.
-                std::fs::remove_dir_all(machine.path(&format!("/var/lib/ceph/mon/ceph-{own}"))).unwrap();
+                std::fs::remove_dir_all(machine.path(&format!("/var/lib/ceph/mon/ceph-{monitor}"))).unwrap();
                 exit_with(true)
             }
             ["pvesh", "get", "/nodes/pve3/disks/list", ..] => {
@@ -204,7 +204,7 @@ impl Ceph {
 }
 
 /// Returns node pve3, which has a monitor and osd.2 on its disk.
-fn node(ceph: Ceph) -> (Fake, Arc<Mutex<Ceph>>) {
+fn node(ceph: FakeCeph) -> (Fake, Arc<Mutex<FakeCeph>>) {
     let fake =
         Fake::member("pve3", "10.88.0.13", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     std::fs::create_dir_all(fake.path("/dev/disk/by-id")).unwrap();
@@ -223,14 +223,14 @@ fn node(ceph: Ceph) -> (Fake, Arc<Mutex<Ceph>>) {
     (fake, ceph)
 }
 
-fn args(more: Value) -> Value {
+fn args(extra_args: Value) -> Value {
     let mut args = json!({"cluster_name": "oracle", "osds": [2]});
-    args.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap());
+    args.as_object_mut().unwrap().extend(extra_args.as_object().cloned().unwrap());
     args
 }
 
-fn call(fake: &Fake, more: Value) -> Map<String, Value> {
-    fields(run_module(run, &fake.node(), &invocation(&MODULE, args(more))))
+fn call(fake: &Fake, extra_args: Value) -> Map<String, Value> {
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, args(extra_args))))
 }
 
 fn is_disk_wiped(fake: &Fake) -> bool {
@@ -239,7 +239,7 @@ fn is_disk_wiped(fake: &Fake) -> bool {
 
 #[test]
 fn osd_is_destroyed_and_its_disk_wiped_once_its_data_has_moved() {
-    let (fake, ceph) = node(Ceph::new(4, 3));
+    let (fake, ceph) = node(FakeCeph::new(4, 3));
     let before = state(&fake);
     let predicted = fields(run_module(
         run,
@@ -249,17 +249,17 @@ fn osd_is_destroyed_and_its_disk_wiped_once_its_data_has_moved() {
     assert_eq!(predicted["msg"], "would remove from pve3: osd.2, its monitor", "{predicted:?}");
     assert_unchanged(&fake, &before);
     let result = call(&fake, json!({"services": ["mon"]}));
-    let did =
+    let expected_steps =
         json!(["mark osd.2 out", "destroy osd.2", format!("empty {DISK}"), "remove the monitor of pve3"]);
-    assert_eq!((&result["did"], &result["is_done"]), (&did, &json!(true)), "{result:?}");
+    assert_eq!((&result["did"], &result["is_done"]), (&expected_steps, &json!(true)), "{result:?}");
     assert!(is_disk_wiped(&fake) && ceph.lock().unwrap().osds.len() == 3);
-    let again = call(&fake, json!({"services": ["mon"]}));
-    assert_eq!((&again["changed"], &again["is_done"]), (&json!(false), &json!(true)), "{again:?}");
+    let rerun = call(&fake, json!({"services": ["mon"]}));
+    assert_eq!((&rerun["changed"], &rerun["is_done"]), (&json!(false), &json!(true)), "{rerun:?}");
 }
 
 #[test]
 fn slow_data_movement_is_reported_and_the_next_call_continues() {
-    let (fake, ceph) = node(Ceph::new(4, 3));
+    let (fake, ceph) = node(FakeCeph::new(4, 3));
     (ceph.lock().unwrap().objects, ceph.lock().unwrap().speed) = (1800, 10);
     let first = call(&fake, json!({"timeout": 60}));
     assert_eq!(first["is_done"], false, "{first:?}");
@@ -268,7 +268,7 @@ fn slow_data_movement_is_reported_and_the_next_call_continues() {
     ceph.lock().unwrap().speed = 1000;
     assert_eq!(call(&fake, json!({"timeout": 60}))["is_done"], true);
     // If no data moves at all, the module fails so that the administrator investigates.
-    let (fake, ceph) = node(Ceph::new(4, 3));
+    let (fake, ceph) = node(FakeCeph::new(4, 3));
     ceph.lock().unwrap().speed = 0;
     let stuck = call(&fake, json!({"timeout": 60}));
     assert!(stuck["msg"].as_str().unwrap().contains("Ceph is not moving any data"), "{stuck:?}");
@@ -276,7 +276,7 @@ fn slow_data_movement_is_reported_and_the_next_call_continues() {
 
 #[test]
 fn flag_that_blocks_data_movement_is_reported_before_any_change() {
-    let (fake, _) = node(Ceph { flags: "noout,norebalance", ..Ceph::new(4, 3) });
+    let (fake, _) = node(FakeCeph { flags: "noout,norebalance", ..FakeCeph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, json!({}));
     let refusal = refused["refusals"][0].as_str().unwrap();
@@ -289,7 +289,7 @@ fn flag_that_blocks_data_movement_is_reported_before_any_change() {
 
 #[test]
 fn osd_is_kept_if_its_successor_cannot_hold_its_data() {
-    let (fake, ceph) = node(Ceph::new(3, 3));
+    let (fake, ceph) = node(FakeCeph::new(3, 3));
     let existing = json!({"successor": "existing"});
     let refused = call(&fake, existing.clone());
     assert!(
@@ -305,22 +305,22 @@ fn osd_is_kept_if_its_successor_cannot_hold_its_data() {
 #[test]
 fn successor_existing_is_stored_under_its_former_name() {
     for value in ["existing", "there"] {
-        let given = invocation(&MODULE, args(json!({ "successor": value })));
-        assert_eq!(json!(given.args::<spec::Args>().unwrap().successor), "there", "{value}");
+        let parsed = invocation(&MODULE, args(json!({ "successor": value })));
+        assert_eq!(json!(parsed.args::<spec::Args>().unwrap().successor), "there", "{value}");
     }
 }
 
 #[test]
-fn running_osd_is_kept_if_its_copies_cannot_be_moved_elsewhere() {
-    let (fake, ceph) = node(Ceph::new(3, 3));
+fn running_osd_is_kept_if_its_replicas_cannot_be_moved_elsewhere() {
+    let (fake, ceph) = node(FakeCeph::new(3, 3));
     let before = state(&fake);
-    for (successor, word) in
+    for (successor, remedy) in
         [("none", "add OSDs on another node first"), ("later", "systemctl stop ceph-osd@2")]
     {
         let refused = call(&fake, json!({ "successor": successor }));
         assert!(refused.contains_key("refusals"), "{successor}: {refused:?}");
         let text = refused["refusals"][0].as_str().unwrap();
-        assert!(text.starts_with("[ceph-hosts]") && text.contains(word), "{text}");
+        assert!(text.starts_with("[ceph-hosts]") && text.contains(remedy), "{text}");
     }
     assert_unchanged(&fake, &before);
     // An OSD that is down serves no data, so it can be removed.
@@ -334,7 +334,7 @@ fn running_osd_is_kept_if_its_copies_cannot_be_moved_elsewhere() {
 #[test]
 fn earlier_crashes_of_an_osd_do_not_prevent_its_successor_from_starting() {
     let (fake, ceph) =
-        node(Ceph { start_limited_units: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..Ceph::new(3, 3) });
+        node(FakeCeph { start_limited_units: vec!["ceph-osd@2.service", "ceph-osd@7.service"], ..FakeCeph::new(3, 3) });
     ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "down";
     let result = call(&fake, json!({"successor": "now"}));
     assert_eq!(result.get("is_done"), Some(&json!(true)), "{result:?}");
@@ -344,7 +344,7 @@ fn earlier_crashes_of_an_osd_do_not_prevent_its_successor_from_starting() {
 #[test]
 fn database_disk_is_wiped_for_reuse_by_the_next_osd() {
     for successor in ["none", "now"] {
-        let (fake, ceph) = node(Ceph { has_database: true, ..Ceph::new(4, 3) });
+        let (fake, ceph) = node(FakeCeph { has_database: true, ..FakeCeph::new(4, 3) });
         std::fs::write(fake.path("/dev/sdc"), vec![7; 3 << 20]).unwrap();
         assert_eq!(call(&fake, json!({ "successor": successor }))["is_done"], true);
         assert!(std::fs::read(fake.path("/dev/sdc")).unwrap().iter().all(|byte| *byte == 0), "{successor}");
@@ -355,7 +355,7 @@ fn database_disk_is_wiped_for_reuse_by_the_next_osd() {
 
 #[test]
 fn reserved_id_is_released_on_permanent_removal() {
-    let (fake, ceph) = node(Ceph::new(4, 3));
+    let (fake, ceph) = node(FakeCeph::new(4, 3));
     ceph.lock().unwrap().osds.get_mut(&2).unwrap().status = "destroyed";
     assert_eq!(call(&fake, json!({"successor": "later"}))["changed"], false);
     let result = call(&fake, json!({}));
@@ -366,7 +366,7 @@ fn reserved_id_is_released_on_permanent_removal() {
 #[test]
 fn osds_and_daemons_of_a_lost_node_are_removed() {
     let lost_args = json!({"osds": [], "lost": "pve4"});
-    let (fake, ceph) = node(Ceph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..Ceph::new(4, 3) });
+    let (fake, ceph) = node(FakeCeph { monitors: vec!["pve1", "pve2", "pve3", "pve4"], ..FakeCeph::new(4, 3) });
     let before = state(&fake);
     let refused = call(&fake, lost_args.clone());
     let refusal = refused["refusals"][0].as_str().unwrap();
@@ -377,31 +377,31 @@ fn osds_and_daemons_of_a_lost_node_are_removed() {
     ceph.lock().unwrap().offline_monitor = Some("pve4");
     let result = call(&fake, lost_args.clone());
     assert_eq!(result["msg"], "removed osd.3, the monitor of pve4 from Ceph", "{result:?}");
-    let left = ceph.lock().unwrap();
-    assert_eq!((left.osds.len(), left.monitors.len(), left.hosts.len()), (3, 3, 3));
-    drop(left);
-    let again = call(&fake, lost_args);
-    assert_eq!((&again["changed"], &again["is_done"]), (&json!(false), &json!(true)), "{again:?}");
+    let final_state = ceph.lock().unwrap();
+    assert_eq!((final_state.osds.len(), final_state.monitors.len(), final_state.hosts.len()), (3, 3, 3));
+    drop(final_state);
+    let rerun = call(&fake, lost_args);
+    assert_eq!((&rerun["changed"], &rerun["is_done"]), (&json!(false), &json!(true)), "{rerun:?}");
 }
 
 #[test]
 fn rerun_completes_the_removal_after_a_kill_at_any_command() {
-    for number in 1.. {
-        let (fake, ceph) = node(Ceph::new(4, 3));
-        let work = |node: &Node| run_module(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
-        if killed_at(&fake, number, work).is_some() {
-            assert!(number > 15);
+    for kill_point in 1.. {
+        let (fake, ceph) = node(FakeCeph::new(4, 3));
+        let run_removal = |node: &Node| run_module(run, node, &invocation(&MODULE, args(json!({"successor": "now"}))));
+        if killed_at(&fake, kill_point, run_removal).is_some() {
+            assert!(kill_point > 15);
             break;
         }
         let result = call(&fake, json!({"successor": "now"}));
-        assert_eq!(result["is_done"], true, "killed at {number}: {result:?}");
-        assert_eq!(ceph.lock().unwrap().osds[&2].status, "destroyed", "killed at {number}");
+        assert_eq!(result["is_done"], true, "killed at {kill_point}: {result:?}");
+        assert_eq!(ceph.lock().unwrap().osds[&2].status, "destroyed", "killed at {kill_point}");
     }
 }
 
 #[test]
 fn destroy_is_refused_for_a_wrong_fsid_external_hosts_or_guest_disks() {
-    let (fake, _) = node(Ceph { monitors: vec!["pve1", "storage7"], ..Ceph::new(3, 3) });
+    let (fake, _) = node(FakeCeph { monitors: vec!["pve1", "storage7"], ..FakeCeph::new(3, 3) });
     fake.write("/etc/pve/storage.cfg", "rbd: ceph-vm\n\tpool ceph-vm\n\tcontent images\n");
     fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: ceph-vm:vm-100-disk-0,size=4G\n");
     fake.write("/etc/pve/nodes/pve1/qemu-server/101.conf", "unused0: ceph-vm:vm-101-disk-0\n");
@@ -427,18 +427,18 @@ fn files_left_by_pveceph_purge_are_removed_with_the_last_monitor() {
     for kind in ["osd", "mgr", "mds"] {
         std::fs::remove_dir_all(fake.path(&format!("/var/lib/ceph/{kind}"))).unwrap();
     }
-    let last = json!({
+    let last_monitor_answers = json!({
         "mon dump": {"mons": [{"name": "pve1"}]}, "fs ls": [], "osd pool ls detail": [], "osd tree": {},
         "quorum_status": {}, "node ls": {}, "config-key ls": [],
     });
-    *answers.lock().unwrap() = last;
-    let left = [
+    *answers.lock().unwrap() = last_monitor_answers;
+    let leftover_files = [
         "/etc/pve/ceph.conf",
         "/etc/pve/priv/ceph.client.admin.keyring",
         "/etc/pve/priv/cephx-key-migration.json",
     ];
-    fake.write(left[0], "[global]\n\tfsid = 1\n\tmon_host = fd00::1\n");
-    left[1..].iter().for_each(|path| fake.write(path, "{}"));
+    fake.write(leftover_files[0], "[global]\n\tfsid = 1\n\tmon_host = fd00::1\n");
+    leftover_files[1..].iter().for_each(|path| fake.write(path, "{}"));
     fake.answer("pvesh get /nodes/pve1/disks/list --skipsmart 1 --output-format json", 0, "[]");
     fake.on(|machine, cmd| {
         (cmd.line() == "pveceph purge").then(|| {
@@ -447,7 +447,7 @@ fn files_left_by_pveceph_purge_are_removed_with_the_last_monitor() {
             Ok(Output { code: Some(0), stdout: String::new(), stderr })
         })
     });
-    let done = call(&fake, json!({"fsid": "1"}));
-    assert_eq!(done.get("did"), Some(&json!(["forget Ceph"])), "{done:?}");
-    assert_eq!(left.map(|path| fake.path(path).exists()), [false; 3]);
+    let result = call(&fake, json!({"fsid": "1"}));
+    assert_eq!(result.get("did"), Some(&json!(["forget Ceph"])), "{result:?}");
+    assert_eq!(leftover_files.map(|path| fake.path(path).exists()), [false; 3]);
 }

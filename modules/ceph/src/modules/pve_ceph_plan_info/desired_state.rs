@@ -1,4 +1,5 @@
-//! Builds the desired Ceph configuration from the module arguments, in the various forms that users can write them.
+//! Builds the desired Ceph configuration from the module arguments, accepting the various forms in which users can
+//! write them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ impl TryFrom<spec::Args> for DesiredState {
     type Error = Failure;
 
     fn try_from(args: spec::Args) -> Result<Self, Failure> {
-        let network = |name: &str, text: Option<String>| {
+        let parse_networks = |name: &str, text: Option<String>| {
             let parsed = Network::parse_list(&text.unwrap_or_default());
             parsed.map_err(|error: anyhow::Error| Failure::new(format!("option {name:?}: {error:#}")))
         };
@@ -53,8 +54,8 @@ impl TryFrom<spec::Args> for DesiredState {
         }
         Ok(Self {
             hosts,
-            network: network("network", args.network)?,
-            cluster_network: network("cluster_network", args.cluster_network)?,
+            network: parse_networks("network", args.network)?,
+            cluster_network: parse_networks("cluster_network", args.cluster_network)?,
             monitors,
             managers,
             metadata_servers,
@@ -71,19 +72,19 @@ impl TryFrom<spec::Args> for DesiredState {
 /// Returns the disks specified for a node directly, followed by those in the inventory for its host.
 fn disks_of(node: &PlannedNode, inventory_disks: &BTreeMap<String, Value>) -> Vec<Value> {
     let host = node.host.as_ref().unwrap_or(&node.name);
-    let more = match inventory_disks.get(host) {
+    let from_inventory = match inventory_disks.get(host) {
         Some(Value::Object(by_name)) => by_name.get(&node.name).or_else(|| by_name.get(host)),
         list => list,
     };
-    let more = match more {
+    let from_inventory = match from_inventory {
         None | Some(Value::Null) => Vec::new(),
         Some(Value::Array(disks)) => disks.clone(),
         Some(Value::String(text)) => {
             comma_list::split(std::slice::from_ref(text)).into_iter().map(Value::from).collect()
         }
-        Some(one) => vec![one.clone()],
+        Some(single_disk) => vec![single_disk.clone()],
     };
-    [node.osds.clone(), more].concat()
+    [node.osds.clone(), from_inventory].concat()
 }
 
 /// Fails if disks are listed under an unknown node name. Otherwise, disks under a misspelt name would be silently
@@ -91,8 +92,8 @@ fn disks_of(node: &PlannedNode, inventory_disks: &BTreeMap<String, Value>) -> Ve
 fn ensure_known_nodes(inventory_disks: &BTreeMap<String, Value>, nodes: &[PlannedNode]) -> Result<(), Failure> {
     let is_known =
         |name: &str| nodes.iter().any(|node| node.name == name || node.host.as_deref() == Some(name));
-    let named = inventory_disks.values().filter_map(Value::as_object).flat_map(|by_name| by_name.keys()).map(String::as_str);
-    let unknown: BTreeSet<&str> = named.filter(|name| !is_known(name)).collect();
+    let listed_names = inventory_disks.values().filter_map(Value::as_object).flat_map(|by_name| by_name.keys()).map(String::as_str);
+    let unknown: BTreeSet<&str> = listed_names.filter(|name| !is_known(name)).collect();
     if unknown.is_empty() {
         return Ok(());
     }

@@ -1,5 +1,5 @@
 //! `pve_ceph_plan_info`: plans the changes needed to reach the desired Ceph configuration, and reports the problems
-//! that prevent them. It only uses its arguments.
+//! that prevent them. The plan is computed from the module's arguments alone.
 
 pub mod spec;
 mod removal_order;
@@ -38,7 +38,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         ("pools".to_owned(), json!(desired.pools)),
         ("elapsed".to_owned(), json!(steps.elapsed(node))),
     ]));
-    let warn = |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
+    let with_warnings = |warnings: Vec<String>, outcome: Outcome| warnings.into_iter().fold(outcome, Outcome::warn);
     if !refusals.is_empty() && fail_on_refuse {
         let msg = format!("nothing was changed: Ceph cannot be set up\n{}", refusals.join("\n"));
         return Err(Failure::new(msg).with_fields(fields));
@@ -48,15 +48,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (_, []) => "Ceph is already configured as requested on every node".to_owned(),
         (_, steps) => steps.join("; "),
     };
-    // In check mode the rest of the play changes nothing, so this module reports whether it would.
+    // In check mode the rest of the play changes nothing, so this module reports whether a real run would make changes.
     let is_changed = is_check && !plan.steps.is_empty();
-    let unknown = plan
-        .unknown
+    let already_removed_warnings = plan
+        .already_removed
         .iter()
         .map(|name| format!("{name} has already been removed from Ceph: delete it from pve_ceph_drain"));
-    Ok(warn(
-        warning_lines(&plan.checks).into_iter().chain(unknown).collect(),
-        Outcome::new(is_changed, msg).with_fields(fields).with_fields(RemovalOrder::of(&desired.hosts, &plan)),
+    Ok(with_warnings(
+        warning_lines(&plan.checks).into_iter().chain(already_removed_warnings).collect(),
+        Outcome::new(is_changed, msg).with_fields(fields).with_fields(RemovalOrder::new(&desired.hosts, &plan)),
     ))
 }
 
@@ -83,9 +83,9 @@ mod tests {
     #[test]
     fn plan_and_refusals_are_reported() {
         let pool = json!({"name": "vm", "size": 1, "min_size": 1});
-        let good = call(json!({"nodes": [node("/dev/disk/by-id/a")], "pools": [pool]}));
-        assert_eq!(good["msg"], "pve1 gets a monitor, a manager, an OSD on /dev/disk/by-id/a (8.0 GB)");
-        assert_eq!(good["services"], json!({"pve1": ["mon", "mgr"]}));
+        let planned = call(json!({"nodes": [node("/dev/disk/by-id/a")], "pools": [pool]}));
+        assert_eq!(planned["msg"], "pve1: add a monitor, a manager, an OSD on /dev/disk/by-id/a (8.0 GB)");
+        assert_eq!(planned["services"], json!({"pve1": ["mon", "mgr"]}));
         let refused = call(json!({"nodes": [node("/dev/disk/by-id/b")]}));
         let msg = refused["msg"].as_str().unwrap();
         assert!(msg.contains("\n[ERROR ceph-disks] pve1: there is no disk /dev/disk/by-id/b in"), "{msg}");
@@ -93,18 +93,18 @@ mod tests {
 
     #[test]
     fn inventory_disks_can_be_a_list_or_a_mapping_by_node_or_host() {
-        let mut bare = node("");
-        (bare["osds"], bare["host"]) = (json!([]), json!("one.example"));
-        let with = |disks: Value| {
-            call(json!({"nodes": [bare], "disks": {"one.example": disks}, "fail_on_refuse": false}))
+        let mut node_without_disks = node("");
+        (node_without_disks["osds"], node_without_disks["host"]) = (json!([]), json!("one.example"));
+        let plan_with_disks = |disks: Value| {
+            call(json!({"nodes": [node_without_disks], "disks": {"one.example": disks}, "fail_on_refuse": false}))
         };
         let list = json!(["/dev/disk/by-id/a"]);
         for disks in [list.clone(), json!({"pve1": list}), json!({"one.example": list})] {
-            assert_eq!(with(disks)["osd_hosts"], json!(["pve1"]));
+            assert_eq!(plan_with_disks(disks)["osd_hosts"], json!(["pve1"]));
         }
-        assert_eq!(with(json!({"pve1": null}))["is_without_disks"], true);
+        assert_eq!(plan_with_disks(json!({"pve1": null}))["is_without_disks"], true);
         assert_eq!(
-            with(json!({"pve7": list}))["msg"],
+            plan_with_disks(json!({"pve7": list}))["msg"],
             "pve_ceph_osds lists pve7, but there is no such node: the nodes are pve1"
         );
     }
@@ -137,9 +137,9 @@ mod tests {
             (json!({"nodes": [node("/dev/a")], "network": "10.88.0.11"}), "option \"network\""),
             (json!({"nodes": [node("/dev/a")], "pools": [{"name": "vm", "min_size": 1}]}), "min_size 1"),
         ];
-        for (args, text) in cases {
+        for (args, expected) in cases {
             let msg = call(args)["msg"].as_str().unwrap().to_owned();
-            assert!(msg.contains(text), "{msg}");
+            assert!(msg.contains(expected), "{msg}");
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::plan::{Host, Plan, Successor};
 pub(super) struct RemovalOrder<'a> {
     /// The nodes whose OSDs are removed before anything is set up, because the new disk reuses the ID of the old OSD.
     replaced: Vec<&'a str>,
-    /// The nodes whose OSDs are removed after everything else is set up and can take over the data.
+    /// The nodes whose OSDs are removed last, when everything else has been set up and can take over the data.
     drained: Vec<&'a str>,
     /// The OSDs whose replacement disk has not been added yet.
     waiting: Vec<String>,
@@ -17,12 +17,12 @@ pub(super) struct RemovalOrder<'a> {
 }
 
 impl<'a> RemovalOrder<'a> {
-    pub(super) fn of(hosts: &'a [Host], plan: &'a Plan) -> Self {
+    pub(super) fn new(hosts: &'a [Host], plan: &'a Plan) -> Self {
         let with_monitor = hosts.iter().filter(|host| has_monitor(host)).map(|host| host.name.as_str());
         let mut order = Self { with_monitor: with_monitor.collect(), ..Self::default() };
         for (name, leaving) in &plan.leaving {
             match leaving.successor {
-                Successor::None | Successor::There => order.drained.push(name),
+                Successor::None | Successor::Existing => order.drained.push(name),
                 Successor::Now | Successor::Later => order.replaced.push(name),
             }
             if leaving.successor == Successor::Later {
@@ -65,13 +65,13 @@ mod tests {
 
     #[test]
     fn osd_is_removed_first_only_if_its_id_is_reused() {
-        let successors = [Successor::None, Successor::Later, Successor::Now, Successor::There];
+        let successors = [Successor::None, Successor::Later, Successor::Now, Successor::Existing];
         let leaving = hosts().into_iter().zip(successors).zip(0..).map(|((host, successor), id)| {
             (host.name, Leaving { osds: vec![id], services: Vec::new(), successor })
         });
         let plan = Plan { leaving: leaving.collect(), ..Plan::default() };
         assert_eq!(
-            json!(RemovalOrder::of(&hosts(), &plan)),
+            json!(RemovalOrder::new(&hosts(), &plan)),
             json!({"replaced": ["b", "c"], "drained": ["a", "d"], "waiting": ["osd.1"], "with_monitor": ["a", "c"]})
         );
     }

@@ -27,7 +27,7 @@ pub struct Args {
     /// Mapping from alternative names used in the node lists to node names, as determined by
     /// M(sddc.pve.pve_inventory_info).
     pub aliases: Option<BTreeMap<String, String>>,
-    /// Pool to create in addition to O(pools). It is skipped if Ceph already has other pools but not this one.
+    /// Pool to create in addition to O(pools). This pool is not created if Ceph already has other pools.
     pub default_pool: Option<String>,
     /// Public network, used by monitors and clients, such as V(10.10.3.0/24). Any address in the network can be used to
     /// specify it. Defaults to the network in which the nodes reach each other. It cannot be changed later.
@@ -117,8 +117,8 @@ pub(crate) const OSDS: Opt = Opt::new(
 /// The suboptions of a pool.
 pub(crate) const POOL: &[Opt] = &[
     Opt::new("name", Kind::Str, &["Name of the pool and its storage."]).required(),
-    Opt::new("size", Kind::Int, &["Number of copies of each object, each on a different node. Defaults to 3 for a new pool."]),
-    Opt::new("min_size", Kind::Int, &["Minimum number of copies required for I/O. Defaults to 2 for a new pool."]),
+    Opt::new("size", Kind::Int, &["Number of replicas of each object, each on a different node. Defaults to 3 for a new pool."]),
+    Opt::new("min_size", Kind::Int, &["Minimum number of replicas required for I/O. Defaults to 2 for a new pool."]),
     Opt::new("autoscale", Kind::Str, &[
         "Whether Ceph chooses the number of placement groups. Defaults to V(on) for a new pool.",
     ])
