@@ -14,17 +14,17 @@ use crate::leave::removal;
 /// The guests, Ceph daemons and storages that are affected when this node leaves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Dependents {
-    /// Guests in other directories of /etc/pve/nodes whose own nodes do not keep their configuration, keyed by
-    /// directory name.
+    /// Guests whose configuration would be lost: they belong to other directories in /etc/pve/nodes, and their nodes do
+    /// not keep a copy. Keyed by directory name.
     pub orphans: BTreeMap<String, Vec<u32>>,
     /// If the node has been renamed: its name in corosync.conf, and the guests stored under that name.
-    pub listed_as: Option<(String, Vec<u32>)>,
+    pub former_name: Option<(String, Vec<u32>)>,
     /// The Ceph daemons on this node.
-    pub ceph: Vec<String>,
+    pub ceph_daemons: Vec<String>,
     /// The storages that this node shares with the other nodes.
-    pub storages: Vec<String>,
+    pub shared_storages: Vec<String>,
     /// For each guest of this node that has disks on shared storages, the IDs of those storages.
-    pub disks: BTreeMap<u32, Vec<String>>,
+    pub shared_disks: BTreeMap<u32, Vec<String>>,
     /// The storages on the cluster's Ceph, to which this node loses access when it leaves. Only set if the node has
     /// neither Ceph daemons nor guests, and the other nodes stay in the cluster.
     pub ceph_access: Option<Vec<String>>,
@@ -34,44 +34,44 @@ pub struct Dependents {
 /// files.
 pub fn find(node: &Node, facts: &NodeFacts, others_stay: bool) -> anyhow::Result<Dependents> {
     let Some(cluster) = &facts.cluster else { return Ok(Dependents::default()) };
-    let mut found = Dependents::default();
-    let listed = |name: &str| cluster.nodes.iter().find(|listed| listed.name == name);
+    let mut dependents = Dependents::default();
+    let entry = |name: &str| cluster.nodes.iter().find(|entry| entry.name == name);
     let mut guests = observe::all_guests(node)?;
-    found.listed_as = facts.entry_under_former_name().map(|former| {
+    dependents.former_name = facts.entry_under_former_name().map(|former| {
         let guests = guests.remove(&former.name).unwrap_or_default();
         (former.name.clone(), guests.into_iter().map(|guest| guest.vmid).collect())
     });
     if !others_stay {
         for (name, guests) in guests.into_iter().filter(|(name, _)| *name != facts.node) {
-            if !listed(&name).is_some_and(|listed| is_up(node, listed)) {
-                found.orphans.insert(name, guests.into_iter().map(|guest| guest.vmid).collect());
+            if !entry(&name).is_some_and(|entry| is_up(node, entry)) {
+                dependents.orphans.insert(name, guests.into_iter().map(|guest| guest.vmid).collect());
             }
         }
     }
-    if cluster.nodes.iter().any(|listed| listed.name != facts.node) {
-        found.ceph = ceph::local_daemons(node)?;
+    if cluster.nodes.iter().any(|entry| entry.name != facts.node) {
+        dependents.ceph_daemons = ceph::local_daemons(node)?;
         let mut storages = node.pmxcfs().read("/etc/pve/storage.cfg")?.unwrap_or_default();
         // A node with guests keeps its access to Ceph, because their disks may be stored there.
-        if others_stay && found.ceph.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {
-            let own = LocalCeph { monitors: &ceph::monitors(node)? };
-            found.ceph_access = Some(own.storages(&storages));
-            storages = own.without(&storages);
+        if others_stay && dependents.ceph_daemons.is_empty() && facts.guests.is_empty() && ceph::is_used(node)? {
+            let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
+            dependents.ceph_access = Some(local_ceph.storages(&storages));
+            storages = local_ceph.without(&storages);
         }
-        found.storages = storages::to_remove_on_leave(&storages, &facts.node);
+        dependents.shared_storages = storages::to_remove_on_leave(&storages, &facts.node);
         for guest in &facts.guests {
-            let configuration = configuration(node, guest.vmid)?;
+            let configuration = read_guest_config(node, guest.vmid)?;
             let has_disk = |storage: &&String| guest_config::has_disk_on(&configuration, storage);
-            let on: Vec<String> = found.storages.iter().filter(has_disk).cloned().collect();
-            if !on.is_empty() {
-                found.disks.insert(guest.vmid, on);
+            let used_storages: Vec<String> = dependents.shared_storages.iter().filter(has_disk).cloned().collect();
+            if !used_storages.is_empty() {
+                dependents.shared_disks.insert(guest.vmid, used_storages);
             }
         }
     }
-    Ok(found)
+    Ok(dependents)
 }
 
 /// Reads the configuration of a guest, whichever node directory it is stored in.
-fn configuration(node: &Node, vmid: u32) -> anyhow::Result<String> {
+fn read_guest_config(node: &Node, vmid: u32) -> anyhow::Result<String> {
     for name in node.pmxcfs().list("/etc/pve/nodes")? {
         for kind in ["qemu-server", "lxc"] {
             if let Some(text) = node.pmxcfs().read(&format!("/etc/pve/nodes/{name}/{kind}/{vmid}.conf"))? {
@@ -82,9 +82,9 @@ fn configuration(node: &Node, vmid: u32) -> anyhow::Result<String> {
     Ok(String::new())
 }
 
-/// Whether a configured node is running. A node that is being separated at the same time is no longer a member, but
-/// keeps its own guests.
-fn is_up(node: &Node, listed: &ClusterNode) -> bool {
-    let addresses: Vec<String> = listed.links.values().cloned().collect();
-    listed.online == Some(true) || !removal::responding_addresses(node, &addresses).is_empty()
+/// Whether a node in the node list is running. A node that is being separated at the same time is no longer a member,
+/// but still keeps its own guests.
+fn is_up(node: &Node, entry: &ClusterNode) -> bool {
+    let addresses: Vec<String> = entry.links.values().cloned().collect();
+    entry.online == Some(true) || !removal::responding_addresses(node, &addresses).is_empty()
 }

@@ -76,58 +76,58 @@ pub fn own_files(name: &str) -> [String; 4] {
 /// Returns all settings in /etc/pve, for use in a plan. Files may contain secrets, so they have no digest and always
 /// count as different.
 pub fn settings(node: &Node) -> anyhow::Result<Settings> {
-    let mut found = settings_with_digests(node)?;
-    found.iter_mut().filter(|(name, _)| name.starts_with("file ")).for_each(|(_, digest)| *digest = None);
-    Ok(found)
+    let mut settings = settings_with_digests(node)?;
+    settings.iter_mut().filter(|(name, _)| name.starts_with("file ")).for_each(|(_, digest)| *digest = None);
+    Ok(settings)
 }
 
 /// Like [`settings`], but includes the digests of files. These digests must not leave the node.
 pub fn settings_with_digests(node: &Node) -> anyhow::Result<Settings> {
-    let mut found = itemised_settings(node)?;
-    collect_files(node, "", &own_files(&tools::names::own_name(node)?), &mut found)?;
-    Ok(found)
+    let mut settings = itemised_settings(node)?;
+    collect_files(node, "", &own_files(&tools::names::own_name(node)?), &mut settings)?;
+    Ok(settings)
 }
 
 /// Returns the cluster settings that a new node is likely to have as well. The full set can run to thousands of
 /// entries.
 pub fn common_settings(node: &Node) -> anyhow::Result<Settings> {
-    let mut found = itemised_settings(node)?;
-    found.retain(|name, _| name.starts_with("storage ") || INSTALLER_SETTINGS.contains(&name.as_str()));
-    Ok(found)
+    let mut settings = itemised_settings(node)?;
+    settings.retain(|name, _| name.starts_with("storage ") || INSTALLER_SETTINGS.contains(&name.as_str()));
+    Ok(settings)
 }
 
 /// Returns the ACME account and plugins that the node's `config` uses (PVE/NodeConfig.pm, `get_acme_conf`), and the
 /// datacenter firewall objects that its `host.fw` uses.
 pub fn references(node: &Node) -> anyhow::Result<References> {
-    let [_, _, rules, config] = own_files(&tools::names::own_name(node)?);
-    let mut found = References::new();
-    let mut add = |path: &str, what: String| _ = found.entry(path.to_owned()).or_default().insert(what);
-    for object in firewall::references(&read_text(node, &rules)?) {
+    let [_, _, firewall_path, config] = own_files(&tools::names::own_name(node)?);
+    let mut references = References::new();
+    let mut add = |path: &str, object_name: String| _ = references.entry(path.to_owned()).or_default().insert(object_name);
+    for object in firewall::references(&read_text(node, &firewall_path)?) {
         add(tools::pve_firewall::PATH, object);
     }
     let config = read_text(node, &config)?;
-    let acme = Vec::from_iter(config.lines().filter(|line| line.starts_with("acme")));
-    let values = |option: &'static str| {
-        let parts = acme.iter().flat_map(|line| line.split([':', ',']));
+    let acme_lines = Vec::from_iter(config.lines().filter(|line| line.starts_with("acme")));
+    let option_values = |option: &'static str| {
+        let parts = acme_lines.iter().flat_map(|line| line.split([':', ',']));
         parts.filter_map(move |part| part.trim().strip_prefix(option))
     };
-    if acme.iter().any(|line| line.starts_with("acmedomain") || line.contains("domains=")) {
-        let account = values("account=").next().unwrap_or("default");
+    if acme_lines.iter().any(|line| line.starts_with("acmedomain") || line.contains("domains=")) {
+        let account = option_values("account=").next().unwrap_or("default");
         add(&format!("{ACME}/{account}"), format!("the ACME account {account}"));
     }
-    for plugin in values("plugin=").filter(|plugin| *plugin != "standalone") {
+    for plugin in option_values("plugin=").filter(|plugin| *plugin != "standalone") {
         add(&format!("{ACME}/plugins.cfg"), format!("the ACME plugin {plugin}"));
     }
-    Ok(found)
+    Ok(references)
 }
 
 /// Summarises the node's settings that the cluster lacks or defines differently. If the cluster's settings are unknown,
 /// the summary covers everything that the installer did not create.
-pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
-    let mut kinds: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for name in lost_names(own, cluster) {
+pub fn summarise_lost(local_settings: &Settings, cluster: Option<&Settings>) -> Option<String> {
+    let mut names_by_kind: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for name in lost_names(local_settings, cluster) {
         let (kind, name) = name.split_once(' ').unwrap_or_default();
-        kinds.entry(kind).or_default().push(name);
+        names_by_kind.entry(kind).or_default().push(name);
     }
     let describe = |(kind, names): (&&str, &Vec<&str>)| match names.split_at_checked(MAX_LISTED) {
         Some((first, rest @ [_, ..])) if *kind != "file" => {
@@ -135,62 +135,62 @@ pub fn lost(own: &Settings, cluster: Option<&Settings>) -> Option<String> {
         }
         _ => format!("{kind} {}", names.join(", ")),
     };
-    (!kinds.is_empty()).then(|| Vec::from_iter(kinds.iter().map(describe)).join("; "))
+    (!names_by_kind.is_empty()).then(|| Vec::from_iter(names_by_kind.iter().map(describe)).join("; "))
 }
 
 /// Describes what stops working because of lost files, in the cases where the file names do not make that obvious.
-pub fn consequences(own: &Settings, cluster: Option<&Settings>, references: &References) -> Vec<String> {
-    let (mut found, mut acme) = (Vec::new(), Vec::new());
-    for path in lost_names(own, cluster).filter_map(|name| name.strip_prefix("file ")) {
-        let used = Vec::from_iter(references.get(path).into_iter().flatten().map(String::as_str));
+pub fn describe_consequences(local_settings: &Settings, cluster: Option<&Settings>, references: &References) -> Vec<String> {
+    let (mut warnings, mut acme_objects) = (Vec::new(), Vec::new());
+    for path in lost_names(local_settings, cluster).filter_map(|name| name.strip_prefix("file ")) {
+        let used_objects = Vec::from_iter(references.get(path).into_iter().flatten().map(String::as_str));
         if path.starts_with(ACME) {
-            acme.extend(used);
-        } else if !used.is_empty() {
-            found.push(format!(
+            acme_objects.extend(used_objects);
+        } else if !used_objects.is_empty() {
+            warnings.push(format!(
                 "its host firewall rules refer to {}, and will use the cluster's definitions: make sure that they exist there \
                  and allow the same traffic",
-                used.join(", ")
+                used_objects.join(", ")
             ));
         } else if path.starts_with("/etc/pve/priv/storage/") && path.ends_with(".enc") {
-            found.push(format!(
+            warnings.push(format!(
                 "backups encrypted with {path} cannot be restored without that key: keep a copy of it"
             ));
         }
     }
-    found.extend((!acme.is_empty()).then(|| {
+    warnings.extend((!acme_objects.is_empty()).then(|| {
         format!(
             "it keeps its ACME settings but not {}, so certificate renewal will fail unless the cluster defines the \
              same names: add what is missing under Datacenter, ACME",
-            acme.join(" and ")
+            acme_objects.join(" and ")
         )
     }));
-    found
+    warnings
 }
 
-/// Returns the warnings to show after a join. `own` holds the settings that the node had before.
-pub fn report(node: &Node, name: &str, own: &Settings, references: &References) -> Vec<String> {
+/// Returns the warnings to show after a join. `local_settings` holds the settings that the node had before it joined.
+pub fn post_join_warnings(node: &Node, name: &str, local_settings: &Settings, references: &References) -> Vec<String> {
     // The join has succeeded even if the cluster's settings cannot be read right now.
     let cluster = itemised_settings(node).ok().map(|mut cluster| {
-        for path in own.keys().filter_map(|name| name.strip_prefix("file ")) {
+        for path in local_settings.keys().filter_map(|name| name.strip_prefix("file ")) {
             let content = node.read_bytes(path).ok().flatten();
             cluster.insert(format!("file {path}"), content.map(|content| certificate::digest(&content)));
         }
         cluster
     });
-    let lost = lost(own, cluster.as_ref());
+    let lost = summarise_lost(local_settings, cluster.as_ref());
     let lost = lost.map(|lost| format!("{name} lost these settings when it joined: {lost}. A copy is kept in {BACKUP_DIR} on that node"));
-    let consequences = consequences(own, cluster.as_ref(), references).into_iter();
+    let consequences = describe_consequences(local_settings, cluster.as_ref(), references).into_iter();
     lost.into_iter().chain(consequences.map(|consequence| format!("{name}: {consequence}"))).collect()
 }
 
 /// Returns advice on storages for a joining node. The node adopts the cluster's storage list, in which a storage
 /// applies to all nodes unless it is restricted (pvecm(1), "Adding Nodes to the Cluster").
-pub fn storage_advice(name: &str, own: &Settings, cluster: &Settings) -> Vec<String> {
-    let only_in = |one: &Settings, other: &Settings| {
-        let names = one.keys().filter(|key| *key != INSTALLER_SETTINGS[0] && !other.contains_key(*key));
+pub fn storage_advice(name: &str, local_settings: &Settings, cluster: &Settings) -> Vec<String> {
+    let only_in = |first: &Settings, second: &Settings| {
+        let names = first.keys().filter(|key| *key != INSTALLER_SETTINGS[0] && !second.contains_key(*key));
         Vec::from_iter(names.filter_map(|key| key.strip_prefix("storage "))).join(", ")
     };
-    let (lost, new) = (only_in(own, cluster), only_in(cluster, own));
+    let (lost, new) = (only_in(local_settings, cluster), only_in(cluster, local_settings));
     let lost = (!lost.is_empty()).then(|| {
         format!("The data on {lost} is preserved. Add each storage again under Datacenter, Storage, restricted to \
              {name}.")
@@ -209,14 +209,14 @@ pub(crate) fn cron_job(line_number: usize) -> String {
     format!("job vzdump.cron:{line_number}")
 }
 
-fn lost_names<'s>(own: &'s Settings, cluster: Option<&'s Settings>) -> impl Iterator<Item = &'s String> {
+fn lost_names<'s>(local_settings: &'s Settings, cluster: Option<&'s Settings>) -> impl Iterator<Item = &'s String> {
     let is_kept = move |name: &String, digest: &Option<String>| match cluster {
-        // Proxmox VE defines the storage `local` even if the file does not (PVE/Storage/Plugin.pm, `parse_config`).
+        // Proxmox VE defines the storage `local` even if storage.cfg does not (PVE/Storage/Plugin.pm, `parse_config`).
         Some(cluster) if name == INSTALLER_SETTINGS[0] && !cluster.contains_key(name) => true,
         Some(cluster) => digest.is_some() && cluster.get(name) == Some(digest),
         None => INSTALLER_SETTINGS.contains(&name.as_str()),
     };
-    own.iter().filter(move |(name, digest)| !is_kept(name, digest)).map(|(name, _)| name)
+    local_settings.iter().filter(move |(name, digest)| !is_kept(name, digest)).map(|(name, _)| name)
 }
 
 /// Reads the entries of [`ITEMISED_FILES`]. Comments and unrecognised lines are collected in the entry `text in PATH`.
@@ -224,31 +224,31 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
     let mut texts = BTreeMap::<String, String>::new();
     // A storage with a password among its properties gets no digest, because the digest would allow guessing the
     // password.
-    let mut secret = BTreeSet::new();
+    let mut secret_storages = BTreeSet::new();
     let mut add = |name: String, text: &str| texts.entry(name).or_default().push_str(text);
     for file in ITEMISED_FILES {
         let path = format!("/etc/pve/{file}");
-        let (text, other) = (read_text(node, &path)?, format!("text in {path}"));
+        let (text, unrecognised_key) = (read_text(node, &path)?, format!("text in {path}"));
         let mut is_in_section = false;
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let is_comment = line.trim_start().starts_with('#');
             match (file, &Vec::from_iter(line.trim().split(':'))[..]) {
-                ("vzdump.cron", _) if CRON_HEADER.iter().any(|start| line.starts_with(start)) => {}
+                ("vzdump.cron", _) if CRON_HEADER.iter().any(|prefix| line.starts_with(prefix)) => {}
                 ("datacenter.cfg", _) if is_comment => add("setting notes".to_owned(), line),
-                _ if is_comment => add(other.clone(), line),
+                _ if is_comment => add(unrecognised_key.clone(), line),
                 ("vzdump.cron", _) if line.contains("vzdump") => add(cron_job(index + 1), line),
                 ("datacenter.cfg", [key, value @ ..]) if !value.is_empty() => {
                     add(format!("setting {}", key.trim()), value.join(":").trim());
                 }
                 // This user exists in every cluster, so only its details can be lost.
-                ("user.cfg", ["user", "root@pam", _, _, first, last, mail, rest @ ..]) => {
-                    let details = [*first, *last, &rest.concat()].concat();
+                ("user.cfg", ["user", "root@pam", _, _, first_name, last_name, mail, rest @ ..]) => {
+                    let details = [*first_name, *last_name, &rest.concat()].concat();
                     let parts = [("setting root's mail address", *mail), ("user root@pam", &details)];
                     for (name, text) in parts.into_iter().filter(|(_, text)| !text.is_empty()) {
                         add(name.to_owned(), text);
                     }
                 }
-                ("user.cfg", ["acl", _, path, who, ..]) => add(format!("permission {path} for {who}"), line),
+                ("user.cfg", ["acl", _, path, principal, ..]) => add(format!("permission {path} for {principal}"), line),
                 ("user.cfg", [kind @ ("user" | "token" | "group" | "pool" | "role"), name, ..]) => {
                     add(format!("{kind} {name}"), line);
                 }
@@ -256,7 +256,7 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
                 ("storage.cfg" | "jobs.cfg", [_, _, ..]) if !line.starts_with([' ', '\t']) => {
                     is_in_section = true
                 }
-                _ => add(other.clone(), line),
+                _ => add(unrecognised_key.clone(), line),
             }
         }
         let kind = match file {
@@ -268,7 +268,7 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
             if kind == "storage"
                 && !section.values.iter().all(|(key, value)| crate::guests::is_public(key, value))
             {
-                secret.insert(format!("{kind} {}", section.id));
+                secret_storages.insert(format!("{kind} {}", section.id));
             }
             // Proxmox VE writes list values in arbitrary order.
             for value in section.values.values_mut() {
@@ -280,23 +280,23 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
         }
     }
     let digest =
-        |name: &String, text: String| (!secret.contains(name)).then(|| certificate::digest(text.as_bytes()));
+        |name: &String, text: String| (!secret_storages.contains(name)).then(|| certificate::digest(text.as_bytes()));
     Ok(texts.into_iter().map(|(name, text)| (name.clone(), digest(&name, text))).collect())
 }
 
-fn collect_files(node: &Node, dir: &str, own: &[String], found: &mut Settings) -> anyhow::Result<()> {
+fn collect_files(node: &Node, dir: &str, kept_files: &[String], settings: &mut Settings) -> anyhow::Result<()> {
     for name in node.pmxcfs().list(&format!("/etc/pve/{dir}"))? {
         let (relative, path) = (format!("{dir}{name}"), format!("/etc/pve/{dir}{name}"));
-        if ITEMISED_FILES.contains(&relative.as_str()) || own.contains(&path) || is_regenerated(&relative) {
+        if ITEMISED_FILES.contains(&relative.as_str()) || kept_files.contains(&path) || is_regenerated(&relative) {
             continue;
         }
         // The only symbolic links are those that pmxcfs generates.
         match std::fs::symlink_metadata(node.path(&path)) {
-            Ok(meta) if meta.is_dir() => collect_files(node, &format!("{relative}/"), own, found)?,
+            Ok(meta) if meta.is_dir() => collect_files(node, &format!("{relative}/"), kept_files, settings)?,
             Ok(meta) if meta.is_symlink() => {}
             _ => {
                 let content = node.pmxcfs().read_bytes(&path)?.filter(|content| !is_blank(&relative, content));
-                found.extend(
+                settings.extend(
                     content.map(|content| (format!("file {path}"), Some(certificate::digest(&content)))),
                 );
             }
@@ -347,31 +347,31 @@ mod tests {
 
     #[test]
     fn advice_is_given_for_storages_that_exist_on_only_one_side() {
-        let with = |ids: [&str; 2]| Settings::from(ids.map(|id| (format!("storage {id}"), None)));
-        let advice = storage_advice("pve3", &with(["local", "fast"]), &with(["nas", "tank"]));
+        let storage_settings = |ids: [&str; 2]| Settings::from(ids.map(|id| (format!("storage {id}"), None)));
+        let advice = storage_advice("pve3", &storage_settings(["local", "fast"]), &storage_settings(["nas", "tank"]));
         assert!(
             advice[0].starts_with("The data on fast is preserved.") && advice[0].ends_with("restricted to pve3.")
         );
         assert!(advice[1].starts_with("pve3 gets the cluster's storages nas, tank."), "{advice:?}");
-        assert!(storage_advice("pve3", &with(["local", "nas"]), &with(["local", "nas"])).is_empty());
+        assert!(storage_advice("pve3", &storage_settings(["local", "nas"]), &storage_settings(["local", "nas"])).is_empty());
     }
 
     #[test]
     fn a_fresh_node_loses_nothing() {
-        let own =
+        let local_settings =
             settings(&node(&[("nodes/pve2/host.fw", "[OPTIONS]\n"), ("sdn/zones.cfg", "")]).node()).unwrap();
         let member = node(&[("storage.cfg", "dir: local\n\tcontent backup,iso\n")]);
-        assert_eq!(lost(&own, Some(&common_settings(&member.node()).unwrap())), None);
-        assert_eq!(lost(&own, None), None);
+        assert_eq!(summarise_lost(&local_settings, Some(&common_settings(&member.node()).unwrap())), None);
+        assert_eq!(summarise_lost(&local_settings, None), None);
         let header = ("vzdump.cron", "# cluster wide vzdump cron schedule\n");
-        let written = settings(&node(&[header, ("user.cfg", "user:root@pam:1:0::::::\n")]).node()).unwrap();
-        assert_eq!(lost(&written, Some(&Settings::new())), None);
+        let rewritten_settings = settings(&node(&[header, ("user.cfg", "user:root@pam:1:0::::::\n")]).node()).unwrap();
+        assert_eq!(summarise_lost(&rewritten_settings, Some(&Settings::new())), None);
     }
 
     #[test]
     fn settings_that_the_cluster_lacks_or_defines_differently_are_listed() {
         let groups: String = (0..10).map(|number| format!("group:g{number}:::\n")).collect();
-        let own = node(&[
+        let local_node = node(&[
             ("storage.cfg", "dir: local\n\tcontent iso\n\nlvmthin: local-lvm\n\tvgname pve\n"),
             (
                 "user.cfg",
@@ -386,7 +386,7 @@ mod tests {
             ("vzdump.cron", "0 2 * * 6           root vzdump --all 1\n"),
         ]);
         assert_eq!(
-            lost(&settings(&own.node()).unwrap(), Some(&settings(&node(&[]).node()).unwrap())).unwrap(),
+            summarise_lost(&settings(&local_node.node()).unwrap(), Some(&settings(&node(&[]).node()).unwrap())).unwrap(),
             "file /etc/pve/firewall/cluster.fw, /etc/pve/priv/tfa.cfg; group g0, g1, g2, g3, g4, g5, g6, g7 and 2 more; job nightly, vzdump.cron:1; \
              permission /vms for jane@pve; setting migration, notes; storage local, local-lvm; token jane@pve!ci; user jane@pve"
         );

@@ -10,7 +10,7 @@ use tools::root_access::{self, Entry};
 use tools::{names, ssh_keys};
 
 /// Path of the record. Each line holds the fingerprint of a key and the name of its node.
-pub const RECORD: &str = "/etc/pve/priv/sddc-pve/revoked-keys";
+pub const RECORD_PATH: &str = "/etc/pve/priv/sddc-pve/revoked-keys";
 
 /// A key of a former member that this node still accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub fn record(node: &Node, name: &str, keys: &[String]) -> anyhow::Result<()> {
     let after = with_keys(&before, name, keys);
     if after != before {
         node.create_private_dir("/etc/pve/priv/sddc-pve")?;
-        node.write(RECORD, after.as_bytes(), FileMode::Private)?;
+        node.write(RECORD_PATH, after.as_bytes(), FileMode::Private)?;
     }
     Ok(())
 }
@@ -37,9 +37,9 @@ pub fn record(node: &Node, name: &str, keys: &[String]) -> anyhow::Result<()> {
 /// node that was deleted manually. `members` are the cluster's current nodes.
 pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result<Vec<FormerKey>> {
     let record = read(node)?;
-    let mut deleted = observe::known_node_names(node)?;
-    deleted.retain(|name| !members.contains(name.as_str()));
-    if record.is_empty() && deleted.is_empty() {
+    let mut deleted_nodes = observe::known_node_names(node)?;
+    deleted_nodes.retain(|name| !members.contains(name.as_str()));
+    if record.is_empty() && deleted_nodes.is_empty() {
         return Ok(Vec::new());
     }
     let own_name = names::own_name(node)?;
@@ -54,9 +54,9 @@ pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result
         // installation.
         let is_shared = || entries.iter().any(|other| other.path == SHARED && other.key == entry.key);
         let has_rejoined = |name: &str| name != own_name && members.contains(name) && is_shared();
-        let recorded = lines(&record).filter(|(known, _)| *known == fingerprint).last();
+        let recorded = parse_record(&record).filter(|(recorded_fingerprint, _)| *recorded_fingerprint == fingerprint).last();
         let recorded = recorded.map(|(_, name)| name).filter(|name| !has_rejoined(name));
-        recorded.or(entry.host().filter(|host| deleted.contains(*host))).map(str::to_owned)
+        recorded.or(entry.host().filter(|host| deleted_nodes.contains(*host))).map(str::to_owned)
     };
     Ok(entries
         .iter()
@@ -66,14 +66,14 @@ pub fn still_authorised(node: &Node, members: &BTreeSet<&str>) -> anyhow::Result
 
 /// Reads the record. A missing record is treated as empty.
 pub(crate) fn read(node: &Node) -> anyhow::Result<String> {
-    Ok(node.pmxcfs().read(RECORD)?.unwrap_or_default())
+    Ok(node.pmxcfs().read(RECORD_PATH)?.unwrap_or_default())
 }
 
 /// Parses the record into pairs of fingerprint and node name.
-pub(crate) fn lines(record: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(crate) fn parse_record(record: &str) -> impl Iterator<Item = (&str, &str)> {
     record.lines().filter_map(|line| {
-        let mut words = line.split_whitespace();
-        Some((words.next()?, words.next()?))
+        let mut fields = line.split_whitespace();
+        Some((fields.next()?, fields.next()?))
     })
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn lines(record: &str) -> impl Iterator<Item = (&str, &str)> {
 pub(crate) fn with_keys(record: &str, name: &str, keys: &[String]) -> String {
     let mut text = record.to_owned();
     for fingerprint in keys.iter().filter_map(|key| ssh_keys::fingerprint_of(key)) {
-        if !lines(&text).any(|known| known == (fingerprint.as_str(), name)) {
+        if !parse_record(&text).any(|pair| pair == (fingerprint.as_str(), name)) {
             let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
             text.push_str(&format!("{separator}{fingerprint} {name}\n"));
         }

@@ -153,5 +153,5 @@ fn old_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
     assert_msg_contains(&revoke(), "log in with a different key");
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), line);
     revoke();
-    assert_eq!(fake.machine().read(membership::revoked_keys::RECORD), format!("{fingerprint} pve2\n"));
+    assert_eq!(fake.machine().read(membership::revoked_keys::RECORD_PATH), format!("{fingerprint} pve2\n"));
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use formats::finding::Finding;
 use formats::root_keys::SHARED;
-use membership::revoked_keys::{self, RECORD};
+use membership::revoked_keys::{self, RECORD_PATH};
 use tools::sshd::AUTHORIZED_KEYS;
 
 use super::Subject;
@@ -34,7 +34,7 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
         return Finding::failed(
             format!("leftovers of former members or earlier installations: {}", found.join(", ")),
             format!(
-                "delete the keys whose fingerprints are listed in {RECORD}: anyone who holds such a key can log in \
+                "delete the keys whose fingerprints are listed in {RECORD_PATH}: anyone who holds such a key can log in \
                  as root"
             ),
         );

@@ -1,6 +1,6 @@
-//! Detects, on a member, the joins that are in progress. Any further node must wait for them: a node does not come
-//! online if its corosync.conf is older than the cluster's, and each node that is admitted but not online is a missing
-//! vote for quorum.
+//! Detects, on a member, the joins that are in progress. Any other joining node must wait for them, for two reasons: a
+//! node does not come online if its corosync.conf is older than the cluster's, and each node that is admitted but not
+//! online is a missing vote for quorum.
 
 use std::io;
 use std::time::Duration;
@@ -20,8 +20,8 @@ const MAX_JOIN_DURATION: Duration = Duration::from_secs(240);
 /// learns about quorum later than corosync.
 pub(crate) const STABILISATION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Runs `attempt`, and retries it for a short time if it fails for lack of quorum or because pmxcfs refuses a write,
-/// which pmxcfs does without quorum.
+/// Runs `attempt`, and retries it for a short time if it fails for lack of quorum. A write that pmxcfs refuses counts
+/// as such a failure, because pmxcfs is read-only without quorum.
 pub(crate) fn retry_until_quorate<T>(node: &Node, attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let deadline = Deadline::after(node, STABILISATION_TIMEOUT);
     let is_quorum_error = |cause: &(dyn std::error::Error + 'static)| {
@@ -40,43 +40,43 @@ pub(crate) fn retry_until_quorate<T>(node: &Node, attempt: impl Fn() -> anyhow::
 
 /// Returns the nodes other than `name` that are currently joining.
 pub fn other_joining_nodes(node: &Node, membership: &MembershipState, name: &str) -> anyhow::Result<Vec<String>> {
-    let mut ahead = joining_over_api(node, name)?;
+    let mut joining_nodes = joining_over_api(node, name)?;
     if has_changed_recently(node) {
-        let listed = membership.nodes.iter().map(|listed| &listed.name);
-        ahead.extend(listed.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned());
+        let configured = membership.nodes.iter().map(|configured| &configured.name);
+        joining_nodes.extend(configured.filter(|other| *other != name && !node.exists(&certificate_path(other))).cloned());
     }
-    ahead.sort();
-    ahead.dedup();
-    Ok(ahead)
+    joining_nodes.sort();
+    joining_nodes.dedup();
+    Ok(joining_nodes)
 }
 
 /// Returns the nodes other than `name` that hold a join lock in the API and do not have a certificate yet.
 pub(super) fn joining_over_api(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-    let holders = locks(node)?.into_iter().filter(|lock| lock.blocks(name, unix_seconds(node)));
-    Ok(holders.map(|lock| lock.node).filter(|holder| !node.exists(&certificate_path(holder))).collect())
+    let blocking_locks = read_locks(node)?.into_iter().filter(|lock| lock.blocks(name, unix_seconds(node)));
+    Ok(blocking_locks.map(|lock| lock.node).filter(|lock_owner| !node.exists(&certificate_path(lock_owner))).collect())
 }
 
 /// Whether the node `name` has taken a join lock in the API and not released it.
 pub(crate) fn is_held_by(node: &Node, name: &str) -> anyhow::Result<bool> {
-    Ok(locks(node)?.iter().any(|lock| lock.node == name))
+    Ok(read_locks(node)?.iter().any(|lock| lock.node == name))
 }
 
 /// Releases the join lock of a node that could not release it itself.
 pub(crate) fn release(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
-    for lock in locks(node)?.iter().filter(|lock| lock.node == name) {
+    for lock in read_locks(node)?.iter().filter(|lock| lock.node == name) {
         let path = format!("/access/groups/{}", lock.group());
         node.run_ok(&Cmd::new("pvesh", ["delete", &path], deadline.remaining(node)))?;
     }
     Ok(())
 }
 
-fn locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
+fn read_locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
     Ok(JoinLock::all_in(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
 }
 
 /// Whether corosync.conf was changed recently. The modification time comes from the member that wrote the file, whose
 /// clock may be ahead.
 fn has_changed_recently(node: &Node) -> bool {
-    let changed = std::fs::metadata(node.path(SHARED_CONF)).and_then(|file| file.modified());
-    changed.is_ok_and(|at| node.now().duration_since(at).unwrap_or_else(|ahead| ahead.duration()) < MAX_JOIN_DURATION)
+    let modified = std::fs::metadata(node.path(SHARED_CONF)).and_then(|file| file.modified());
+    modified.is_ok_and(|modified_at| node.now().duration_since(modified_at).unwrap_or_else(|clock_skew| clock_skew.duration()) < MAX_JOIN_DURATION)
 }

@@ -1,9 +1,9 @@
-//! Admits new nodes by adding them to corosync.conf. This module decides, from plain facts and before `pvesh` is
-//! called, whether a new node is valid and how many nodes can be admitted without losing quorum. The checks are needed
-//! because corosync and Proxmox VE accept changes that then break both the cluster and the new node.
+//! Admits new nodes by adding them to corosync.conf. Before anything is changed, this module decides whether each new
+//! node is valid and how many nodes can be admitted without losing quorum; `apply` then writes corosync.conf. The
+//! checks are needed because corosync and Proxmox VE accept changes that break both the cluster and the new node.
 
 mod apply;
-pub(crate) mod outgrown;
+pub(crate) mod quorum_options;
 pub mod join_lock;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +19,11 @@ use serde_json::Value;
 
 pub use apply::{encrypted_join_data, encrypted_join_data_in_batch, was_requested_by};
 
-/// Timeout for corosync to load a new configuration. It allows for the ring to form again.
+/// Timeout for corosync to load a new configuration, including the time that the ring needs to form again.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Name of the cluster lock that must be held to change the node list.
-pub const LOCK: &str = "sddc-pve-nodelist";
+pub const NODELIST_LOCK: &str = "sddc-pve-nodelist";
 const NO_QUORUM: &str = "the cluster has no quorum: bring its nodes up first";
 
 /// A request to admit nodes.
@@ -33,11 +33,12 @@ pub struct Request {
     pub cluster_name: String,
     /// The nodes to admit.
     pub nodes: Vec<NewNode>,
-    /// Public key of a node that requests its own admission. The node can use this key to have the admission rolled
-    /// back.
+    /// Public key of a node that requests its own admission. The node can later use this key to request a rollback of
+    /// the admission.
     #[serde(default)]
-    pub asked_by: Option<String>,
-    /// The nodes will join by running `pvecm add`, which admits them, so corosync.conf is only prepared for them.
+    #[serde(rename = "asked_by")] pub requester_key: Option<String>,
+    /// Whether the nodes will join by running `pvecm add`. That command admits them, so corosync.conf is only prepared
+    /// for them.
     #[serde(default)]
     pub for_pvecm: bool,
 }
@@ -59,15 +60,15 @@ pub struct NewNode {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
     /// Nodes to add to corosync.conf.
-    pub admit: Vec<NewNode>,
+    pub to_admit: Vec<NewNode>,
     /// Nodes that are already in corosync.conf with the same addresses, but are not online yet.
     pub pending: Vec<String>,
     /// Nodes that are already members.
     pub online: Vec<String>,
     /// Members that are offline during the admission. They will come back with an outdated corosync.conf.
-    pub absent: Vec<String>,
+    pub offline_members: Vec<String>,
     /// Options in `quorum { }` that must be removed before the first new node is added.
-    pub outgrown: Vec<&'static str>,
+    pub incompatible_options: Vec<&'static str>,
 }
 
 impl Request {
@@ -100,62 +101,62 @@ pub fn decide(membership: &MembershipState, new_nodes: &[NewNode]) -> Result<Dec
     let mut decision = Decision::default();
     let mut problems = Vec::new();
     for new_node in new_nodes {
-        match membership.nodes.iter().find(|listed| listed.name == new_node.name) {
-            Some(listed) if membership.online.contains(&new_node.name) => {
-                problems.extend(difference(listed, new_node).map(|what| {
-                    format!("node {:?} is already a member, with {what}: remove it first or correct the inventory", new_node.name)
+        match membership.nodes.iter().find(|existing| existing.name == new_node.name) {
+            Some(existing) if membership.online.contains(&new_node.name) => {
+                problems.extend(describe_mismatch(existing, new_node).map(|mismatch| {
+                    format!("node {:?} is already a member, with {mismatch}: remove it first or correct the inventory", new_node.name)
                 }));
                 decision.online.push(new_node.name.clone());
             }
-            Some(listed) => match difference(listed, new_node) {
+            Some(existing) => match describe_mismatch(existing, new_node) {
                 None => decision.pending.push(new_node.name.clone()),
-                Some(what) => problems.push(format!(
-                    "node {:?} is in corosync.conf and offline, with {what}. This is either another node with the \
+                Some(mismatch) => problems.push(format!(
+                    "node {:?} is in corosync.conf and offline, with {mismatch}. This is either another node with the \
                      same name or an unfinished admission: if it never came online, remove it from the cluster with \
                      pve_cluster_member state=absent",
                     new_node.name
                 )),
             },
-            None => decision.admit.push(new_node.clone()),
+            None => decision.to_admit.push(new_node.clone()),
         }
     }
-    for (index, new_node) in decision.admit.iter().enumerate() {
-        let earlier = decision.admit[..index].iter().map(|other| ConfNode {
+    for (index, new_node) in decision.to_admit.iter().enumerate() {
+        let earlier_nodes = decision.to_admit[..index].iter().map(|other| ConfNode {
             name: other.name.clone(),
             nodeid: other.nodeid.unwrap_or(0),
             votes: other.votes.unwrap_or(1),
             links: other.links.clone(),
         });
-        let listed: Vec<ConfNode> = membership.nodes.iter().cloned().chain(earlier).collect();
-        problems.extend(new_node_problems(&listed, &membership.nodes, new_node));
+        let existing: Vec<ConfNode> = membership.nodes.iter().cloned().chain(earlier_nodes).collect();
+        problems.extend(new_node_problems(&existing, &membership.nodes, new_node));
     }
-    if !decision.admit.is_empty() {
-        let wanted = decision.admit.iter().map(|new_node| ConfNode {
+    if !decision.to_admit.is_empty() {
+        let resulting_nodes = decision.to_admit.iter().map(|new_node| ConfNode {
             name: new_node.name.clone(),
             votes: new_node.votes.unwrap_or(1),
             ..ConfNode::default()
         });
-        let wanted: Vec<ConfNode> = membership.nodes.iter().cloned().chain(wanted).collect();
-        decision.outgrown = membership.options.incompatible_options(&wanted);
-        decision.absent = membership.offline_members();
+        let resulting_nodes: Vec<ConfNode> = membership.nodes.iter().cloned().chain(resulting_nodes).collect();
+        decision.incompatible_options = membership.options.incompatible_options(&resulting_nodes);
+        decision.offline_members = membership.offline_members();
         problems.extend(quorum_problems(membership, &decision));
         if !membership.has_qdevice {
-            problems.extend(membership.options.without(&decision.outgrown).problems(&wanted));
+            problems.extend(membership.options.without(&decision.incompatible_options).problems(&resulting_nodes));
         }
     }
     if problems.is_empty() { Ok(decision) } else { Err(problems) }
 }
 
-/// Returns the problems that rule out a node that is not in corosync.conf yet. It must not clash with any node in
-/// `taken`, and must have the same links as the nodes in `cluster`.
-pub fn new_node_problems(taken: &[ConfNode], cluster: &[ConfNode], new_node: &NewNode) -> Vec<String> {
+/// Returns the problems that rule out a node that is not in corosync.conf yet. The node must not conflict with any of
+/// `existing_nodes`, and must have the same links as `members`.
+pub fn new_node_problems(existing_nodes: &[ConfNode], members: &[ConfNode], new_node: &NewNode) -> Vec<String> {
     let mut problems = Vec::new();
     let name = &new_node.name;
-    if let Some(other) = taken.iter().find(|other| other.name.eq_ignore_ascii_case(name)) {
+    if let Some(other) = existing_nodes.iter().find(|other| other.name.eq_ignore_ascii_case(name)) {
         problems.push(format!("node name {name:?} is taken by {:?}: node names must be unique", other.name));
     }
     if let Some(nodeid) = new_node.nodeid
-        && let Some(other) = taken.iter().find(|other| other.nodeid == nodeid)
+        && let Some(other) = existing_nodes.iter().find(|other| other.nodeid == nodeid)
     {
         problems.push(format!(
             "node ID {nodeid} of {name:?} is taken by {:?}, so corosync would not start on either node: choose a \
@@ -164,11 +165,11 @@ pub fn new_node_problems(taken: &[ConfNode], cluster: &[ConfNode], new_node: &Ne
         ));
     }
     for (link, address) in &new_node.links {
-        let user = taken.iter().find_map(|other| {
+        let conflict = existing_nodes.iter().find_map(|other| {
             let number = other.links.iter().find(|(_, used)| network::addresses_equal(used, address))?.0;
             Some((&other.name, number))
         });
-        if let Some((other, number)) = user {
+        if let Some((other, number)) = conflict {
             problems.push(format!(
                 "address {address} of link {link} of {name:?} is already used by link {number} of {other:?}"
             ));
@@ -178,12 +179,12 @@ pub fn new_node_problems(taken: &[ConfNode], cluster: &[ConfNode], new_node: &Ne
     if distinct.len() < new_node.links.len() {
         problems.push(format!("two links of {name:?} have the same address: give each link its own address"));
     }
-    let wanted: Vec<u8> = new_node.links.keys().copied().collect();
+    let requested_links: Vec<u8> = new_node.links.keys().copied().collect();
     let cluster_links: Vec<u8> =
-        cluster.first().map(|node| node.links.keys().copied().collect()).unwrap_or_default();
-    if wanted != cluster_links {
+        members.first().map(|node| node.links.keys().copied().collect()).unwrap_or_default();
+    if requested_links != cluster_links {
         problems.push(format!(
-            "node {name:?} has links {wanted:?}, but the cluster has {cluster_links:?}: all nodes need the same \
+            "node {name:?} has links {requested_links:?}, but the cluster has {cluster_links:?}: all nodes need the same \
              links"
         ));
     }
@@ -215,27 +216,27 @@ fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<Str
             names(&mut membership.pending.iter())
         ));
     }
-    let absent = names(&mut decision.absent.iter());
-    if !absent.is_empty() && !decision.outgrown.is_empty() {
+    let offline_members = names(&mut decision.offline_members.iter());
+    if !offline_members.is_empty() && !decision.incompatible_options.is_empty() {
         problems.push(format!(
-            "{absent} would come back online with {} still set in corosync.conf, and so have quorum independently of \
+            "{offline_members} would come back online with {} still set in corosync.conf, and so have quorum independently of \
              the cluster: bring all members online first",
-            decision.outgrown.join(", ")
+            decision.incompatible_options.join(", ")
         ));
     }
     let (expected, online) = membership.votes();
-    let admitted: u32 = decision.admit.iter().map(|node| node.votes.unwrap_or(1)).sum();
-    // Next to a member with a single vote, a node with more votes would decide quorum alone: the cluster would lose it
-    // whenever that node is offline.
-    let is_heavy = decision.admit.iter().any(|node| node.votes.is_some_and(|votes| votes > 1));
-    let capacity = if is_heavy { membership.majority_margin() } else { membership.admissible_votes() };
-    if i64::from(admitted) > capacity {
-        let remedy = match absent.as_str() {
+    let new_votes: u32 = decision.to_admit.iter().map(|node| node.votes.unwrap_or(1)).sum();
+    // If a node with several votes joined a member with a single vote, the new node alone would determine quorum: the
+    // cluster would lose quorum whenever that node is offline.
+    let has_multi_vote_node = decision.to_admit.iter().any(|node| node.votes.is_some_and(|votes| votes > 1));
+    let capacity = if has_multi_vote_node { membership.majority_margin() } else { membership.admissible_votes() };
+    if i64::from(new_votes) > capacity {
+        let remedy = match offline_members.as_str() {
             "" => "admit fewer nodes at a time".to_owned(),
-            absent => format!("bring {absent} online first, or admit fewer nodes at a time"),
+            offline_members => format!("bring {offline_members} online first, or admit fewer nodes at a time"),
         };
         problems.push(format!(
-            "adding {admitted} votes now would break quorum until the new nodes are online (currently online: \
+            "adding {new_votes} votes now would break quorum until the new nodes are online (currently online: \
              {online} of {expected} votes): {remedy}"
         ));
     }
@@ -251,19 +252,19 @@ pub fn ha_problem(is_ha_active: bool, membership: &MembershipState) -> Option<St
     })
 }
 
-fn difference(listed: &ConfNode, wanted: &NewNode) -> Option<String> {
-    let is_same = listed.links.len() == wanted.links.len()
-        && listed.links.iter().all(|(link, address)| {
-            wanted.links.get(link).is_some_and(|wanted| network::addresses_equal(wanted, address))
+fn describe_mismatch(existing: &ConfNode, requested: &NewNode) -> Option<String> {
+    let is_same = existing.links.len() == requested.links.len()
+        && existing.links.iter().all(|(link, address)| {
+            requested.links.get(link).is_some_and(|requested| network::addresses_equal(requested, address))
         });
     if !is_same {
-        return Some(format!("links {:?}, not {:?}", listed.links, wanted.links));
+        return Some(format!("links {:?}, not {:?}", existing.links, requested.links));
     }
-    if let Some(nodeid) = wanted.nodeid.filter(|nodeid| *nodeid != listed.nodeid) {
-        return Some(format!("node ID {}, not {nodeid}", listed.nodeid));
+    if let Some(nodeid) = requested.nodeid.filter(|nodeid| *nodeid != existing.nodeid) {
+        return Some(format!("node ID {}, not {nodeid}", existing.nodeid));
     }
-    let votes = wanted.votes.filter(|votes| *votes != listed.votes)?;
-    Some(format!("{} votes, not {votes}", listed.votes))
+    let votes = requested.votes.filter(|votes| *votes != existing.votes)?;
+    Some(format!("{} votes, not {votes}", existing.votes))
 }
 
 #[cfg(test)]

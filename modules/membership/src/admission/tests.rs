@@ -32,26 +32,26 @@ fn cluster(nodes: u8, online: u8) -> MembershipState {
 #[test]
 fn batch_size_is_limited_to_what_quorum_allows() {
     // Each pair is the number of members and the largest batch that they can admit.
-    for (members, most) in [(1, 2), (2, 1), (3, 2), (4, 3), (5, 4), (8, 7), (16, 15)] {
-        for batch in 1..=most + 1 {
+    for (members, max_batch) in [(1, 2), (2, 1), (3, 2), (4, 3), (5, 4), (8, 7), (16, 15)] {
+        for batch in 1..=max_batch + 1 {
             let nodes: Vec<NewNode> = (members + 1..=members + batch).map(new_node).collect();
             let decision = decide(&cluster(members, members), &nodes);
-            assert_eq!(decision.is_ok(), batch <= most, "{batch} nodes added to {members}: {decision:?}");
+            assert_eq!(decision.is_ok(), batch <= max_batch, "{batch} nodes added to {members}: {decision:?}");
         }
     }
 }
 
 #[test]
 fn a_second_node_with_more_than_one_vote_is_refused() {
-    let heavy = NewNode { votes: Some(2), ..new_node(2) };
-    assert!(decide(&cluster(1, 1), &[heavy]).is_err());
+    let two_vote_node = NewNode { votes: Some(2), ..new_node(2) };
+    assert!(decide(&cluster(1, 1), &[two_vote_node]).is_err());
     assert!(decide(&cluster(1, 1), &[NewNode { votes: Some(1), ..new_node(2) }]).is_ok());
 }
 
 #[test]
 fn a_member_may_be_offline_if_the_others_have_enough_votes() {
     let decision = decide(&cluster(4, 3), &[new_node(5)]).unwrap();
-    assert_eq!(decision.absent, ["pve4"]);
+    assert_eq!(decision.offline_members, ["pve4"]);
     let problems = decide(&cluster(3, 2), &[new_node(4)]).unwrap_err();
     assert_eq!(
         problems,
@@ -69,41 +69,41 @@ fn admission_is_refused_with_an_unfinished_admission_or_a_quorum_device() {
     let joining = MembershipState { pending: ["pve4".to_owned()].into(), ..cluster(4, 3) };
     let problems = decide(&joining, &[new_node(5)]).unwrap_err();
     assert!(problems[0].starts_with("the join of pve4 is unfinished (admitted, but never online). If another node is admitted"), "{problems:?}");
-    let device = MembershipState { has_qdevice: true, ..cluster(3, 3) };
-    assert!(decide(&device, &[new_node(4)]).unwrap_err().join("\n").contains("quorum device"));
+    let with_qdevice = MembershipState { has_qdevice: true, ..cluster(3, 3) };
+    assert!(decide(&with_qdevice, &[new_node(4)]).unwrap_err().join("\n").contains("quorum device"));
 }
 
 #[test]
 fn two_node_is_removed_for_a_third_node_unless_a_member_is_offline() {
-    let with = |options: Options, of: MembershipState| MembershipState { options, ..of };
+    let with_options = |options: Options, membership: MembershipState| MembershipState { options, ..membership };
     let two_node = || Options { two_node: true, ..Options::default() };
-    assert_eq!(decide(&with(two_node(), cluster(2, 2)), &[new_node(3)]).unwrap().outgrown, ["two_node"]);
-    assert!(decide(&with(two_node(), cluster(1, 1)), &[new_node(2)]).unwrap().outgrown.is_empty());
-    let problems = decide(&with(two_node(), cluster(4, 3)), &[new_node(5)]).unwrap_err();
+    assert_eq!(decide(&with_options(two_node(), cluster(2, 2)), &[new_node(3)]).unwrap().incompatible_options, ["two_node"]);
+    assert!(decide(&with_options(two_node(), cluster(1, 1)), &[new_node(2)]).unwrap().incompatible_options.is_empty());
+    let problems = decide(&with_options(two_node(), cluster(4, 3)), &[new_node(5)]).unwrap_err();
     assert!(problems[0].starts_with("pve4 would come back online with two_node"), "{problems:?}");
     // With these two options and an odd number of nodes, corosync does not start on any node, and there is no way to
     // tell which option the administrator wants to keep.
-    let tie =
+    let tie_breaker =
         Options { auto_tie_breaker: Some("lowest".into()), last_man_standing: true, ..Options::default() };
     assert!(
-        decide(&with(tie.clone(), cluster(2, 2)), &[new_node(3)]).unwrap_err()[0]
+        decide(&with_options(tie_breaker.clone(), cluster(2, 2)), &[new_node(3)]).unwrap_err()[0]
             .contains("last_man_standing: 1")
     );
-    assert!(decide(&with(Options { wait_for_all: true, ..tie }, cluster(2, 2)), &[new_node(3)]).is_ok());
+    assert!(decide(&with_options(Options { wait_for_all: true, ..tie_breaker }, cluster(2, 2)), &[new_node(3)]).is_ok());
 }
 
 #[test]
 fn admission_is_refused_if_proxmox_ve_cannot_parse_corosync_conf() {
-    let unread = MembershipState { unparsable: vec!["line 7, \"node{\"".to_owned()], ..cluster(3, 3) };
-    assert_eq!(decide(&unread, &[new_node(4)]).unwrap_err(), ["corosync.conf, line 7, \"node{\""]);
+    let membership = MembershipState { unparsable: vec!["line 7, \"node{\"".to_owned()], ..cluster(3, 3) };
+    assert_eq!(decide(&membership, &[new_node(4)]).unwrap_err(), ["corosync.conf, line 7, \"node{\""]);
 }
 
 #[test]
 fn a_configured_offline_node_is_pending_only_if_its_addresses_and_id_match() {
     let decision = decide(&cluster(2, 1), &[new_node(2)]).unwrap();
-    assert_eq!((decision.pending, decision.admit), (vec!["pve2".to_owned()], vec![]));
-    let moved = NewNode { links: BTreeMap::from([(0, "10.88.0.99".to_owned())]), ..new_node(2) };
-    assert!(decide(&cluster(2, 1), &[moved]).unwrap_err()[0].contains("an unfinished admission"));
+    assert_eq!((decision.pending, decision.to_admit), (vec!["pve2".to_owned()], vec![]));
+    let other_address = NewNode { links: BTreeMap::from([(0, "10.88.0.99".to_owned())]), ..new_node(2) };
+    assert!(decide(&cluster(2, 1), &[other_address]).unwrap_err()[0].contains("an unfinished admission"));
     let other_id = NewNode { nodeid: Some(7), ..new_node(2) };
     assert!(decide(&cluster(2, 1), &[other_id]).unwrap_err()[0].contains("node ID 2, not 7"));
 }
@@ -113,9 +113,9 @@ fn nodes_in_one_batch_must_not_conflict_with_each_other() {
     let same_address = NewNode { name: "other".into(), ..new_node(4) };
     let problems = decide(&cluster(4, 4), &[new_node(4).clone(), same_address]).unwrap_err().join("\n");
     assert!(problems.contains("address 10.88.0.14 of link 0 of \"other\""), "{problems}");
-    let ids = [new_node(5), new_node(6)].map(|node| NewNode { nodeid: Some(9), ..node });
+    let same_id_nodes = [new_node(5), new_node(6)].map(|node| NewNode { nodeid: Some(9), ..node });
     assert!(
-        decide(&cluster(4, 4), &ids)
+        decide(&cluster(4, 4), &same_id_nodes)
             .unwrap_err()
             .join("\n")
             .contains("node ID 9 of \"pve6\" is taken by \"pve5\"")
@@ -124,10 +124,10 @@ fn nodes_in_one_batch_must_not_conflict_with_each_other() {
 
 #[test]
 fn different_spellings_of_an_address_count_as_the_same_address() {
-    let mut listed = cluster(1, 1);
-    listed.nodes[0].links.insert(0, "fd00::11".into());
-    let same = NewNode { links: BTreeMap::from([(0, "fd00:0:0::11".to_owned())]), ..new_node(2) };
-    assert!(decide(&listed, &[same]).unwrap_err().join("\n").contains("is already used by link 0 of \"pve1\""));
+    let mut membership = cluster(1, 1);
+    membership.nodes[0].links.insert(0, "fd00::11".into());
+    let duplicate = NewNode { links: BTreeMap::from([(0, "fd00:0:0::11".to_owned())]), ..new_node(2) };
+    assert!(decide(&membership, &[duplicate]).unwrap_err().join("\n").contains("is already used by link 0 of \"pve1\""));
 }
 
 /// Another process changes the node list during the wait. A joining node with the older list would hang.
@@ -146,25 +146,25 @@ fn join_data_contains_the_node_list_that_every_member_has_loaded() {
         }
         None
     });
-    let joiner = fake::Fake::standalone("pve3", "10.88.0.13");
-    let requested = crate::credential::seal::request(&joiner.node(), "pve3").unwrap();
-    let sealed = encrypted_join_data(&member.node(), "pve3", &requested.public_key).unwrap();
-    let opened = JoinData::open(&joiner.node(), "pve3", &sealed).unwrap();
-    assert_eq!(opened.config_version, 4);
+    let joining_node = fake::Fake::standalone("pve3", "10.88.0.13");
+    let requested = crate::credential::seal::request(&joining_node.node(), "pve3").unwrap();
+    let encrypted = encrypted_join_data(&member.node(), "pve3", &requested.public_key).unwrap();
+    let decrypted = JoinData::open(&joining_node.node(), "pve3", &encrypted).unwrap();
+    assert_eq!(decrypted.config_version, 4);
 }
 
 #[test]
 fn only_writes_that_pmxcfs_refuses_are_retried_and_only_for_a_limited_time() {
     use nix::errno::Errno;
-    for (errno, until, is_written, seconds) in
+    for (errno, fails_until, succeeds, expected_seconds) in
         [(Errno::EACCES, 5, true, 5), (Errno::EACCES, 99, false, 20), (Errno::EIO, 5, false, 0)]
     {
         let fake = fake::Fake::standalone("pve1", "10.88.0.11");
-        let now = || fake.machine().clock.as_secs();
-        let written = join_lock::retry_until_quorate(&fake.node(), || match now() < until {
+        let elapsed_seconds = || fake.machine().clock.as_secs();
+        let result = join_lock::retry_until_quorate(&fake.node(), || match elapsed_seconds() < fails_until {
             true => Err(anyhow::Error::new(std::io::Error::from(errno)).context("cannot consume the token")),
             false => Ok(()),
         });
-        assert_eq!((written.is_ok(), now()), (is_written, seconds), "{errno}");
+        assert_eq!((result.is_ok(), elapsed_seconds()), (succeeds, expected_seconds), "{errno}");
     }
 }

@@ -211,8 +211,8 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
     // Problems that waiting would not resolve are reported immediately.
     let decision = admission::decide(&membership.after_joining(&joining_nodes), std::slice::from_ref(new_node))
         .map_err(|problems| anyhow::anyhow!(problems.join("; ")))?;
-    ensure!(joining_nodes.is_empty() || decision.admit.is_empty(), Busy(format!("{} is joining", joining_nodes.join(", "))));
-    if !decision.admit.is_empty()
+    ensure!(joining_nodes.is_empty() || decision.to_admit.is_empty(), Busy(format!("{} is joining", joining_nodes.join(", "))));
+    if !decision.to_admit.is_empty()
         && let Some(problem) = admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &membership)
     {
         anyhow::bail!(problem);
@@ -261,7 +261,7 @@ fn admit_locked(
     let operation_request = admission::Request {
         cluster_name: cluster_name.to_owned(),
         nodes: vec![new_node.clone()],
-        asked_by: Some(requested_by.to_owned()),
+        requester_key: Some(requested_by.to_owned()),
         for_pvecm: false,
     };
     operation::recover_previous(node, admission::Request::KIND, &operation_request.target(), ADMISSION_TIMEOUT, false)
@@ -286,7 +286,7 @@ fn admit_locked(
         ensure_not_offline_member(node, &decision)?;
     }
     // A repeated request writes nothing, so it does not need the audit log.
-    if is_first_request || !decision.admit.is_empty() {
+    if is_first_request || !decision.to_admit.is_empty() {
         ensure_audited(node, spender.map(|(token, _)| token))?;
     }
     let mut admitted = Admitted { node_count, ..Admitted::default() };
@@ -300,7 +300,7 @@ fn admit_locked(
     };
     // It is too late to refuse, so the joining node is warned that the audit log lacks this entry.
     admitted.warnings.extend(audit_result.err().map(|error| audit::not_audited_message(&error)));
-    if !decision.admit.is_empty() {
+    if !decision.to_admit.is_empty() {
         admitted.warnings.extend(perform(node, operation_request)?.warnings);
     }
     Ok(admitted)
@@ -347,14 +347,14 @@ fn withdraw(
         cluster_name: peer_request.cluster_name.clone(),
         own_name: names::own_name(node)?,
         name: peer_request.node.clone(),
-        is_proven_stopped: peer_request.is_stopped,
+        is_verified_stopped: peer_request.is_stopped,
         also_stopped: Vec::new(),
         nodes_before: None,
     };
     operation::recover_previous(node, withdrawal::Request::KIND, &operation_request.target(), ADMISSION_TIMEOUT, false)
         .map_err(|error| Busy(format!("{error:#}")))?;
     let warnings = match withdrawal::decide(node, &operation_request)? {
-        withdrawal::Verdict::NotListed => Vec::new(),
+        withdrawal::Method::NotInNodeList => Vec::new(),
         _ => {
             ensure_allowed(node, peer_request)?;
             perform(node, operation_request)?.warnings

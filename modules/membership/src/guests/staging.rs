@@ -193,7 +193,7 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         for path in local_config::own_files(&name).iter().filter(|path| staged.files.contains_key(*path)) {
             staged.restore(node, path)?;
         }
-        for warning in local_config::report(node, &name, &staged.left_behind, &staged.references) {
+        for warning in local_config::post_join_warnings(node, &name, &staged.left_behind, &staged.references) {
             run.warn(warning);
         }
         record_reboot(run)?;

@@ -70,7 +70,7 @@ fn backup_jobs_keep_covering_the_same_guests() {
     resources.add(&import);
     assert_eq!(resources, once);
     let left = import.left_behind(&local_config::settings(&fake.node()).unwrap());
-    assert_eq!(local_config::lost(&left, None).unwrap(), "job ldap; pool web");
+    assert_eq!(local_config::summarise_lost(&left, None).unwrap(), "job ldap; pool web");
 }
 
 #[test]

@@ -6,7 +6,8 @@ use host::Cmd;
 use operation::Run;
 use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 
-/// Removes a node from the node list. Returns a description or the tool's output, which is no evidence of success.
+/// Removes a node from the node list. Returns a description of the change or the output of `pvecm`. Neither proves that
+/// the removal succeeded.
 ///
 /// `pvecm delnode` tells corosync to kill the node by its *ID* before it writes the list (`PVE::API2::ClusterConfig`).
 /// If another node has the same ID, that node is killed instead. On a member with that ID, quorum would be lost before
@@ -14,13 +15,13 @@ use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 /// written directly.
 pub(crate) fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
-    let shared = || observe::shared_conf(node)?.context("this node is not in a cluster");
-    if shared()?.has_duplicate_id(name) {
+    let read_shared_conf = || observe::shared_conf(node)?.context("this node is not in a cluster");
+    if read_shared_conf()?.has_duplicate_id(name) {
         let _lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
-        let mut conf = shared()?;
-        let known = conf.problems();
+        let mut conf = read_shared_conf()?;
+        let existing_problems = conf.problems();
         conf.remove_node(name);
-        crate::reload::write_next_version(node, conf, &known)?;
+        crate::reload::write_next_version(node, conf, &existing_problems)?;
         return Ok(
             "removed from corosync.conf directly, because another node has the same node ID".to_owned()
         );

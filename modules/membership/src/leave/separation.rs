@@ -12,7 +12,7 @@ use tools::services;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const MEMBERS: &str = "/etc/pve/.members";
+const MEMBERS_FILE: &str = "/etc/pve/.members";
 
 /// Stops corosync and pmxcfs, removes the cluster configuration, and starts pmxcfs again. `cleanup` runs while pmxcfs
 /// is in local mode, so its changes to /etc/pve affect only this node. Safe to repeat after an interruption at any
@@ -20,14 +20,14 @@ const MEMBERS: &str = "/etc/pve/.members";
 pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let node = run.node;
     services::systemctl(node, &["stop", "pve-cluster", "corosync"], SERVICE_TIMEOUT)?;
-    if node.exists(MEMBERS) {
+    if node.exists(MEMBERS_FILE) {
         // An interrupted attempt has left a pmxcfs process that belongs to no systemd unit.
         stop_local_pmxcfs(run)?;
     }
     // pmxcfs continues in the background and may keep the output streams open. It is ready once /etc/pve is mounted.
     node.run_ok(&Cmd::new("pmxcfs", ["-l"], Duration::from_secs(3)))?;
     run.deadline.wait(node, "pmxcfs in local mode", POLL_INTERVAL, || {
-        Ok(match node.exists(MEMBERS) {
+        Ok(match node.exists(MEMBERS_FILE) {
             true => Progress::Done(()),
             false => Progress::Pending("/etc/pve is empty".to_owned()),
         })
@@ -35,24 +35,24 @@ pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result
     // The files that make this node a member are removed first. If pmxcfs found the configuration, it would reconnect
     // to the cluster, and the deletions made here could spread to the other members, because the newer database wins
     // (pmxcfs: dcdb.c).
-    let removed = [AUTHKEY, LOCAL_CONF, SHARED_CONF]
+    let removal_result = [AUTHKEY, LOCAL_CONF, SHARED_CONF]
         .into_iter()
         .try_for_each(|path| node.remove(path).map(drop))
         .and_then(|()| cleanup(node));
     // Restart the service even if the removal failed. The local pmxcfs exits with the operation, which would leave
     // /etc/pve unmounted.
-    let restarted = stop_local_pmxcfs(run).and_then(|()| {
+    let restart_result = stop_local_pmxcfs(run).and_then(|()| {
         // The unit has been started and stopped more often in the last few seconds than systemd allows
         // (systemd.unit(5), StartLimitBurst).
         let _ = services::systemctl(node, &["reset-failed", "pve-cluster"], SERVICE_TIMEOUT);
         services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIMEOUT)
     });
-    removed?;
-    restarted?;
+    removal_result?;
+    restart_result?;
     // This only clears the "failed" state. If corosync never failed, there is nothing to reset.
     let _ = services::systemctl(node, &["reset-failed", "corosync"], SERVICE_TIMEOUT);
     run.deadline.wait(node, "pmxcfs to be mounted again", POLL_INTERVAL, || {
-        Ok(match node.read(MEMBERS)? {
+        Ok(match node.read(MEMBERS_FILE)? {
             Some(_) => Progress::Done(()),
             None => Progress::Pending("/etc/pve is empty".to_owned()),
         })
@@ -70,7 +70,7 @@ pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result
 fn stop_local_pmxcfs(run: &Run<'_>) -> anyhow::Result<()> {
     run.node.run_ok(&Cmd::new("killall", ["pmxcfs"], SERVICE_TIMEOUT))?;
     run.deadline.wait(run.node, "pmxcfs in local mode to exit", POLL_INTERVAL, || {
-        Ok(match run.node.exists(MEMBERS) {
+        Ok(match run.node.exists(MEMBERS_FILE) {
             true => Progress::Pending("/etc/pve is still mounted".to_owned()),
             false => Progress::Done(()),
         })

@@ -14,7 +14,7 @@ use operation::{Journal, Operation, Run, State};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::admission::{self, LOCK};
+use crate::admission::{self, NODELIST_LOCK};
 use crate::leave::delist;
 use crate::reload;
 
@@ -27,9 +27,9 @@ pub struct Request {
     pub own_name: String,
     /// Name of the node to withdraw.
     pub name: String,
-    /// It has been verified, over a direct connection to the node, that its corosync is stopped and its configuration
-    /// is removed.
-    pub is_proven_stopped: bool,
+    /// Whether the caller has verified, over a direct connection to the node, that its corosync is stopped and its
+    /// configuration is removed.
+    #[serde(rename = "is_proven_stopped")] pub is_verified_stopped: bool,
     /// Number of nodes in the cluster before the admission, according to the journal of the node's join.
     pub nodes_before: Option<usize>,
     /// Other nodes that have been verified to be stopped, and will be withdrawn as well.
@@ -39,18 +39,18 @@ pub struct Request {
 
 /// How a node can be withdrawn in the cluster's current state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Method {
     /// The node is not in corosync.conf.
-    NotListed,
+    NotInNodeList,
     /// The cluster has quorum, so the node can be removed directly.
-    Quorate,
+    Direct,
     /// This member lost quorum by admitting the second node, so the expected votes must be lowered first.
-    Alone,
+    LowerExpectedVotes,
 }
 
 /// Decides whether the node's admission is unfinished and may be withdrawn. The error tells the administrator what to
 /// do otherwise.
-pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
+pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     ensure!(
         conf.cluster_name() == Some(&request.cluster_name),
@@ -64,7 +64,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
         "node {name:?} cannot remove itself from the cluster: run this on another member"
     );
     if conf.node(name).is_none() {
-        return Ok(Verdict::NotListed);
+        return Ok(Method::NotInNodeList);
     }
     let membership = MembershipState::query(node, &conf)?;
     ensure!(
@@ -80,28 +80,28 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
     let guests = observe::guests(node, name)?;
     ensure!(
         guests.is_empty(),
-        "node {name:?} has the configuration of guests {guests:?}: move it to the node that has their disks\n  mv \
-         /etc/pve/nodes/{name}/qemu-server/*.conf /etc/pve/nodes/NODE/qemu-server/ (containers: lxc)"
+        "node {name:?} still has the configuration files of guests {guests:?}: move them to the node that has the \
+         disks\n  mv /etc/pve/nodes/{name}/qemu-server/*.conf /etc/pve/nodes/NODE/qemu-server/ (containers: lxc)"
     );
     // A node hangs if it starts with a corosync.conf older than the cluster's, so nothing is changed while a node may
     // be starting.
-    let is_starting = |listed: &&ConfNode| {
-        let listed = &listed.name;
-        listed != name
-            && !membership.online.contains(listed)
-            && !request.also_stopped.contains(listed)
-            && !node.exists(&format!("/etc/pve/nodes/{listed}/pve-ssl.pem"))
+    let is_starting = |other: &&ConfNode| {
+        let other = &other.name;
+        other != name
+            && !membership.online.contains(other)
+            && !request.also_stopped.contains(other)
+            && !node.exists(&format!("/etc/pve/nodes/{other}/pve-ssl.pem"))
     };
     let starting: Vec<&str> =
-        membership.nodes.iter().filter(is_starting).map(|listed| listed.name.as_str()).collect();
+        membership.nodes.iter().filter(is_starting).map(|other| other.name.as_str()).collect();
     ensure!(
         starting.is_empty(),
         "the join of {} is unfinished (admitted, but never online), and corosync may be starting there: finish that \
-         join first, or stop corosync there and add the node to this request with proven_stopped",
+         join first, or stop corosync there and add the node to this request with proven_stopped=true",
         starting.join(", ")
     );
     if membership.is_quorate {
-        return Ok(Verdict::Quorate);
+        return Ok(Method::Direct);
     }
     // The check above has established that all other pending nodes are stopped.
     let is_first_batch = membership.online.len() == 1 && membership.offline_members().is_empty();
@@ -111,21 +111,20 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Verdict> {
         "the cluster has no quorum: bring the other members online\n  only if you are sure that they are powered \
          off, run {commands} on this node"
     );
-    let was_second = request.nodes_before == Some(1) || admitted_here_as_second(node, name)?;
-    let doubt = match (was_second, request.is_proven_stopped) {
-        (true, true) => return Ok(Verdict::Alone),
+    let was_second_node = request.nodes_before == Some(1) || was_admitted_as_second_node(node, name)?;
+    let uncertainty = match (was_second_node, request.is_verified_stopped) {
+        (true, true) => return Ok(Method::LowerExpectedVotes),
         (false, _) => "no journal shows that this was the only member",
         (true, false) => "corosync on the new node is not verified to be stopped",
     };
     bail!(
-        "the cluster has had no quorum since {name:?} was admitted next to a single node, and {doubt}: make sure \
-         that there is no other member, stop corosync on the new node (systemctl stop corosync), then run {commands} \
-         here"
+        "the cluster has had no quorum since {name:?} was admitted as its second node, and {uncertainty}: make sure that \
+         there is no other member, stop corosync on the new node (systemctl stop corosync), then run {commands} here"
     )
 }
 
 /// Whether this node's journal shows that it was the only member when it admitted the node `name`.
-fn admitted_here_as_second(node: &Node, name: &str) -> anyhow::Result<bool> {
+fn was_admitted_as_second_node(node: &Node, name: &str) -> anyhow::Result<bool> {
     let is_match = |journal: &Journal| {
         journal.kind == admission::Request::KIND
             && journal.marks.contains_key(&format!("admitted_{name}"))
@@ -153,16 +152,16 @@ fn remove_leftovers(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         Ok(((), dir))
     })?;
     run.step("restore what was taken out for it", |run| {
-        let lines = admission::outgrown::restore(run)?;
+        let lines = admission::quorum_options::restore(run)?;
         Ok(((), lines.unwrap_or_else(|| "nothing".to_owned())))
     })
 }
 
 /// Restores quorum on the only running node by lowering the expected votes to one.
-fn expect_one_vote(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
+fn lower_expected_votes(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
     let output = run.node.run(&Cmd::new("pvecm", ["expected", "1"], Duration::from_secs(30)))?;
     observe::wait_until_quorate(run.node, &request.cluster_name, &[], run.deadline)
-        .with_context(|| format!("pvecm expected 1 gave no quorum: {}", output.tail()))?;
+        .with_context(|| format!("\"pvecm expected 1\" did not restore quorum: {}", output.tail()))?;
     observe::wait_until_writable(run.node, run.deadline)?;
     Ok(((), "this node is quorate on its own".to_owned()))
 }
@@ -182,17 +181,17 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         let name = self.name.clone();
-        let verdict = decide(run.node, &self)?;
-        if verdict == Verdict::NotListed && !has_leftovers(run.node, &name)? {
+        let method = decide(run.node, &self)?;
+        if method == Method::NotInNodeList && !has_leftovers(run.node, &name)? {
             return Ok(json!({ "removed": [] }));
         }
-        if verdict == Verdict::Alone {
-            run.step("expect one vote", |run| expect_one_vote(run, &self))?;
+        if method == Method::LowerExpectedVotes {
+            run.step("expect one vote", |run| lower_expected_votes(run, &self))?;
         }
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
-        let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
+        let lock = ClusterLock::acquire_for(run, NODELIST_LOCK, deadline)?;
         // The node may have come online, or been removed, while this operation was waiting for the lock.
-        if decide(run.node, &self)? == Verdict::NotListed {
+        if decide(run.node, &self)? == Method::NotInNodeList {
             if has_leftovers(run.node, &name)? {
                 remove_leftovers(run, &name)?;
             }
@@ -200,23 +199,23 @@ impl Operation for Request {
         }
         run.step(&format!("remove {name} from the cluster"), |run| {
             let message = delist::remove(run, &name)?;
-            let what = format!("{name:?} to disappear from corosync.conf");
+            let condition = format!("{name:?} to disappear from corosync.conf");
             run.deadline
                 .within(run.node, Duration::from_secs(15))
-                .wait(run.node, &what, Duration::from_millis(100), || {
+                .wait(run.node, &condition, Duration::from_millis(100), || {
                     Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(&name)) {
                         None => Progress::Done(()),
-                        Some(_) => Progress::Pending("it is still in the node list".to_owned()),
+                        Some(_) => Progress::Pending("the node is still in the node list".to_owned()),
                     })
                 })
-                .with_context(|| format!("pvecm delnode did not remove it: {message}"))?;
+                .with_context(|| format!("\"pvecm delnode\" did not remove the node: {message}"))?;
             reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
             Ok(((), message))
         })?;
         // corosync recalculates the expected votes from the new node list, which may contain further stopped nodes.
         let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
-        if verdict == Verdict::Alone && !MembershipState::query(run.node, &conf)?.is_quorate {
-            run.step("expect one vote once more", |run| expect_one_vote(run, &self))?;
+        if method == Method::LowerExpectedVotes && !MembershipState::query(run.node, &conf)?.is_quorate {
+            run.step("expect one vote once more", |run| lower_expected_votes(run, &self))?;
         }
         remove_leftovers(run, &name)?;
         drop(lock);
@@ -241,7 +240,7 @@ mod tests {
                 cluster_name: "oracle".to_owned(),
                 own_name: "pve1".to_owned(),
                 name: name.to_owned(),
-                is_proven_stopped: true,
+                is_verified_stopped: true,
                 nodes_before: Some(1),
                 also_stopped: vec![other.to_owned()],
             };

@@ -166,7 +166,7 @@ impl Request {
     fn write(&self, run: &mut Run<'_>, status: &LinkStatus, links: &Links) -> anyhow::Result<u64> {
         let deadline = run.deadline;
         let _locks = [
-            ClusterLock::acquire_for(run, admission::LOCK, deadline)?,
+            ClusterLock::acquire_for(run, admission::NODELIST_LOCK, deadline)?,
             ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)?,
         ];
         // Inspect the links again, because acquiring the locks may have taken a while. A member that misses a change

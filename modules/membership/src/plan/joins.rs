@@ -153,7 +153,7 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
         }
         let together: Vec<NewNode> = batch.nodes.iter().chain([&newcomer]).cloned().collect();
         let is_listed = match admission::decide(&batch.before, &together) {
-            Ok(decision) => !decision.admit.iter().any(|admitted| admitted.name == node.name),
+            Ok(decision) => !decision.to_admit.iter().any(|admitted| admitted.name == node.name),
             Err(found) => {
                 problems.extend(found);
                 false

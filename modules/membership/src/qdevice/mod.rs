@@ -23,7 +23,7 @@ use operation::cluster_lock::{ClusterLock, COROSYNC_CONF_LOCK};
 use tools::quorumtool::{self, QuorumStatus};
 use tools::{names, services};
 
-use crate::admission::LOCK;
+use crate::admission::NODELIST_LOCK;
 pub use refusals::{REFUSALS, removal_refusals, setup_refusals, offline_nodes};
 
 /// The TCP port of QNetd (corosync-qnetd(8)).
@@ -308,7 +308,7 @@ fn update_conf(
     lines: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Option<Vec<String>>> {
-    let _locks = [ClusterLock::acquire(node, LOCK, deadline)?, ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?];
+    let _locks = [ClusterLock::acquire(node, NODELIST_LOCK, deadline)?, ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?];
     let mut conf = shared_conf(node, request)?;
     let Some(removed_lines) = edit(&mut conf, request, lines) else { return Ok(None) };
     super::reload::write_next_version(node, conf, &[])?;

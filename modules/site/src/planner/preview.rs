@@ -44,11 +44,11 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         let left = import
             .map_or_else(|| host.inspection.settings.clone(), |import| import.left_behind(&host.inspection.settings));
         let cluster = primary.map(|primary| &primary.inspection.settings);
-        let lost = local_config::lost(&left, cluster);
+        let lost = local_config::summarise_lost(&left, cluster);
         lines.extend(
             lost.map(|lost| format!("{name} loses the following when it joins: {lost}. A copy is kept in {BACKUP_DIR} on that node.")),
         );
-        let consequences = local_config::consequences(&left, cluster, &host.inspection.references);
+        let consequences = local_config::describe_consequences(&left, cluster, &host.inspection.references);
         lines.extend(consequences.iter().map(|consequence| format!("{name}: {consequence}.")));
         if let Some(primary) = primary {
             let cluster_settings = import.map(|import| import.left_behind(&primary.inspection.settings));

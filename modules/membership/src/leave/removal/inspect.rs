@@ -11,45 +11,46 @@ use tools::{cfgtool, lrm};
 
 use super::{Leftovers, Request, TOOL_TIMEOUT, leftovers};
 
-/// Ports that are probed. A running host either accepts or refuses a connection to them immediately.
-const PORTS: [u16; 2] = [22, 8006];
+/// The SSH and API ports. A running host immediately either accepts or refuses a connection to them.
+const PROBED_PORTS: [u16; 2] = [22, 8006];
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Facts about the node to remove, as seen from this member.
 #[derive(Debug, Default)]
 pub struct Facts {
     /// The node's entry in corosync.conf, if it has one.
-    pub listed: Option<ConfNode>,
-    /// The node was admitted but has never come online.
+    pub conf_entry: Option<ConfNode>,
+    /// Whether the node was admitted but has never come online.
     pub is_pending: bool,
     /// The membership and quorum state of the cluster.
     pub membership: MembershipState,
     /// All known addresses of the node.
     pub addresses: Vec<String>,
     /// The links on which the node's corosync responds.
-    pub connected: Vec<u8>,
+    pub connected_links: Vec<u8>,
     /// The node's addresses at which a host responds, each with the port.
-    pub responding: Vec<String>,
+    pub responding_addresses: Vec<String>,
     /// IDs of the node's guests.
     pub guests: Vec<u32>,
     /// The HA resources that the HA manager has placed on the node.
-    pub ha_placed: Vec<String>,
-    /// Some of these resources are frozen, so they will not be recovered.
+    pub ha_resources: Vec<String>,
+    /// Whether any of these resources is frozen and will therefore not be recovered.
     pub is_ha_frozen: bool,
-    /// The HA manager is about to start all of these resources on other nodes.
+    /// Whether the HA manager is about to start all of these resources on other nodes.
     pub is_ha_recovering: bool,
-    /// The node's local resource manager may still hold the watchdog, or the HA manager is fencing the node.
+    /// Whether the node's local resource manager may still hold the watchdog, or the HA manager is fencing the node.
     pub is_ha_armed: bool,
-    /// The status of the local resource manager has a timestamp, so `is_ha_armed` will expire without intervention.
+    /// Whether the status of the local resource manager has a timestamp, in which case `is_ha_armed` expires without
+    /// intervention.
     pub ha_status_expires: bool,
     /// The Ceph daemons on the node. Filled in by the caller.
-    pub ceph: Vec<String>,
-    /// The caller logged in with one of the keys that will be revoked. Filled in by the caller.
-    pub has_login_key: bool,
+    pub ceph_daemons: Vec<String>,
+    /// Whether the current run logged in with one of the keys that will be revoked. Filled in by the caller.
+    pub revokes_login_key: bool,
     /// The jobs that replicate guests to the node.
-    pub replication: Vec<String>,
+    pub replication_jobs: Vec<String>,
     /// Other nodes that were admitted but have never come online.
-    pub pending: Vec<String>,
+    pub other_pending_nodes: Vec<String>,
     /// The node's leftovers. If the node is still in corosync.conf, they are removed together with it.
     pub leftovers: Leftovers,
 }
@@ -65,11 +66,11 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     );
     let name = &request.name;
     let membership = MembershipState::query(node, &conf)?;
-    let listed = conf.node(name);
-    let has_been_up = |name: &str| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
+    let conf_entry = conf.node(name);
+    let has_been_online = |name: &str| node.exists(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"));
     let is_online = membership.online.contains(name);
     let mut addresses = request.addresses.clone();
-    addresses.extend(listed.iter().flat_map(|listed| listed.links.values().cloned()));
+    addresses.extend(conf_entry.iter().flat_map(|conf_entry| conf_entry.links.values().cloned()));
     let other_addresses: Vec<&String> = membership
         .nodes
         .iter()
@@ -81,9 +82,9 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     addresses.dedup();
 
     let mut facts = Facts {
-        is_pending: listed.is_some() && !is_online && !has_been_up(name),
+        is_pending: conf_entry.is_some() && !is_online && !has_been_online(name),
         guests: observe::guests(node, name)?,
-        replication: replication_to(
+        replication_jobs: replication_jobs_targeting(
             &node.pmxcfs().read("/etc/pve/replication.cfg")?.unwrap_or_default(),
             name,
         ),
@@ -91,35 +92,35 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         addresses,
         ..Facts::default()
     };
-    if let Some(listed) = &listed {
+    if let Some(conf_entry) = &conf_entry {
         let links = cfgtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().links;
-        let is_up = |link: &&formats::facts::Link| {
-            link.peers.iter().any(|peer| peer.nodeid == listed.nodeid && peer.connected)
+        let is_connected = |link: &&formats::facts::Link| {
+            link.peers.iter().any(|peer| peer.nodeid == conf_entry.nodeid && peer.connected)
         };
-        facts.connected = links.iter().filter(is_up).map(|link| link.number).collect();
+        facts.connected_links = links.iter().filter(is_connected).map(|link| link.number).collect();
         let others = membership.nodes.iter().map(|other| &other.name).filter(|other| {
             *other != name && !membership.online.contains(*other) && !request.also_stopped.contains(other)
         });
-        facts.pending = others.filter(|other| !has_been_up(other)).cloned().collect();
+        facts.other_pending_nodes = others.filter(|other| !has_been_online(other)).cloned().collect();
         let manager = lrm::ManagerStatus::read(node)?;
-        facts.ha_placed = manager.placed_on(name);
+        facts.ha_resources = manager.placed_on(name);
         facts.is_ha_frozen = !is_online && !manager.frozen_on(name).is_empty();
         facts.is_ha_recovering = manager.will_recover(node, name);
         facts.ha_status_expires = lrm::has_heartbeat(node, name)?;
         // The state "unknown" in the HA manager's status does not mean that the node was fenced. It is set a minute
         // before fencing begins (PVE/HA/NodeStatus.pm).
         facts.is_ha_armed = lrm::is_armed(node, name, &manager)? || manager.is_fencing(name);
-        if !request.is_proven_stopped {
-            facts.responding = responding_addresses(node, &facts.addresses);
+        if !request.is_verified_stopped {
+            facts.responding_addresses = responding_addresses(node, &facts.addresses);
         }
     }
-    facts.listed = listed;
+    facts.conf_entry = conf_entry;
     facts.membership = membership;
     Ok(facts)
 }
 
 /// Returns the IDs of the jobs in replication.cfg whose target is the node `name`.
-fn replication_to(text: &str, name: &str) -> Vec<String> {
+fn replication_jobs_targeting(text: &str, name: &str) -> Vec<String> {
     let (mut jobs, mut job) = (Vec::new(), "");
     for line in text.lines() {
         match line.strip_prefix([' ', '\t']) {
@@ -141,15 +142,15 @@ fn replication_to(text: &str, name: &str) -> Vec<String> {
 /// Returns the addresses at which a host responds, each with the port. A refused connection counts as a response.
 pub fn responding_addresses(node: &Node, addresses: &[String]) -> Vec<String> {
     let ips = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
-    let mut found = Vec::new();
+    let mut responding = Vec::new();
     for address in ips {
         let responds = |port: &&u16| match node.connect(SocketAddr::new(address, **port), CONNECT_TIMEOUT) {
             Ok(_) => true,
             Err(error) => error.kind() == std::io::ErrorKind::ConnectionRefused,
         };
-        found.extend(PORTS.iter().find(responds).map(|port| format!("{address} port {port}")));
+        responding.extend(PROBED_PORTS.iter().find(responds).map(|port| format!("{address} port {port}")));
     }
-    found
+    responding
 }
 
 #[cfg(test)]
@@ -159,7 +160,7 @@ mod tests {
     #[test]
     fn replication_jobs_are_matched_by_their_target() {
         let text = "local: 100-0\n\ttarget pve2\n\tschedule */15\n\nlocal: 101-0\n\ttarget pve21\n\tcomment target pve2\n";
-        assert_eq!(replication_to(text, "pve2"), ["100-0"]);
-        assert!(replication_to(text, "pve3").is_empty());
+        assert_eq!(replication_jobs_targeting(text, "pve2"), ["100-0"]);
+        assert!(replication_jobs_targeting(text, "pve3").is_empty());
     }
 }

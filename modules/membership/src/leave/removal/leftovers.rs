@@ -10,7 +10,7 @@ use host::paths::NONCES;
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 
-use super::{Keys, Request, keys};
+use super::{NodeKeys, Request, keys};
 use crate::credential::authorized_keys;
 use crate::revoked_keys;
 
@@ -36,9 +36,9 @@ pub struct Leftovers {
     /// Edits to the files that refer to the node.
     pub edits: Vec<Edit>,
     /// The node's SSH keys that are authorised for root.
-    pub keys: Keys,
+    pub keys: NodeKeys,
     /// Warnings about leftovers that are not removed.
-    pub notes: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// A change to a file that refers to the node.
@@ -59,20 +59,20 @@ impl Leftovers {
     }
 
     /// Whether any leftover is stored in /etc/pve, where removing it requires quorum.
-    pub fn is_in_cluster(&self) -> bool {
+    pub fn any_in_pmxcfs(&self) -> bool {
         self.paths().iter().any(|path| path.starts_with("/etc/pve/"))
     }
 
     /// Returns all file edits, including those for SSH keys.
     pub fn all_edits(&self) -> impl Iterator<Item = &Edit> {
-        self.keys.files.iter().chain(&self.keys.record).chain(&self.edits)
+        self.keys.file_edits.iter().chain(&self.keys.record_edit).chain(&self.edits)
     }
 
     /// Returns the paths of all leftovers.
     pub fn paths(&self) -> Vec<&str> {
         let files = self.all_edits().map(|edit| edit.path.as_str());
-        let own = self.directory.as_ref().map(|(path, _)| path.as_str()).into_iter();
-        own.chain(self.nonce.as_deref()).chain(files).collect()
+        let directory = self.directory.as_ref().map(|(path, _)| path.as_str()).into_iter();
+        directory.chain(self.nonce.as_deref()).chain(files).collect()
     }
 }
 
@@ -80,41 +80,41 @@ impl Leftovers {
 pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyhow::Result<Leftovers> {
     let name = request.name.as_str();
     let keys = keys::find(node, request, addresses)?;
-    let mut found = Leftovers { notes: keys.notes.clone(), keys, ..Leftovers::default() };
+    let mut leftovers = Leftovers { warnings: keys.warnings.clone(), keys, ..Leftovers::default() };
     let directory = format!("/etc/pve/nodes/{name}");
     if node.exists(&directory) {
         let content = node.list(&directory)?;
-        found.directory = Some((directory, content));
+        leftovers.directory = Some((directory, content));
     }
-    found.nonce = Some(format!("{NONCES}/{name}")).filter(|path| node.exists(path));
-    let names: Vec<String> =
+    leftovers.nonce = Some(format!("{NONCES}/{name}")).filter(|path| node.exists(path));
+    let hosts: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
     for path in known_hosts::FILES {
         // A symbolic link points either to a file that is checked under its own name, or to a file that is not ours to
         // edit.
         if !node.path(path).is_symlink() {
-            found.plan_edit(node, path, |content| known_hosts::forget(content, &names))?;
+            leftovers.plan_edit(node, path, |content| known_hosts::forget(content, &hosts))?;
         }
     }
     for path in HA_FILES {
         let (mut sections, file) = (Vec::new(), path.rsplit('/').next().unwrap_or(path));
-        found.plan_edit(node, path, |content| {
+        leftovers.plan_edit(node, path, |content| {
             let text = String::from_utf8_lossy(content);
-            let (after, only) = without_node(&text, name);
-            sections = only;
+            let (after, sole_node_sections) = without_node(&text, name);
+            sections = sole_node_sections;
             (after != text).then(|| after.into_bytes())
         })?;
-        found.notes.extend(sections.iter().map(|section| {
+        leftovers.warnings.extend(sections.iter().map(|section| {
             format!("{file}: {section:?} lists no node other than {name:?} and is left unchanged: edit or remove it")
         }));
     }
     for (path, keys) in REPORTED_ONLY {
         let text = node.read(path)?.unwrap_or_default();
         if text.lines().any(|line| refers_to(line, keys, name)) {
-            found.notes.push(format!("{path} refers to {name:?} and is left unchanged"));
+            leftovers.warnings.push(format!("{path} refers to {name:?} and is left unchanged"));
         }
     }
-    Ok(found)
+    Ok(leftovers)
 }
 
 impl Leftovers {
@@ -134,26 +134,26 @@ impl Leftovers {
 
 /// Removes the leftovers of a node and returns their paths.
 pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Vec<String>> {
-    let found = find(node, request, &request.addresses)?;
+    let leftovers = find(node, request, &request.addresses)?;
     // Update the record first. Once a key is deleted from the shared file, the other members may have no other way to
     // identify it.
-    revoked_keys::record(node, &request.name, &found.keys.unwanted)?;
+    revoked_keys::record(node, &request.name, &leftovers.keys.to_record)?;
     let revocation =
-        authorized_keys::revoke(node, &found.keys.revoked, &keys::sources(&request.addresses), deadline)?;
-    if let Some((path, _)) = &found.directory {
+        authorized_keys::revoke(node, &leftovers.keys.to_revoke, &keys::source_addresses(&request.addresses), deadline)?;
+    if let Some((path, _)) = &leftovers.directory {
         std::fs::remove_dir_all(node.path(path)).with_context(|| format!("cannot remove {path:?}"))?;
     }
-    if let Some(path) = &found.nonce {
+    if let Some(path) = &leftovers.nonce {
         node.remove(path)?;
     }
-    let is_ha = |edit: &&Edit| HA_FILES.contains(&edit.path.as_str());
-    for edit in found.edits.iter().filter(|edit| !is_ha(edit)) {
-        write(node, edit)?;
+    let is_ha_file = |edit: &&Edit| HA_FILES.contains(&edit.path.as_str());
+    for edit in leftovers.edits.iter().filter(|edit| !is_ha_file(edit)) {
+        apply_edit(node, edit)?;
     }
-    if found.edits.iter().any(|edit| is_ha(&edit)) {
+    if leftovers.edits.iter().any(|edit| is_ha_file(&edit)) {
         let lock = ClusterLock::acquire(node, HA_LOCK, deadline.within(node, Duration::from_secs(30)))?;
-        for edit in find(node, request, &request.addresses)?.edits.iter().filter(is_ha) {
-            write(node, edit)?;
+        for edit in find(node, request, &request.addresses)?.edits.iter().filter(is_ha_file) {
+            apply_edit(node, edit)?;
         }
         drop(lock);
     }
@@ -164,10 +164,10 @@ pub(super) fn clean(node: &Node, request: &Request, deadline: Deadline) -> anyho
         request.own_name,
         revocation.remaining.join(", ")
     );
-    Ok(found.paths().into_iter().map(str::to_owned).collect())
+    Ok(leftovers.paths().into_iter().map(str::to_owned).collect())
 }
 
-fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
+fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
     let mode = std::fs::metadata(node.path(&edit.path))
         .with_context(|| format!("cannot access {:?}", edit.path))?
         .permissions()
@@ -180,35 +180,35 @@ fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
 /// sections that list no other node. These are left unchanged, because only the administrator can decide what an empty
 /// list should mean.
 fn without_node(text: &str, name: &str) -> (String, Vec<String>) {
-    let (mut after, mut only, mut heading) = (String::with_capacity(text.len()), Vec::new(), "");
+    let (mut after, mut sole_node_sections, mut heading) = (String::with_capacity(text.len()), Vec::new(), "");
     for line in text.split_inclusive('\n') {
         if !line.starts_with([' ', '\t']) {
             heading = line.trim();
         }
-        match nodes_of(line, &["nodes"]) {
+        match parse_node_list(line, &["nodes"]) {
             Some(nodes) if nodes.iter().any(|node| is_entry_for(node, name)) => {
                 let others: Vec<&str> = nodes.iter().copied().filter(|node| !is_entry_for(node, name)).collect();
                 if others.is_empty() {
-                    only.push(heading.to_owned());
+                    sole_node_sections.push(heading.to_owned());
                     after.push_str(line);
                     continue;
                 }
                 let indent = &line[..line.len() - line.trim_start().len()];
-                let end = if line.ends_with('\n') { "\n" } else { "" };
-                after.push_str(&format!("{indent}nodes {}{end}", others.join(",")));
+                let line_ending = if line.ends_with('\n') { "\n" } else { "" };
+                after.push_str(&format!("{indent}nodes {}{line_ending}", others.join(",")));
             }
             _ => after.push_str(line),
         }
     }
-    (after, only)
+    (after, sole_node_sections)
 }
 
 fn refers_to(line: &str, keys: &[&str], name: &str) -> bool {
-    nodes_of(line, keys).is_some_and(|nodes| nodes.iter().any(|node| is_entry_for(node, name)))
+    parse_node_list(line, keys).is_some_and(|nodes| nodes.iter().any(|node| is_entry_for(node, name)))
 }
 
 /// Returns the nodes listed on a property line, if its key is one of `keys`.
-fn nodes_of<'a>(line: &'a str, keys: &[&str]) -> Option<Vec<&'a str>> {
+fn parse_node_list<'a>(line: &'a str, keys: &[&str]) -> Option<Vec<&'a str>> {
     let (key, value) = line.strip_prefix([' ', '\t'])?.trim().split_once(' ')?;
     keys.contains(&key).then(|| value.split(',').map(str::trim).collect())
 }
@@ -228,9 +228,9 @@ mod tests {
 
     #[test]
     fn a_node_is_removed_only_from_lists_that_contain_other_nodes() {
-        let (after, only) = without_node(RULES, "pve4");
+        let (after, sole_node_sections) = without_node(RULES, "pve4");
         assert_eq!(after, RULES.replace("pve1:2,pve4:1", "pve1:2"));
-        assert_eq!(only, ["node-affinity: only"]);
+        assert_eq!(sole_node_sections, ["node-affinity: only"]);
         assert_eq!(without_node(RULES, "pve"), (RULES.to_owned(), Vec::new()));
     }
 

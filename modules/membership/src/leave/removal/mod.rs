@@ -21,10 +21,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::quorumtool;
 
-use crate::admission::LOCK;
+use crate::admission::NODELIST_LOCK;
 use crate::leave::delist;
 use crate::reload;
-pub use keys::Keys;
+pub use keys::NodeKeys;
 pub use leftovers::{Edit, Leftovers};
 pub use inspect::{Facts, responding_addresses, inspect};
 pub use refusals::{IGNORABLE, REFUSALS, refusals, are_transient};
@@ -32,7 +32,7 @@ pub use refusals::{IGNORABLE, REFUSALS, refusals, are_transient};
 /// Directory for the backup copies of removed nodes' directories.
 const BACKUP_DIR: &str = "/var/lib/sddc-pve/removed";
 /// Journal mark that holds the request.
-const MARK: &str = "remove";
+const REQUEST_MARK: &str = "remove";
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,14 +47,14 @@ pub struct Request {
     pub name: String,
     /// The node's addresses that the caller knows. Its addresses from corosync.conf are added to them.
     pub addresses: Vec<String>,
-    /// It has been verified, over a direct connection to the node, that its corosync is stopped and its configuration
-    /// is removed.
-    pub is_proven_stopped: bool,
+    /// Whether the caller has verified, over a direct connection to the node, that its corosync is stopped and its
+    /// configuration is removed.
+    #[serde(rename = "is_proven_stopped")] pub is_verified_stopped: bool,
     /// Other nodes that have been verified to be stopped.
     pub also_stopped: Vec<String>,
     /// IDs of the guests whose configuration may be removed with the node.
     pub guests: Vec<u32>,
-    /// IDs of the refusals to ignore.
+    /// IDs of the checks to ignore.
     pub ignore: Vec<String>,
     /// Fingerprints of root's keys on the node, if the caller knows them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -62,7 +62,7 @@ pub struct Request {
     /// Fingerprints of root's keys on the remaining members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_keys: Vec<String>,
-    /// The node rejoins immediately, so `root_keys` stay authorised.
+    /// Whether the node rejoins immediately, in which case `root_keys` stay authorised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejoins: bool,
 }
@@ -91,13 +91,13 @@ impl Operation for Request {
         let facts = inspect(run.node, &self)?;
         // Record the addresses, because they cannot be looked up once the node is removed from corosync.conf.
         self.addresses.clone_from(&facts.addresses);
-        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        run.mark(REQUEST_MARK, &serde_json::to_string(&self)?)?;
         run_phases(run, &self)
     }
 
     /// Resumes a removal whose process was killed.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let Some(text) = run.mark_value(MARK) else { return Ok(None) };
+        let Some(text) = run.mark_value(REQUEST_MARK) else { return Ok(None) };
         let request: Request = serde_json::from_str(text).context("cannot parse the journal mark \"remove\"")?;
         run_phases(run, &request).map(Some)
     }
@@ -105,38 +105,39 @@ impl Operation for Request {
 
 fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let deadline = run.deadline.within(run.node, LOCK_TIMEOUT);
-    let lock = ClusterLock::acquire_for(run, LOCK, deadline)?;
+    let lock = ClusterLock::acquire_for(run, NODELIST_LOCK, deadline)?;
     // The state may have changed before the lock was acquired.
     let facts = inspect(run.node, request)?;
     let problems: Vec<String> = refusals(&facts, request).into_iter().map(|problem| problem.to_string()).collect();
     ensure!(problems.is_empty(), "{}", problems.join("; "));
-    let copy = run.step("keep a copy of its files", |run| {
+    let backup_path = run.step("keep a copy of its files", |run| {
         let dir = request.directory();
-        // After a crash, the first copy still exists, however much of the directory remains.
-        let kept = match run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, BACKUP_DIR)) {
+        // After a crash, the backup from the first attempt still exists, even if the directory has been partly or
+        // completely deleted.
+        let path = match run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, BACKUP_DIR)) {
             true => Some(safety_copy::create(run, BACKUP_DIR, &dir)?),
             false => None,
         };
-        Ok((kept.clone(), kept.unwrap_or_else(|| "no files to copy".to_owned())))
+        Ok((path.clone(), path.unwrap_or_else(|| "no files to copy".to_owned())))
     })?;
-    if facts.listed.is_some() {
+    if facts.conf_entry.is_some() {
         run.step(&format!("remove {} from the cluster", request.name), |run| delete_node(run, request))?;
     }
     lock.renew_for(run)?;
     run.step("remove what it leaves", |run| {
-        let cleaned = leftovers::clean(run.node, request, run.deadline)?;
-        Ok(((), cleaned.join(", ")))
+        let removed_paths = leftovers::clean(run.node, request, run.deadline)?;
+        Ok(((), removed_paths.join(", ")))
     })?;
     drop(lock);
-    let observed = inspect(run.node, request)?;
+    let facts_after = inspect(run.node, request)?;
     ensure!(
-        observed.listed.is_none() && observed.leftovers.is_clean(),
+        facts_after.conf_entry.is_none() && facts_after.leftovers.is_clean(),
         "leftovers of {:?} reappeared during the removal: {}: run this again",
         request.name,
-        observed.leftovers.paths().join(", ")
+        facts_after.leftovers.paths().join(", ")
     );
     let version = observe::shared_conf(run.node)?.and_then(|conf| conf.config_version());
-    Ok(json!({ "removed": request.name, "copy": copy, "config_version": version }))
+    Ok(json!({ "removed": request.name, "copy": backup_path, "config_version": version }))
 }
 
 /// Runs `pvecm delnode`, and verifies that corosync on this node no longer counts the removed node's vote. If another
@@ -151,22 +152,22 @@ fn delete_node(run: &mut Run<'_>, request: &Request) -> anyhow::Result<((), Stri
                 return Ok(((), message));
             }
             Err(_) if message.contains("lock") && !run.deadline.is_expired(node) => {}
-            Err(error) => return Err(error.context(format!("pvecm delnode did not remove it: {message}"))),
+            Err(error) => return Err(error.context(format!("\"pvecm delnode\" did not remove the node: {message}"))),
         }
     }
 }
 
 fn wait_until_deleted(run: &Run<'_>, name: &str) -> anyhow::Result<()> {
     let node = run.node;
-    let what = format!("the cluster to remove {name:?} from its node list");
+    let condition = format!("the cluster to remove {name:?} from its node list");
     let deadline = run.deadline.within(node, Duration::from_secs(10));
-    deadline.wait(node, &what, Duration::from_millis(150), || {
+    deadline.wait(node, &condition, Duration::from_millis(150), || {
         let conf = observe::shared_conf(node)?.unwrap_or_default();
         if conf.node(name).is_some() {
-            return Ok(Progress::Pending("it is still in the node list".to_owned()));
+            return Ok(Progress::Pending("the node is still in the node list".to_owned()));
         }
-        let local = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
-        if local.and_then(|local| local.config_version()) != conf.config_version() {
+        let local_conf = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
+        if local_conf.and_then(|local_conf| local_conf.config_version()) != conf.config_version() {
             return Ok(Progress::Pending("corosync does not have the new file yet".to_owned()));
         }
         let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;

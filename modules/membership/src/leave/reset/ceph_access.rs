@@ -8,14 +8,14 @@ use tools::mounts::mounted;
 
 use super::shared_storages::STORAGE_CFG;
 
-const ADMIN: &str = "/etc/pve/priv/ceph.client.admin.keyring";
+const ADMIN_KEYRING: &str = "/etc/pve/priv/ceph.client.admin.keyring";
 /// The node's local keyrings: the copy of the admin keyring that `pveceph init` creates, and the keyring for creating
 /// OSDs.
-const OWN_KEYS: [&str; 2] =
+const LOCAL_KEYRINGS: [&str; 2] =
     ["/etc/ceph/ceph.client.admin.keyring", "/var/lib/ceph/bootstrap-osd/ceph.keyring"];
 /// The Ceph files in /etc/pve, apart from the keys of storages.
 const FILES: [&str; 4] = [
-    ADMIN,
+    ADMIN_KEYRING,
     "/etc/pve/priv/ceph.mon.keyring",
     "/etc/pve/ceph/ceph.client.crash.keyring",
     "/etc/pve/ceph.conf",
@@ -23,8 +23,8 @@ const FILES: [&str; 4] = [
 
 /// Returns the mount points of the cluster's CephFS storages.
 pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
-    let own = LocalCeph { monitors: &ceph::monitors(node)? };
-    mounted(node, own.mounts(&node.read(STORAGE_CFG)?.unwrap_or_default()))
+    let local_ceph = LocalCeph { monitors: &ceph::monitors(node)? };
+    mounted(node, local_ceph.mounts(&node.read(STORAGE_CFG)?.unwrap_or_default()))
 }
 
 /// Removes the Ceph storages, keys and configuration. The configuration is removed last, so that an interrupted run can
@@ -32,22 +32,22 @@ pub(super) fn mounts(node: &Node) -> anyhow::Result<Vec<String>> {
 pub(super) fn remove(node: &Node) -> anyhow::Result<()> {
     let text = node.read(STORAGE_CFG)?.unwrap_or_default();
     let monitors = ceph::monitors(node)?;
-    let own = LocalCeph { monitors: &monitors };
-    for id in own.storages(&text) {
+    let local_ceph = LocalCeph { monitors: &monitors };
+    for id in local_ceph.storages(&text) {
         for extension in ["keyring", "secret"] {
             node.remove(&format!("/etc/pve/priv/ceph/{id}.{extension}"))?;
         }
     }
-    let kept = own.without(&text);
-    if kept != text {
-        node.write(STORAGE_CFG, kept.as_bytes(), FileMode::Public)?;
+    let updated_text = local_ceph.without(&text);
+    if updated_text != text {
+        node.write(STORAGE_CFG, updated_text.as_bytes(), FileMode::Public)?;
     }
     // The keyring in /etc/ceph may belong to a different Ceph cluster.
-    let admin = node.read(ADMIN)?;
-    let [copy, bootstrap] = OWN_KEYS;
-    if admin.is_some() && node.read(copy)? == admin {
-        node.remove(copy)?;
+    let admin_keyring = node.read(ADMIN_KEYRING)?;
+    let [local_admin_path, bootstrap_path] = LOCAL_KEYRINGS;
+    if admin_keyring.is_some() && node.read(local_admin_path)? == admin_keyring {
+        node.remove(local_admin_path)?;
     }
-    node.remove(bootstrap)?;
+    node.remove(bootstrap_path)?;
     FILES.into_iter().try_for_each(|path| node.remove(path).map(drop))
 }

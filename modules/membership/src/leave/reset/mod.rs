@@ -1,6 +1,6 @@
-//! Separates this node from its cluster and leaves it ready to join again immediately. It keeps none of the cluster's
-//! configuration, keys or certificates, and the other nodes' files and access are removed. Every phase is safe to
-//! repeat, so an interrupted reset is resumed. It is never rolled back.
+//! Separates this node from its cluster and leaves it ready to join again immediately. The node keeps none of the
+//! cluster's configuration, keys or certificates, and the other nodes' files and access are removed. Every phase is
+//! safe to repeat, so an interrupted reset is resumed. It is never rolled back.
 //!
 //! The caller decides whether the node may be reset.
 
@@ -28,17 +28,17 @@ use crate::{qdevice, revoked_keys};
 /// Directory for the backup copies of /etc/pve, one from before each reset.
 const BACKUP_DIR: &str = "/var/lib/sddc-pve/resets";
 /// Journal mark that holds the request.
-const MARK: &str = "reset";
+const REQUEST_MARK: &str = "reset";
 /// Journal mark for the point of no return.
-const SEPARATING: &str = "separating";
+const SEPARATING_MARK: &str = "separating";
 /// Journal mark that holds the mount points of the cluster's storages.
-const MOUNTS: &str = "cephfs";
-const KEYS: &str = "/etc/pve/priv/authorized_keys";
+const MOUNTS_MARK: &str = "cephfs";
+const SHARED_AUTHORIZED_KEYS: &str = "/etc/pve/priv/authorized_keys";
 const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
 /// The files that make up the cluster's identity. `pvecm updatecerts` regenerates each of them
 /// (`PVE/Cluster/Setup.pm`). If they were kept, the next join would treat them as this node's own, and two clusters
 /// with the same CA cannot be told apart.
-const IDENTITY: [&str; 8] = [
+const IDENTITY_FILES: [&str; 8] = [
     "/etc/pve/pve-root-ca.pem",
     "/etc/pve/priv/pve-root-ca.key",
     "/etc/pve/priv/pve-root-ca.srl",
@@ -102,18 +102,18 @@ impl Operation for Request {
 
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         // Record the request, because the configuration from which it was derived may no longer exist after a crash.
-        run.mark(MARK, &serde_json::to_string(&self)?)?;
+        run.mark(REQUEST_MARK, &serde_json::to_string(&self)?)?;
         run_phases(run, &self)
     }
 
     /// Resumes a reset whose process was killed, provided that the separation has begun. Before that point nothing is
     /// lost, and the decision to reset the node must be made again.
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        if run.mark_value(SEPARATING).is_none() {
+        if run.mark_value(SEPARATING_MARK).is_none() {
             safety_copy::remove_partial(run.node, BACKUP_DIR)?;
             return Ok(None);
         }
-        let Some(text) = run.mark_value(MARK) else { return Ok(None) };
+        let Some(text) = run.mark_value(REQUEST_MARK) else { return Ok(None) };
         let request: Request = serde_json::from_str(text).context("cannot parse the journal mark \"reset\"")?;
         run_phases(run, &request).map(Some)
     }
@@ -122,19 +122,19 @@ impl Operation for Request {
 /// Returns the request of this node's last operation, if that was a failed reset. The facts may no longer show what
 /// remains to be done.
 pub fn failed_request(node: &Node, target: &str) -> anyhow::Result<Option<Request>> {
-    let last = Journal::all(node)?.pop();
+    let last_journal = Journal::all(node)?.pop();
     let is_failed_reset =
-        |last: &Journal| last.kind == Request::KIND && last.state == State::Failed && last.target == target;
-    let Some(last) = last.filter(is_failed_reset) else { return Ok(None) };
-    Ok(last.marks.get(MARK).and_then(|text| serde_json::from_str(text).ok()))
+        |last_journal: &Journal| last_journal.kind == Request::KIND && last_journal.state == State::Failed && last_journal.target == target;
+    let Some(last_journal) = last_journal.filter(is_failed_reset) else { return Ok(None) };
+    Ok(last_journal.marks.get(REQUEST_MARK).and_then(|text| serde_json::from_str(text).ok()))
 }
 
 fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     run.step("keep root's keys on this node", |run| {
         let message = sshd::keep_own_keys(run.node)?;
         // Keys that gave other nodes access on behalf of the cluster do not belong to this node.
-        let is_own = |line: &str| !is_key_of(line, &request.others) && !root_keys::is_token(line);
-        let removed = retain_lines(run.node, sshd::OWN_KEYS, is_own)?;
+        let should_keep = |line: &str| !is_other_nodes_key(line, &request.others) && !root_keys::is_token(line);
+        let removed = retain_lines(run.node, sshd::OWN_KEYS, should_keep)?;
         let is_key = |line: &str| !line.trim().is_empty() && !line.starts_with('#');
         if removed > 0 && !run.node.read(sshd::OWN_KEYS)?.unwrap_or_default().lines().any(is_key) {
             let text = "the only SSH keys authorised for root belonged to the other nodes, and have been removed: log in \
@@ -143,7 +143,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         }
         Ok(((), format!("{message}; omitted {removed} keys of other nodes")))
     })?;
-    let copy = run.step("keep a copy of /etc/pve", |run| {
+    let backup_path = run.step("keep a copy of /etc/pve", |run| {
         // After a crash during the separation, /etc/pve is not mounted. The interrupted run has already made the copy.
         let path = match run.node.exists("/etc/pve/.members") {
             true => safety_copy::create(run, BACKUP_DIR, "/etc/pve")?,
@@ -151,15 +151,15 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         };
         Ok((path.clone(), path))
     })?;
-    if run.mark_value(MOUNTS).is_none() {
+    if run.mark_value(MOUNTS_MARK).is_none() {
         let mut mounts = shared_storages::mounts(run.node, &request.storages)?;
         if request.leaves_ceph {
             mounts.extend(ceph_access::mounts(run.node)?);
         }
-        run.mark(MOUNTS, &mounts.join("\n"))?;
+        run.mark(MOUNTS_MARK, &mounts.join("\n"))?;
     }
     run.step("separate this node", |run| {
-        run.mark(SEPARATING, "begun")?;
+        run.mark(SEPARATING_MARK, "begun")?;
         stop_qdevice(run)?;
         high_availability::hand_over(run, &request.node)?;
         separate(run, |node| remove_cluster_data(node, request))?;
@@ -169,12 +169,12 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         clear_dir(run.node, "/var/lib/corosync", "")?;
         Ok(((), "as described in pvecm(1)".to_owned()))
     })?;
-    if let Some(mounts) = run.mark_value(MOUNTS).map(str::to_owned).filter(|mounts| !mounts.is_empty()) {
+    if let Some(mounts) = run.mark_value(MOUNTS_MARK).map(str::to_owned).filter(|mounts| !mounts.is_empty()) {
         run.step("unmount the cluster's storages", |run| {
-            let held = mounts::unmount(run.node, mounts.lines()).join(", ");
-            if !held.is_empty() {
+            let busy_mounts = mounts::unmount(run.node, mounts.lines()).join(", ");
+            if !busy_mounts.is_empty() {
                 run.warn(format!(
-                    "{held}, a storage of the former cluster, was busy or did not respond. It has been detached, but \
+                    "{busy_mounts}, a storage of the former cluster, was busy or did not respond. It has been detached, but \
                      a process with an open file there can still write to it: stop that process, or reboot"
                 ));
             }
@@ -187,12 +187,12 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         let output = run.node.run(&cmd)?;
         let certificate = observe::own_certificate(run.node)?;
         let certificate =
-            certificate.with_context(|| format!("pvecm updatecerts made no certificate: {}", output.tail()))?;
+            certificate.with_context(|| format!("\"pvecm updatecerts\" did not create a certificate: {}", output.tail()))?;
         Ok((certificate, certificate.to_string()))
     })?;
     run.step("restart the API", |run| {
-        let units = ["reload-or-restart", "pvedaemon", "pveproxy"];
-        services::systemctl(run.node, &units, run.deadline.remaining(run.node))?;
+        let systemctl_args = ["reload-or-restart", "pvedaemon", "pveproxy"];
+        services::systemctl(run.node, &systemctl_args, run.deadline.remaining(run.node))?;
         let address = names::own_address(run.node)?;
         Ok(((), observe::wait_for_api(run.node, address, run.deadline)?.to_string()))
     })?;
@@ -212,44 +212,44 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         Ok(((), "not in a cluster, no leftovers".to_owned()))
     })?;
     Ok(
-        json!({ "node": request.node, "cluster": request.cluster_name, "copy": copy, "fingerprint": fingerprint }),
+        json!({ "node": request.node, "cluster": request.cluster_name, "copy": backup_path, "fingerprint": fingerprint }),
     )
 }
 
 /// Removes the data of the cluster and its other nodes from /etc/pve. Must run while pmxcfs is in local mode.
 fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
-    let (own, others) = (&request.node, &request.others);
-    for name in node.list("/etc/pve/nodes")?.iter().filter(|name| *name != own) {
+    let (own_name, others) = (&request.node, &request.others);
+    for name in node.list("/etc/pve/nodes")?.iter().filter(|name| *name != own_name) {
         if request.former_names.contains(name) {
-            move_guests(node, name, own)?;
+            move_guests(node, name, own_name)?;
         }
         remove_tree(node, &format!("/etc/pve/nodes/{name}"))?;
     }
-    high_availability::remove_cluster_state(node, own)?;
+    high_availability::remove_cluster_state(node, own_name)?;
     shared_storages::remove(node, &request.storages)?;
     if request.leaves_ceph {
         ceph_access::remove(node)?;
     }
-    let certificate = ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own}/{file}"));
-    for path in IDENTITY.into_iter().chain(certificate.iter().map(String::as_str)) {
+    let certificate = ["pve-ssl.pem", "pve-ssl.key"].map(|file| format!("/etc/pve/nodes/{own_name}/{file}"));
+    for path in IDENTITY_FILES.into_iter().chain(certificate.iter().map(String::as_str)) {
         node.remove(path)?;
     }
-    // A token of the old cluster would let its holder into a new one of the same name.
+    // A join token of the old cluster would grant access to a new cluster with the same name.
     for path in [paths::TOKENS, paths::MAINTENANCE, NONCES] {
         remove_tree(node, path)?;
     }
-    node.remove(revoked_keys::RECORD)?;
+    node.remove(revoked_keys::RECORD_PATH)?;
     node.remove(paths::HA_DISARMED)?;
     node.remove(paths::QDEVICE_PAUSED)?;
-    retain_lines(node, KEYS, |line| !is_key_of(line, others) && !root_keys::is_token(line))?;
-    retain_lines(node, KNOWN_HOSTS, |line| !is_host_line_of(line, others))?;
+    retain_lines(node, SHARED_AUTHORIZED_KEYS, |line| !is_other_nodes_key(line, others) && !root_keys::is_token(line))?;
+    retain_lines(node, KNOWN_HOSTS, |line| !is_other_nodes_host_key(line, others))?;
     Ok(())
 }
 
 /// Moves the guests that are stored under a former name of this node to its current name.
-fn move_guests(node: &Node, former: &str, own: &str) -> anyhow::Result<()> {
+fn move_guests(node: &Node, former_name: &str, own_name: &str) -> anyhow::Result<()> {
     for kind in ["qemu-server", "lxc"] {
-        let [from, to] = [former, own].map(|name| format!("/etc/pve/nodes/{name}/{kind}"));
+        let [from, to] = [former_name, own_name].map(|name| format!("/etc/pve/nodes/{name}/{kind}"));
         if !node.exists(&from) {
             continue;
         }
@@ -264,13 +264,13 @@ fn move_guests(node: &Node, former: &str, own: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn is_key_of(line: &str, others: &[OtherNode]) -> bool {
+fn is_other_nodes_key(line: &str, others: &[OtherNode]) -> bool {
     others.iter().any(|other| root_keys::is_node_key(line, &other.name))
 }
 
 /// Whether a known_hosts line refers to one of the other nodes. The first field of the line is a comma-separated list
 /// of hosts.
-fn is_host_line_of(line: &str, others: &[OtherNode]) -> bool {
+fn is_other_nodes_host_key(line: &str, others: &[OtherNode]) -> bool {
     let hosts = line.split_whitespace().next().unwrap_or_default();
     hosts.split(',').any(|host| {
         others.iter().any(|other| other.name == host || other.addresses.iter().any(|address| address == host))
@@ -280,10 +280,10 @@ fn is_host_line_of(line: &str, others: &[OtherNode]) -> bool {
 /// Keeps only the lines of a file that `keep` accepts, and returns the number of lines removed.
 fn retain_lines(node: &Node, path: &str, keep: impl Fn(&str) -> bool) -> anyhow::Result<usize> {
     let Some(text) = node.read(path)? else { return Ok(0) };
-    let kept: Vec<&str> = text.lines().filter(|line| keep(line)).collect();
-    let removed = text.lines().count() - kept.len();
+    let retained_lines: Vec<&str> = text.lines().filter(|line| keep(line)).collect();
+    let removed = text.lines().count() - retained_lines.len();
     if removed > 0 {
-        let text: String = kept.iter().map(|line| format!("{line}\n")).collect();
+        let text: String = retained_lines.iter().map(|line| format!("{line}\n")).collect();
         node.write(path, text.as_bytes(), FileMode::Private)?;
     }
     Ok(removed)
@@ -299,7 +299,8 @@ fn stop_qdevice(run: &Run<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Removes all entries of a directory but `except`. The directory itself belongs to a package and is kept.
+/// Removes all entries of a directory except the one named `except`. The directory itself belongs to a package and is
+/// kept.
 fn clear_dir(node: &Node, dir: &str, except: &str) -> anyhow::Result<()> {
     for name in node.list(dir)?.iter().filter(|name| *name != except) {
         remove_tree(node, &format!("{dir}/{name}"))?;
@@ -321,7 +322,7 @@ mod tests {
 
     #[test]
     fn the_key_of_another_node_is_matched_by_its_exact_name() {
-        assert!(is_key_of("ssh-rsa AAAA root@pve2", &others()));
+        assert!(is_other_nodes_key("ssh-rsa AAAA root@pve2", &others()));
         for line in [
             "ssh-rsa AAAA root@pve21",
             "ssh-rsa AAAA admin@pve2",
@@ -331,17 +332,17 @@ mod tests {
             "from=\"10.88.0.1\" ssh-rsa AAAA root@pve2",
             "ssh-ed25519 AAAA laptop of root@pve2",
         ] {
-            assert!(!is_key_of(line, &others()), "{line}");
+            assert!(!is_other_nodes_key(line, &others()), "{line}");
         }
     }
 
     #[test]
     fn the_host_key_of_another_node_is_matched_by_name_or_address() {
         for line in ["pve2 ssh-rsa A", "10.88.0.12 ssh-rsa A", "x,pve2 ssh-rsa A"] {
-            assert!(is_host_line_of(line, &others()), "{line}");
+            assert!(is_other_nodes_host_key(line, &others()), "{line}");
         }
         for line in ["pve21 ssh-rsa A", "10.88.0.121 ssh-rsa A", "|1|hash= ssh-rsa A"] {
-            assert!(!is_host_line_of(line, &others()), "{line}");
+            assert!(!is_other_nodes_host_key(line, &others()), "{line}");
         }
     }
 }

@@ -15,10 +15,10 @@ const SECRETS: [(&str, &[&str]); 3] = [
 ];
 
 /// Returns this node's storage.cfg before and after removing the given storages, or `None` if it does not change.
-pub fn change(node: &Node, ids: &[String]) -> anyhow::Result<Option<(String, String)>> {
+pub fn plan_edit(node: &Node, ids: &[String]) -> anyhow::Result<Option<(String, String)>> {
     let text = node.pmxcfs().read(STORAGE_CFG)?.unwrap_or_default();
-    let kept = storages::without(&text, ids);
-    Ok((!ids.is_empty() && kept != text).then_some((text, kept)))
+    let updated_text = storages::without(&text, ids);
+    Ok((!ids.is_empty() && updated_text != text).then_some((text, updated_text)))
 }
 
 /// Returns the mount points of the given storages.
@@ -29,8 +29,8 @@ pub(super) fn mounts(node: &Node, ids: &[String]) -> anyhow::Result<Vec<String>>
 
 /// Removes the given storages from this node's storage.cfg, along with their passwords and keys.
 pub(super) fn remove(node: &Node, ids: &[String]) -> anyhow::Result<()> {
-    if let Some((_, kept)) = change(node, ids)? {
-        node.write(STORAGE_CFG, kept.as_bytes(), FileMode::Public)?;
+    if let Some((_, updated_text)) = plan_edit(node, ids)? {
+        node.write(STORAGE_CFG, updated_text.as_bytes(), FileMode::Public)?;
     }
     for id in ids {
         for (dir, extensions) in SECRETS {

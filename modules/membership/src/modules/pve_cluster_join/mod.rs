@@ -138,11 +138,11 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
         let msg = match plan {
             Plan::Finish => format!("node {name:?} is already a member of {cluster:?}, and its join would be completed"),
             _ => {
-                let lost = local_config::lost(&own_settings, None)
+                let lost = local_config::summarise_lost(&own_settings, None)
                     .map(|lost| format!(" and lose {lost}; a copy would be kept in {BACKUP_DIR}"));
                 let headline =
                     format!("node {name:?} would join cluster {cluster:?}{}", lost.unwrap_or_default());
-                let consequences = local_config::consequences(&own_settings, None, &references).into_iter();
+                let consequences = local_config::describe_consequences(&own_settings, None, &references).into_iter();
                 Vec::from_iter([headline].into_iter().chain(consequences).chain(import.warnings)).join("; ")
             }
         };
@@ -167,7 +167,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     // If guests are imported, the import produces this report itself.
     if import.guests.is_empty() {
-        session.warnings.extend(local_config::report(node, &name, &own_settings, &references));
+        session.warnings.extend(local_config::post_join_warnings(node, &name, &own_settings, &references));
     }
     Ok(with_membership(with_diffs(session.outcome(true, msg)), &result))
 }

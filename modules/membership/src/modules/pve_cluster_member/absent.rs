@@ -22,8 +22,8 @@ use crate::leave::withdrawal;
 const REMOVAL_RESERVE: Duration = Duration::from_secs(30);
 /// Interval between inspections of offline nodes. Each inspection itself takes a few seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// ID of the refusal that is also checked across all nodes of a request.
-const CEPH: &str = "ceph-services";
+/// ID of the check that is also evaluated across all nodes of a request.
+const CEPH_CHECK_ID: &str = "ceph-services";
 
 /// The operation that removes one node.
 enum Step {
@@ -44,16 +44,16 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     }
     let unfinished = operation::unfinished(node).ok().flatten().filter(|journal| concerns_requested_node(journal, args));
     let kind = unfinished.as_ref().map_or(removal::Request::KIND, |journal| &journal.kind);
-    let target = |own: &str| match &unfinished {
+    let target = |own_name: &str| match &unfinished {
         Some(journal) => journal.target.clone(),
-        None => removal_request(args, own, first).target(),
+        None => removal_request(args, own_name, first).target(),
     };
     let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
-    let own = session.facts.node.clone();
+    let own_name = session.facts.node.clone();
     let cluster = &args.cluster_name;
     let names: Vec<String> = args.nodes.iter().map(|requested| requested.name.clone()).collect();
     session.describe_attempt(cluster, None, names.clone());
@@ -61,25 +61,25 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
 
     let reserve = if is_check { Duration::ZERO } else { REMOVAL_RESERVE };
     let deadline = Deadline::after(node, session.deadline().remaining(node).saturating_sub(reserve));
-    let observed =
-        session.inspect("check whether they may go", |node| inspect_and_wait(node, args, &own, deadline))?;
-    let Observed { steps, refusals,notes, diffs, mut removed, clean, key_files, .. } = observed;
+    let inspection =
+        session.inspect("check whether the nodes can be removed", |node| inspect_and_wait(node, args, &own_name, deadline))?;
+    let Inspection { steps, findings: refusals, warnings, diffs, mut removed, clean, key_files, .. } = inspection;
     if !refusals.is_empty() {
         let texts: Vec<String> = refusals.iter().map(Finding::to_string).collect();
         let ids: Vec<&str> = refusals.iter().map(|finding| finding.id.as_str()).collect();
-        let what = format!("member {own:?} cannot remove {} from {cluster:?}", names.join(", "));
-        return Err(session.refusal(&what, &texts).with("refusals", ids));
+        let context = format!("member {own_name:?} cannot remove {} from {cluster:?}", names.join(", "));
+        return Err(session.refusal(&context, &texts).with("refusals", ids));
     }
 
-    let is_needed = !steps.is_empty();
-    let mut copies = Vec::new();
+    let has_work = !steps.is_empty();
+    let mut backup_paths = Vec::new();
     if !is_check {
         for step in steps {
             match step {
                 Step::Withdraw(request) => drop(session.perform(request)?),
                 Step::Remove(request) => {
                     let result = session.perform(request)?;
-                    copies.extend(result["copy"].as_str().map(str::to_owned));
+                    backup_paths.extend(result["copy"].as_str().map(str::to_owned));
                 }
             }
         }
@@ -87,10 +87,10 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     // Include the result of an operation that an earlier run started and this run waited for.
     if let Some(result) = session.attached.as_ref().map(|report| &report.result) {
         removed.extend(result["removed"].as_str().map(str::to_owned));
-        copies.extend(result["copy"].as_str().map(str::to_owned));
+        backup_paths.extend(result["copy"].as_str().map(str::to_owned));
     }
-    session.warnings.extend(notes);
-    let changed = is_needed || session.attached.is_some();
+    session.warnings.extend(warnings);
+    let changed = has_work || session.attached.is_some();
     let msg = summary(&names, &removed, cluster, changed, is_check);
     let after = match is_check {
         false => observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default(),
@@ -103,120 +103,120 @@ pub(super) fn remove(node: &Node, is_check: bool, args: &Args) -> Result<Outcome
     }
     outcome = diffs.into_iter().fold(outcome, Outcome::diff);
     let outcome = outcome.with("removed", removed).with("clean", clean).with("key_files", key_files);
-    Ok(outcome.with("copies", copies).with("config_version", version))
+    Ok(outcome.with("copies", backup_paths).with("config_version", version))
 }
 
 /// The combined result of inspecting all requested nodes.
 #[derive(Default)]
-struct Observed {
+struct Inspection {
     steps: Vec<Step>,
-    refusals: Vec<Finding>,
-    notes: Vec<String>,
+    findings: Vec<Finding>,
+    warnings: Vec<String>,
     diffs: Vec<Diff>,
     removed: Vec<String>,
     /// Nodes that are not in corosync.conf and have no leftovers.
     clean: Vec<String>,
     /// Files that authorise a key of one of the nodes.
     key_files: BTreeSet<String>,
-    /// Nodes whose refusals are expected to clear without intervention.
-    awaited: Vec<String>,
+    /// Nodes whose findings are expected to clear without intervention.
+    awaited_nodes: Vec<String>,
 }
 
-/// Inspects all nodes, and waits for transient refusals to clear. A node that was just powered off still counts as a
-/// member, and its HA resources are still assigned to it. Any other refusal is reported immediately.
-fn inspect_and_wait(node: &Node, args: &Args, own: &str, deadline: Deadline) -> anyhow::Result<Observed> {
-    let mut services = BTreeMap::new();
+/// Inspects all nodes, and waits for transient findings to clear. A node that was just powered off still counts as a
+/// member, and its HA resources are still assigned to it. Any other finding is reported immediately.
+fn inspect_and_wait(node: &Node, args: &Args, own_name: &str, deadline: Deadline) -> anyhow::Result<Inspection> {
+    let mut ceph_daemons = BTreeMap::new();
     for requested in args.nodes.iter().filter(|_| !args.only_pending) {
-        services.insert(requested.name.as_str(), ceph::daemons_on(node, &requested.name)?);
+        ceph_daemons.insert(requested.name.as_str(), ceph::daemons_on(node, &requested.name)?);
     }
-    let began = node.monotonic();
-    let inspect = || inspect_all(node, args, own, &services, node.monotonic().saturating_sub(began));
-    let mut observed = inspect()?;
-    if observed.awaited.is_empty() {
-        return Ok(observed);
+    let started_at = node.monotonic();
+    let inspect = || inspect_all(node, args, own_name, &ceph_daemons, node.monotonic().saturating_sub(started_at));
+    let mut inspection = inspect()?;
+    if inspection.awaited_nodes.is_empty() {
+        return Ok(inspection);
     }
-    let waited = deadline.wait(node, "the cluster to notice that the nodes are offline", POLL_INTERVAL, || {
-        observed = inspect()?;
-        Ok(match observed.awaited.is_empty() {
+    let wait_result = deadline.wait(node, "the cluster to notice that the nodes are offline", POLL_INTERVAL, || {
+        inspection = inspect()?;
+        Ok(match inspection.awaited_nodes.is_empty() {
             true => Progress::Done(()),
-            false => Progress::Pending(observed.awaited.join(", ")),
+            false => Progress::Pending(inspection.awaited_nodes.join(", ")),
         })
     });
-    match waited {
-        // A timeout is not an error here, because the refusals describe the last observed state.
+    match wait_result {
+        // A timeout is not an error here, because the findings describe the last observed state.
         Err(error) if !error.is::<Expired>() => Err(error),
-        _ => Ok(observed),
+        _ => Ok(inspection),
     }
 }
 
 fn inspect_all(
     node: &Node,
     args: &Args,
-    own: &str,
-    services: &BTreeMap<&str, Vec<String>>,
+    own_name: &str,
+    ceph_daemons: &BTreeMap<&str, Vec<String>>,
     waited: Duration,
-) -> anyhow::Result<Observed> {
-    let (mut observed, mut with_osds, mut is_final) = (Observed::default(), Vec::new(), false);
+) -> anyhow::Result<Inspection> {
+    let (mut inspection, mut nodes_with_osds, mut has_permanent_finding) = (Inspection::default(), Vec::new(), false);
     for requested in &args.nodes {
-        let request = removal_request(args, own, requested);
+        let request = removal_request(args, own_name, requested);
         let mut facts = removal::inspect(node, &request)?;
-        let has_left_itself =
-            args.only_pending && facts.listed.is_none() && withdrawal::has_leftovers(node, &requested.name)?;
-        if facts.is_pending || has_left_itself {
-            let request = withdrawal_request(args, own, requested);
+        let has_removed_itself =
+            args.only_pending && facts.conf_entry.is_none() && withdrawal::has_leftovers(node, &requested.name)?;
+        if facts.is_pending || has_removed_itself {
+            let request = withdrawal_request(args, own_name, requested);
             withdrawal::decide(node, &request)?;
-            observed.steps.push(Step::Withdraw(request));
-            observed.removed.extend(facts.is_pending.then(|| requested.name.clone()));
+            inspection.steps.push(Step::Withdraw(request));
+            inspection.removed.extend(facts.is_pending.then(|| requested.name.clone()));
             continue;
         }
         if args.only_pending {
-            observed.refusals.extend(was_member(&facts, &requested.name));
+            inspection.findings.extend(check_never_was_member(&facts, &requested.name));
             continue;
         }
-        observed.notes.extend(facts.leftovers.notes.iter().cloned());
-        if facts.listed.is_some() {
-            observed.removed.push(requested.name.clone());
-            facts.ceph = services.get(requested.name.as_str()).cloned().unwrap_or_default();
+        inspection.warnings.extend(facts.leftovers.warnings.iter().cloned());
+        if facts.conf_entry.is_some() {
+            inspection.removed.push(requested.name.clone());
+            facts.ceph_daemons = ceph_daemons.get(requested.name.as_str()).cloned().unwrap_or_default();
         } else if facts.leftovers.is_clean() {
-            observed.clean.push(requested.name.clone());
+            inspection.clean.push(requested.name.clone());
             continue;
         }
-        if ceph::has_osd(&facts.ceph) {
-            with_osds.push(requested.name.as_str());
+        if ceph::has_osd(&facts.ceph_daemons) {
+            nodes_with_osds.push(requested.name.as_str());
         }
-        facts.has_login_key = has_logged_in_with(node, &facts.leftovers.keys.revoked);
-        observed.key_files.extend(facts.leftovers.keys.files.iter().map(|edit| edit.path.clone()));
-        observed.key_files.extend(facts.leftovers.keys.still_authorising.iter().cloned());
+        facts.revokes_login_key = has_logged_in_with(node, &facts.leftovers.keys.to_revoke);
+        inspection.key_files.extend(facts.leftovers.keys.file_edits.iter().map(|edit| edit.path.clone()));
+        inspection.key_files.extend(facts.leftovers.keys.files_with_shared_keys.iter().cloned());
         let findings = removal::refusals(&facts, &request);
         match removal::are_transient(&facts, &request, &findings, waited) {
-            true => observed.awaited.push(requested.name.clone()),
-            false => is_final |= !findings.is_empty(),
+            true => inspection.awaited_nodes.push(requested.name.clone()),
+            false => has_permanent_finding |= !findings.is_empty(),
         }
-        observed.refusals.extend(findings);
-        observed.diffs.extend(leftover_diffs(&facts.leftovers));
-        observed.steps.push(Step::Remove(request));
+        inspection.findings.extend(findings);
+        inspection.diffs.extend(leftover_diffs(&facts.leftovers));
+        inspection.steps.push(Step::Remove(request));
     }
-    if with_osds.len() > 1 {
-        is_final = true;
-        observed.refusals.retain(|finding| finding.id != CEPH);
+    if nodes_with_osds.len() > 1 {
+        has_permanent_finding = true;
+        inspection.findings.retain(|finding| finding.id != CEPH_CHECK_ID);
         let text = format!(
             "{} have OSDs, and may hold all replicas of a pool's data: remove one node, wait until \"ceph -s\" \
              reports HEALTH_OK, then remove the next",
-            with_osds.join(" and ")
+            nodes_with_osds.join(" and ")
         );
-        observed.refusals.push(Finding::error(CEPH, text));
+        inspection.findings.push(Finding::error(CEPH_CHECK_ID, text));
     }
-    if is_final {
-        observed.awaited.clear();
+    if has_permanent_finding {
+        inspection.awaited_nodes.clear();
     }
-    Ok(observed)
+    Ok(inspection)
 }
 
 /// Whether this task's SSH connection was authenticated with one of the given keys.
 fn has_logged_in_with(node: &Node, keys: &[String]) -> bool {
     let connection = operation::audit::ssh_connection(node).filter(|_| !keys.is_empty());
-    let login = connection.and_then(|connection| root_access::login_fingerprint(node, &connection));
-    login.is_some() && keys.iter().any(|key| ssh_keys::fingerprint_of(key) == login)
+    let login_fingerprint = connection.and_then(|connection| root_access::login_fingerprint(node, &connection));
+    login_fingerprint.is_some() && keys.iter().any(|key| ssh_keys::fingerprint_of(key) == login_fingerprint)
 }
 
 /// Whether a journal belongs to the removal or withdrawal of one of the requested nodes.
@@ -225,8 +225,8 @@ fn concerns_requested_node(journal: &Journal, args: &Args) -> bool {
         && args.nodes.iter().any(|requested| removal_request(args, "", requested).target() == journal.target)
 }
 
-fn was_member(facts: &Facts, name: &str) -> Option<Finding> {
-    facts.listed.as_ref()?;
+fn check_never_was_member(facts: &Facts, name: &str) -> Option<Finding> {
+    facts.conf_entry.as_ref()?;
     let text = match facts.membership.online.contains(name) {
         true => format!("node {name:?} is online, so it is a member"),
         false => format!(
@@ -237,30 +237,30 @@ fn was_member(facts: &Facts, name: &str) -> Option<Finding> {
     Some(Finding::error("was-member", text))
 }
 
-fn stopped(args: &Args) -> Vec<String> {
+fn verified_stopped_nodes(args: &Args) -> Vec<String> {
     args.nodes.iter().filter(|requested| requested.proven_stopped).map(|requested| requested.name.clone()).collect()
 }
 
-fn withdrawal_request(args: &Args, own: &str, requested: &NodeArgs) -> withdrawal::Request {
+fn withdrawal_request(args: &Args, own_name: &str, requested: &NodeArgs) -> withdrawal::Request {
     withdrawal::Request {
         cluster_name: args.cluster_name.clone(),
-        own_name: own.to_owned(),
+        own_name: own_name.to_owned(),
         name: requested.name.clone(),
-        is_proven_stopped: requested.proven_stopped,
+        is_verified_stopped: requested.proven_stopped,
         nodes_before: requested.nodes_before,
-        also_stopped: stopped(args),
+        also_stopped: verified_stopped_nodes(args),
     }
 }
 
-fn removal_request(args: &Args, own: &str, requested: &NodeArgs) -> removal::Request {
+fn removal_request(args: &Args, own_name: &str, requested: &NodeArgs) -> removal::Request {
     let links = requested.to_new_node().links.into_values();
     removal::Request {
         cluster_name: args.cluster_name.clone(),
-        own_name: own.to_owned(),
+        own_name: own_name.to_owned(),
         name: requested.name.clone(),
         addresses: links.chain(requested.address.clone()).collect(),
-        is_proven_stopped: requested.proven_stopped,
-        also_stopped: stopped(args),
+        is_verified_stopped: requested.proven_stopped,
+        also_stopped: verified_stopped_nodes(args),
         guests: args.guests.clone(),
         ignore: args.ignore.clone(),
         root_keys: requested.root_keys.clone(),

@@ -32,7 +32,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     let nodes = args.nodes.iter().map(spec::NodeArgs::to_new_node).collect();
     let for_pvecm = args.state == State::Prepared;
-    let request = Request { cluster_name: args.cluster_name.clone(), nodes, asked_by: None, for_pvecm };
+    let request = Request { cluster_name: args.cluster_name.clone(), nodes, requester_key: None, for_pvecm };
     let target = request.target();
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, |_| target)?;
     session.audit = args.audit;
@@ -41,79 +41,79 @@ fn admit(node: &Node, is_check: bool, args: &Args) -> Result<Outcome, Failure> {
     }
     let cluster = &args.cluster_name;
     session.describe_attempt(cluster, None, request.names());
-    let what =
+    let context =
         format!("member {:?} cannot admit {} to {cluster:?}", session.facts.node, request.names().join(", "));
-    let plan = plan::plan(&session.facts, args).map_err(|problems| session.refusal(&what, &problems))?;
+    let plan = plan::plan(&session.facts, args).map_err(|problems| session.refusal(&context, &problems))?;
     let decision = plan.decision;
-    if for_pvecm && decision.outgrown.is_empty() {
+    if for_pvecm && decision.incompatible_options.is_empty() {
         return Ok(session.outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));
     }
-    let is_needed = !decision.admit.is_empty();
+    let needs_admission = !decision.to_admit.is_empty();
     if is_check {
         let msg = summary(&decision, cluster, ["would be admitted", "would be removed from"], for_pvecm);
-        let outcome = session.outcome(is_needed, msg);
-        let outcome = if is_needed { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
+        let outcome = session.outcome(needs_admission, msg);
+        let outcome = if needs_admission { outcome.diff(conf_diff(plan.before, plan.after)) } else { outcome };
         return Ok(with_decision(outcome, &decision, Map::new()));
     }
-    if is_needed {
+    if needs_admission {
         session.perform(request)?;
     }
-    let mut material = Map::new();
-    let admitted = decision.admit.iter().map(|new_node| &new_node.name);
-    let joiners = Vec::from_iter(admitted.chain(&decision.pending).cloned());
+    let mut join_data = Map::new();
+    let admitted = decision.to_admit.iter().map(|new_node| &new_node.name);
+    let joining_nodes = Vec::from_iter(admitted.chain(&decision.pending).cloned());
     // Every node with a public key gets join data, even if it is online. Its join may have been interrupted, and must
     // then start again.
     for (requested, key) in args.nodes.iter().filter_map(|requested| Some((requested, requested.public_key.as_deref()?))) {
-        let sealed = session.inspect("seal join material", |node| {
-            admission::encrypted_join_data_in_batch(node, &requested.name, key, &joiners)
+        let encrypted = session.inspect("encrypt the join data", |node| {
+            admission::encrypted_join_data_in_batch(node, &requested.name, key, &joining_nodes)
         })?;
-        material.insert(requested.name.clone(), Value::String(sealed));
+        join_data.insert(requested.name.clone(), Value::String(encrypted));
     }
     let after = observe::shared_conf(node)?;
     let version = after.as_ref().and_then(formats::corosync_conf::CorosyncConf::config_version);
-    let changed = is_needed || session.attached.is_some();
+    let changed = needs_admission || session.attached.is_some();
     let mut outcome =
         session.outcome(changed, summary(&decision, cluster, ["admitted", "removed from"], for_pvecm));
-    if is_needed {
+    if needs_admission {
         let after = after.map(|conf| conf.render()).unwrap_or_default();
         outcome = outcome.diff(conf_diff(plan.before, after));
     }
-    Ok(with_decision(outcome, &decision, material).with("config_version", version))
+    Ok(with_decision(outcome, &decision, join_data).with("config_version", version))
 }
 
 fn conf_diff(before: String, after: String) -> Diff {
     Diff::text("/etc/pve/corosync.conf", before, after)
 }
 
-fn with_decision(outcome: Outcome, decision: &admission::Decision, material: Map<String, Value>) -> Outcome {
-    let admitted: Vec<&String> = decision.admit.iter().map(|new_node| &new_node.name).collect();
+fn with_decision(outcome: Outcome, decision: &admission::Decision, join_data: Map<String, Value>) -> Outcome {
+    let admitted: Vec<&String> = decision.to_admit.iter().map(|new_node| &new_node.name).collect();
     outcome
         .with("admitted", admitted)
         .with("pending", &decision.pending)
         .with("online", &decision.online)
-        .with("absent", &decision.absent)
-        .with("join_material", material)
+        .with("absent", &decision.offline_members)
+        .with("join_material", join_data)
 }
 
 /// Summarises a decision. `verbs` holds the verb for the admitted nodes, and the verb for the removed quorum options.
 fn summary(decision: &admission::Decision, cluster: &str, verbs: [&str; 2], for_pvecm: bool) -> String {
-    let admitted = decision.admit.iter().map(|new_node| new_node.name.as_str()).filter(|_| !for_pvecm);
+    let admitted = decision.to_admit.iter().map(|new_node| new_node.name.as_str()).filter(|_| !for_pvecm);
     let admitted: Vec<&str> = admitted.collect();
-    let absent = match decision.absent.as_slice() {
+    let offline = match decision.offline_members.as_slice() {
         [] => String::new(),
-        absent => {
-            absent.join(", ")
-                + " not online: sddc.pve.site delivers the new corosync.conf when they are back"
+        offline => {
+            offline.join(", ")
+                + " not online: sddc.pve.site delivers the new corosync.conf once they are back online"
         }
     };
     let parts = [
-        (decision.outgrown.join(", "), format!(" {} corosync.conf", verbs[1])),
+        (decision.incompatible_options.join(", "), format!(" {} corosync.conf", verbs[1])),
         (admitted.join(", "), format!(" {}", verbs[0])),
         (decision.pending.join(", "), " already admitted, but not online yet".to_owned()),
         (decision.online.join(", "), " already online".to_owned()),
-        (absent, String::new()),
+        (offline, String::new()),
     ];
-    let parts = parts.into_iter().filter(|(names, _)| !names.is_empty()).map(|(names, what)| names + &what);
+    let parts = parts.into_iter().filter(|(names, _)| !names.is_empty()).map(|(names, status)| names + &status);
     format!("cluster {cluster:?}: {}", parts.collect::<Vec<_>>().join("; "))
 }
 

@@ -1,4 +1,4 @@
-//! Plans an admission from the facts of a member. Pure.
+//! Plans an admission from the facts of a member, without any I/O.
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::{ClusterState, NodeFacts};
@@ -19,7 +19,7 @@ pub(super) struct Plan {
 
 /// Plans the admission. The error lists every reason for refusing it.
 pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> {
-    let conf = configuration(facts, &args.cluster_name).map_err(|problem| vec![problem])?;
+    let conf = parse_cluster_conf(facts, &args.cluster_name).map_err(|problem| vec![problem])?;
     let nodes: Vec<_> = args.nodes.iter().map(super::spec::NodeArgs::to_new_node).collect();
     // A pending node may have left a single-node cluster without quorum. That node's own join must still be able to
     // continue.
@@ -31,12 +31,12 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
     let needs_key = |name: &String| args.state == State::Present && !decision.online.contains(name);
     for requested in args.nodes.iter().filter(|requested| needs_key(&requested.name) && requested.public_key.is_none()) {
         problems.push(format!(
-            "node {:?} has no public_key: run pve_cluster_join state=requested on it and pass \
-             join_request.public_key",
+            "node {:?} requires the option \"public_key\": run pve_cluster_join with state=requested on that node, \
+             and pass join_request.public_key",
             requested.name
         ));
     }
-    if !decision.admit.is_empty() {
+    if !decision.to_admit.is_empty() {
         problems.extend(facts.ensure_known(&["ha"]).err().map(|error| error.to_string()));
         problems.extend(ha_problem(facts.ha.active, &membership));
     }
@@ -44,11 +44,11 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         return Err(problems);
     }
     let mut desired = conf.clone();
-    if !desired.remove_quorum_options(&decision.outgrown).is_empty() {
+    if !desired.remove_quorum_options(&decision.incompatible_options).is_empty() {
         desired.increase_version();
     }
-    let listed = decision.admit.iter().filter(|_| args.state == State::Present);
-    for new_node in listed {
+    let added_nodes = decision.to_admit.iter().filter(|_| args.state == State::Present);
+    for new_node in added_nodes {
         desired.put_node(&ConfNode {
             name: new_node.name.clone(),
             nodeid: new_node.nodeid.unwrap_or_else(|| desired.free_nodeid()),
@@ -60,7 +60,7 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
     Ok(Plan { decision, before: conf.render(), after: desired.render() })
 }
 
-fn configuration(facts: &NodeFacts, cluster_name: &str) -> Result<CorosyncConf, String> {
+fn parse_cluster_conf(facts: &NodeFacts, cluster_name: &str) -> Result<CorosyncConf, String> {
     let Some(cluster) = &facts.cluster else {
         return Err(format!("it is not in a cluster: run this on a member of {cluster_name:?}"));
     };

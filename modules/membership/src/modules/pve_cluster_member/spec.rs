@@ -47,7 +47,7 @@ pub struct Args {
     /// in the backup copy. The module refuses to remove a node that has any other guest. Used with O(state=absent).
     #[option(default = [], most = limits::GUESTS)]
     pub guests: Vec<u32>,
-    /// Refusals to ignore with O(state=absent).
+    /// Checks to ignore with O(state=absent).
     ///
     /// V(node-answers): a host responds at one of the node's addresses, but you know that it is a different host.
     ///
@@ -175,7 +175,7 @@ const TABLE: Spec = Spec {
         Ret::new("key_files", Kind::List, &["Files on this member that authorised a key of one of the nodes when the task started."])
             .elements(Kind::Str)
             .returned("with O(state=absent)"),
-        Ret::new("refusals", Kind::List, &["IDs of the refusals that prevented the removal."])
+        Ret::new("refusals", Kind::List, &["IDs of the checks that prevented the removal."])
             .elements(Kind::Str)
             .returned("when O(state=absent) is refused")
             .sample(r#"["guests", "node-online"]"#),
@@ -195,8 +195,8 @@ const TABLE: Spec = Spec {
          are restored if that node is withdrawn.",
         "The module refuses a name, address or node ID that is already in use, and links that differ from the \
          cluster's. A duplicate node ID is accepted by C(pvecm), after which corosync does not start on either node.",
-        "A removal can be refused with these IDs: V(own-node); V(node-online), because the node would come back with \
-         its old configuration; V(node-answers), unless O(nodes[].proven_stopped) is set; V(no-quorum); \
+        "These checks can prevent a removal: V(own-node); V(node-online), because the node would come back with its \
+         old configuration; V(node-answers), unless O(nodes[].proven_stopped) is set; V(no-quorum); \
          V(quorum-forecast), for a node that is online; V(guests); V(ha-resources), if the HA manager has placed \
          resources on the node; V(ha-active), while the node may still be running them; V(ceph-services); \
          V(replication); V(login-key); V(qdevice), as required by pvecm(1); and V(pending-admission), if another \
@@ -204,9 +204,9 @@ const TABLE: Spec = Spec {
         "If nothing responds at a node's addresses, the module waits for the cluster to notice that the node is \
          offline: up to 45 seconds for corosync, and up to O(timeout) for HA. A node can therefore be removed right \
          after it is powered off.",
-        "O(ignore) accepts only the refusals that risk neither data nor quorum, and guests must be listed \
-         individually. The other refusals cannot be overridden, because lost quorum is indistinguishable from a \
-         partition, and the cluster must not forget a guest that HA may still be running elsewhere.",
+        "O(ignore) accepts only the checks that risk neither data nor quorum, and guests must be listed \
+         individually. The other checks cannot be ignored, because lost quorum is indistinguishable from a partition, \
+         and the cluster must not forget a guest that HA may still be running elsewhere.",
         "Like every operation, a removal runs as a transient systemd unit with a journal. It is never rolled back: \
          the next run resumes an interrupted removal. Run the module on every other member too, because each has its \
          own key files.",

@@ -1,4 +1,4 @@
-//! Tests admission and withdrawal on a fake member: the four guarantees of a module that makes changes, the quorum
+//! Tests admission and withdrawal on a fake member: idempotence, check mode, recovery from interruptions, the quorum
 //! limits, and that the authkey leaves the member only in encrypted form.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
@@ -19,11 +19,11 @@ fn three_node_cluster() -> Fake {
     Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"))
 }
 
-fn node_args(name: &str, last: u8, key: &str) -> Value {
-    json!({"name": name, "links": [{"number": 0, "address": format!("10.88.0.{last}")}], "public_key": key})
+fn node_args(name: &str, last_octet: u8, key: &str) -> Value {
+    json!({"name": name, "links": [{"number": 0, "address": format!("10.88.0.{last_octet}")}], "public_key": key})
 }
 
-fn call(fake: &Fake, nodes: Value) -> Map<String, Value> {
+fn admit_nodes(fake: &Fake, nodes: Value) -> Map<String, Value> {
     fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}))))
 }
 
@@ -49,34 +49,34 @@ fn conf(fake: &Fake) -> CorosyncConf {
 
 #[test]
 fn a_node_is_admitted_once_and_gets_join_data_whenever_it_sends_a_key() {
-    let (fake, joiner) = (single_node_cluster(), fresh_node("pve2", "10.88.0.12"));
-    let key = seal::request(&joiner.node(), "pve2").unwrap().public_key;
-    let first = call(&fake, json!([node_args("pve2", 12, &key)]));
+    let (fake, joining_node) = (single_node_cluster(), fresh_node("pve2", "10.88.0.12"));
+    let key = seal::request(&joining_node.node(), "pve2").unwrap().public_key;
+    let first = admit_nodes(&fake, json!([node_args("pve2", 12, &key)]));
     assert_eq!((&first["changed"], &first["admitted"]), (&json!(true), &json!(["pve2"])), "{first:?}");
-    let sealed = first["join_material"]["pve2"].as_str().unwrap();
-    let material = JoinData::open(&joiner.node(), "pve2", sealed).unwrap();
-    assert_eq!((material.config_version, material.authkey.expose()), (2, &[7; 256][..]));
-    assert!(material.corosync_conf.contains("ring0_addr: 10.88.0.12"));
+    let encrypted = first["join_material"]["pve2"].as_str().unwrap();
+    let join_data = JoinData::open(&joining_node.node(), "pve2", encrypted).unwrap();
+    assert_eq!((join_data.config_version, join_data.authkey.expose()), (2, &[7; 256][..]));
+    assert!(join_data.corosync_conf.contains("ring0_addr: 10.88.0.12"));
 
     // corosync is not running on the new node yet, so the first member waits for it without quorum.
     let after = state(&fake);
-    let second = call(&fake, json!([node_args("pve2", 12, &key)]));
+    let second = admit_nodes(&fake, json!([node_args("pve2", 12, &key)]));
     assert_eq!((&second["changed"], &second["pending"]), (&json!(false), &json!(["pve2"])), "{second:?}");
     assert!(
-        JoinData::open(&joiner.node(), "pve2", second["join_material"]["pve2"].as_str().unwrap()).is_ok()
+        JoinData::open(&joining_node.node(), "pve2", second["join_material"]["pve2"].as_str().unwrap()).is_ok()
     );
     assert_unchanged(&fake, &after);
 
     fake.machine().online = None;
-    let third = call(&fake, json!([node_args("pve2", 12, &key)]));
+    let third = admit_nodes(&fake, json!([node_args("pve2", 12, &key)]));
     assert_eq!((&third["changed"], &third["online"]), (&json!(false), &json!(["pve2"])), "{third:?}");
     // The join may have been interrupted after corosync started, and must be able to start again.
-    assert!(JoinData::open(&joiner.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap()).is_ok());
-    let without = call(&fake, json!([{"name": "pve2", "address": "10.88.0.12"}]));
+    assert!(JoinData::open(&joining_node.node(), "pve2", third["join_material"]["pve2"].as_str().unwrap()).is_ok());
+    let without_key = admit_nodes(&fake, json!([{"name": "pve2", "address": "10.88.0.12"}]));
     assert_eq!(
-        (&without["online"], &without["join_material"]),
+        (&without_key["online"], &without_key["join_material"]),
         (&json!(["pve2"]), &json!({})),
-        "{without:?}"
+        "{without_key:?}"
     );
 }
 
@@ -98,7 +98,7 @@ fn a_rerun_converges_after_a_kill_at_any_command() {
         let fake = three_node_cluster();
         let nodes = json!([node_args("pve4", 14, &sample_key()), node_args("pve5", 15, &sample_key())]);
         let args = || invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
-        let ended = killed_at(&fake, number, |node| run_module(run, node, &args()));
+        let completed = killed_at(&fake, number, |node| run_module(run, node, &args()));
         // If only one node was added, it must come online before the second is admitted.
         let rerun = fields(run_module(run, &fake.node(), &args()));
         if rerun.get("failed").is_some() {
@@ -107,7 +107,7 @@ fn a_rerun_converges_after_a_kill_at_any_command() {
             assert!(fields(run_module(run, &fake.node(), &args())).get("failed").is_none());
         }
         assert!(conf(&fake).node("pve4").is_some() && conf(&fake).node("pve5").is_some());
-        if ended.is_some() {
+        if completed.is_some() {
             assert!(number > 1, "no command was killed");
             break;
         }
@@ -118,22 +118,22 @@ fn a_rerun_converges_after_a_kill_at_any_command() {
 fn an_operation_killed_while_logging_its_result_only_logs_it_again() {
     let nodes = json!([node_args("pve4", 14, &sample_key())]);
     let args = || invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes}));
-    let killed = |number| {
+    let kill_at = |number| {
         let fake = three_node_cluster();
         killed_at(&fake, number, |node| run_module(run, node, &args()));
         fake
     };
     // The entry is in the audit log, and its copy is about to be sent to the system journal.
-    let fake = (1..).map(killed).find(|fake| !fake.machine().read(audit::LOG).is_empty()).unwrap();
+    let fake = (1..).map(kill_at).find(|fake| !fake.machine().read(audit::LOG).is_empty()).unwrap();
     let after = conf(&fake).render();
     let second = fields(run_module(run, &fake.node(), &args()));
     assert!(second["warnings"].to_string().contains("it was finished first"), "{second:?}");
     assert_eq!(conf(&fake).render(), after);
     let log = fake.machine().read(audit::LOG);
     let lines: Vec<Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let [first, again] = &lines[..] else { panic!("{log}") };
-    assert_eq!((&first["id"], &first["result"]), (&again["id"], &json!("succeeded")));
-    assert_eq!(again["result"], "succeeded");
+    let [first, repeated] = &lines[..] else { panic!("{log}") };
+    assert_eq!((&first["id"], &first["result"]), (&repeated["id"], &json!("succeeded")));
+    assert_eq!(repeated["result"], "succeeded");
     assert!(audit::log::read(&fake.node()).unwrap().ok);
     let journals = Journal::all(&fake.node()).unwrap();
     assert!(journals.iter().all(|journal| !journal.marks.contains_key("concluded")), "{journals:?}");
@@ -143,7 +143,7 @@ fn an_operation_killed_while_logging_its_result_only_logs_it_again() {
 fn the_lock_of_the_proxmox_ve_tools_is_respected() {
     let fake = three_node_cluster();
     std::fs::create_dir_all(fake.path("/etc/pve/priv/lock/file-corosync_conf")).unwrap();
-    let result = call(&fake, json!([node_args("pve4", 14, &sample_key())]));
+    let result = admit_nodes(&fake, json!([node_args("pve4", 14, &sample_key())]));
     assert!(result["msg"].as_str().unwrap().contains("file-corosync_conf"), "{result:?}");
     assert!(conf(&fake).node("pve4").is_none());
 }
@@ -152,50 +152,50 @@ fn the_lock_of_the_proxmox_ve_tools_is_respected() {
 fn two_nodes_can_be_admitted_to_a_single_node_cluster_and_withdrawn() {
     let fake = single_node_cluster();
     let key = sample_key();
-    let result = call(&fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
+    let result = admit_nodes(&fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
     assert_eq!(result["admitted"], json!(["pve2", "pve3"]), "{result:?}");
     let version = conf(&fake).config_version();
     assert_eq!(conf(&fake).nodes().len(), 3);
     let names = ["pve2", "pve3"].map(|name| json!({"name": name, "proven_stopped": true}));
     let args = json!({"cluster_name": "oracle", "state": "absent", "only_pending": true, "nodes": names});
-    let gone = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
-    assert_eq!(gone["removed"], json!(["pve2", "pve3"]), "{gone:?}");
+    let withdrawn = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
+    assert_eq!(withdrawn["removed"], json!(["pve2", "pve3"]), "{withdrawn:?}");
     assert!(conf(&fake).nodes().len() == 1 && conf(&fake).config_version() > version);
 }
 
 #[test]
 fn admissions_that_would_break_the_cluster_are_refused() {
     let key = sample_key();
-    let refused = |fake: &Fake, nodes: Value, reason: &str| {
+    let assert_refused = |fake: &Fake, nodes: Value, reason: &str| {
         let before = state(fake);
-        let result = call(fake, nodes);
+        let result = admit_nodes(fake, nodes);
         assert!(result["msg"].as_str().unwrap().contains(reason), "{reason}: {result:?}");
         assert_unchanged(fake, &before);
     };
     let mut taken_id = node_args("pve4", 14, &key);
     taken_id["nodeid"] = json!(3);
-    refused(&three_node_cluster(), json!([taken_id]), "node ID 3 of \"pve4\" is taken by \"pve3\"");
-    refused(&three_node_cluster(), json!([node_args("pve4", 12, &key)]), "is already used by link 0 of \"pve2\"");
-    refused(&three_node_cluster(), json!([node_args("pve2", 99, &key)]), "is already a member, with links");
-    refused(&three_node_cluster(), json!([node_args("PVE2", 14, &key)]), "node name \"PVE2\" is taken");
+    assert_refused(&three_node_cluster(), json!([taken_id]), "node ID 3 of \"pve4\" is taken by \"pve3\"");
+    assert_refused(&three_node_cluster(), json!([node_args("pve4", 12, &key)]), "is already used by link 0 of \"pve2\"");
+    assert_refused(&three_node_cluster(), json!([node_args("pve2", 99, &key)]), "is already a member, with links");
+    assert_refused(&three_node_cluster(), json!([node_args("PVE2", 14, &key)]), "node name \"PVE2\" is taken");
     let mut two_links = node_args("pve4", 14, &key);
     two_links["links"].as_array_mut().unwrap().push(json!({"number": 1, "address": "10.89.0.14"}));
-    refused(&three_node_cluster(), json!([two_links]), "all nodes need the same links");
+    assert_refused(&three_node_cluster(), json!([two_links]), "all nodes need the same links");
     let mut no_key = node_args("pve4", 14, &key);
     no_key["public_key"] = Value::Null;
-    refused(&three_node_cluster(), json!([no_key]), "has no public_key");
+    assert_refused(&three_node_cluster(), json!([no_key]), "requires the option \"public_key\"");
     let batch = json!([node_args("pve4", 14, &key), node_args("pve5", 15, &key), node_args("pve6", 16, &key)]);
-    refused(&three_node_cluster(), batch, "adding 3 votes now would break quorum");
+    assert_refused(&three_node_cluster(), batch, "adding 3 votes now would break quorum");
     let batch = json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key), node_args("pve4", 14, &key)]);
-    refused(&single_node_cluster(), batch, "adding 3 votes now would break quorum");
+    assert_refused(&single_node_cluster(), batch, "adding 3 votes now would break quorum");
     let one_down = three_node_cluster();
     one_down.machine().online = Some(["pve2".to_owned()].into());
-    refused(&one_down, json!([node_args("pve4", 14, &key)]), "the join of pve3 is unfinished");
-    let alone = three_node_cluster();
-    alone.machine().online = Some([].into());
-    refused(&alone, json!([node_args("pve4", 14, &key)]), "no quorum");
-    let foreign = fresh_node("pve9", "10.88.0.19");
-    refused(&foreign, json!([node_args("pve4", 14, &key)]), "it is not in a cluster");
+    assert_refused(&one_down, json!([node_args("pve4", 14, &key)]), "the join of pve3 is unfinished");
+    let isolated = three_node_cluster();
+    isolated.machine().online = Some([].into());
+    assert_refused(&isolated, json!([node_args("pve4", 14, &key)]), "no quorum");
+    let standalone = fresh_node("pve9", "10.88.0.19");
+    assert_refused(&standalone, json!([node_args("pve4", 14, &key)]), "it is not in a cluster");
 }
 
 /// Returns a member of a cluster with `two_node`, in which either node has quorum alone.
@@ -209,11 +209,11 @@ fn two_node_is_removed_before_a_third_node_is_added_and_restored_on_withdrawal()
     let fake = two_node_cluster();
     let before = conf(&fake);
     fake.on(|machine, cmd| {
-        let listed = machine.read("/etc/pve/corosync.conf");
-        assert!(!(listed.contains("pve3") && listed.contains("two_node")), "{}: {listed}", cmd.line());
+        let conf_text = machine.read("/etc/pve/corosync.conf");
+        assert!(!(conf_text.contains("pve3") && conf_text.contains("two_node")), "{}: {conf_text}", cmd.line());
         None
     });
-    let result = call(&fake, json!([node_args("pve3", 13, &sample_key())]));
+    let result = admit_nodes(&fake, json!([node_args("pve3", 13, &sample_key())]));
     assert_eq!(result["msg"], "cluster \"oracle\": two_node removed from corosync.conf; pve3 admitted");
     assert!(conf(&fake).problems().is_empty() && !conf(&fake).quorum_options().two_node);
     assert_eq!(withdraw(&fake, "pve3", true)["removed"], json!(["pve3"]));
@@ -225,7 +225,7 @@ fn a_failed_admission_restores_two_node() {
     let fake = two_node_cluster();
     let before = conf(&fake);
     fake.write("/etc/pve/nodes/pve3", "in the way");
-    let result = call(&fake, json!([node_args("pve3", 13, &sample_key())]));
+    let result = admit_nodes(&fake, json!([node_args("pve3", 13, &sample_key())]));
     assert!(result["msg"].as_str().unwrap().contains("/etc/pve/nodes/pve3"), "{result:?}");
     assert_eq!(conf(&fake).quorum_options(), before.quorum_options());
 }
@@ -250,17 +250,17 @@ fn corosync_conf_is_prepared_for_nodes_that_join_with_pvecm_add() {
 #[test]
 fn the_authkey_appears_in_neither_the_result_nor_any_log() {
     let fake = single_node_cluster();
-    let shown = format!("{:?}", call(&fake, json!([node_args("pve2", 12, &sample_key())])));
-    let written = records(&fake) + &fake.calls().join("\n") + &shown;
+    let result_text = format!("{:?}", admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())])));
+    let all_output = records(&fake) + &fake.calls().join("\n") + &result_text;
     for secret in ["SECRET-AUTHKEY", "\u{7}\u{7}\u{7}", "BwcHBwcH"] {
-        assert!(!written.contains(secret), "{secret:?} in {written}");
+        assert!(!all_output.contains(secret), "{secret:?} in {all_output}");
     }
 }
 
 #[test]
 fn withdrawing_the_second_node_requires_a_journal_and_a_verified_stop() {
     let fake = single_node_cluster();
-    call(&fake, json!([node_args("pve2", 12, &sample_key())]));
+    admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())]));
     let before = state(&fake);
     let unverified = withdraw(&fake, "pve2", false);
     let msg = unverified["msg"].as_str().unwrap();
@@ -269,8 +269,8 @@ fn withdrawing_the_second_node_requires_a_journal_and_a_verified_stop() {
         "{msg}"
     );
     assert_unchanged(&fake, &before);
-    let done = withdraw(&fake, "pve2", true);
-    assert_eq!((&done["changed"], &done["removed"]), (&json!(true), &json!(["pve2"])), "{done:?}");
+    let verified = withdraw(&fake, "pve2", true);
+    assert_eq!((&verified["changed"], &verified["removed"]), (&json!(true), &json!(["pve2"])), "{verified:?}");
     assert!(conf(&fake).node("pve2").is_none() && !fake.path("/etc/pve/nodes/pve2").exists());
     assert_eq!(withdraw(&fake, "pve2", true)["changed"], false);
 }
@@ -278,7 +278,7 @@ fn withdrawing_the_second_node_requires_a_journal_and_a_verified_stop() {
 #[test]
 fn a_node_that_comes_online_during_the_wait_for_the_lock_is_kept() {
     let fake = single_node_cluster();
-    call(&fake, json!([node_args("pve2", 12, &sample_key())]));
+    admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())]));
     fake.on(|machine, cmd| {
         if cmd.line() == "pvecm expected 1" {
             machine.online = None;
@@ -311,7 +311,7 @@ fn a_pending_node_with_guests_is_not_withdrawn() {
     fake.machine().online = Some(["pve2".to_owned()].into());
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve3", "type": "qemu", "version": 1}}}"#);
     let result = withdraw(&fake, "pve3", true);
-    assert!(result["msg"].as_str().unwrap().contains("the configuration of guests [100]"), "{result:?}");
+    assert!(result["msg"].as_str().unwrap().contains("the configuration files of guests [100]"), "{result:?}");
     assert!(conf(&fake).node("pve3").is_some());
 }
 
@@ -346,8 +346,8 @@ fn a_quorate_cluster_withdraws_a_node_without_lowering_the_expected_votes() {
 fn nothing_is_withdrawn_while_another_node_of_the_batch_may_be_starting() {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
-    for (number, last) in [(4, 14), (5, 15)] {
-        let links = [(0, format!("10.88.0.{last}"))].into();
+    for (number, last_octet) in [(4, 14), (5, 15)] {
+        let links = [(0, format!("10.88.0.{last_octet}"))].into();
         conf.put_node(&ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links });
         conf.increase_version();
     }
@@ -366,23 +366,23 @@ fn nothing_is_withdrawn_while_another_node_of_the_batch_may_be_starting() {
 /// See 07-add-errors/nodeid-taken: `pvecm delnode` would make corosync kill the local node.
 #[test]
 fn a_node_with_the_same_id_as_this_member_is_removed_without_killing_corosync() {
-    for has_been_up in [false, true] {
+    for has_been_online in [false, true] {
         let fake = single_node_cluster();
-        let mut twice = conf(&fake);
+        let mut duplicate_id_conf = conf(&fake);
         let links = [(0, "10.88.0.12".to_owned())].into();
-        twice.put_node(&ConfNode { name: "pve2".into(), nodeid: 1, votes: 1, links });
-        let version = twice.increase_version();
-        fake.write("/etc/pve/corosync.conf", twice.render());
-        if has_been_up {
+        duplicate_id_conf.put_node(&ConfNode { name: "pve2".into(), nodeid: 1, votes: 1, links });
+        let version = duplicate_id_conf.increase_version();
+        fake.write("/etc/pve/corosync.conf", duplicate_id_conf.render());
+        if has_been_online {
             fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "certificate");
         }
         let nodes = json!([{"name": "pve2", "proven_stopped": true}]);
         let args = json!({"cluster_name": "oracle", "state": "absent", "nodes": nodes});
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         assert_eq!(result["removed"], json!(["pve2"]), "{result:?}");
-        let left = conf(&fake);
-        assert!(left.node("pve2").is_none() && left.node("pve1").is_some());
-        assert_eq!(left.config_version(), Some(version + 1));
+        let conf_after = conf(&fake);
+        assert!(conf_after.node("pve2").is_none() && conf_after.node("pve1").is_some());
+        assert_eq!(conf_after.config_version(), Some(version + 1));
         assert!(fake.machine().is_active("corosync.service"), "corosync was killed on this node");
     }
 }
@@ -393,8 +393,8 @@ fn a_member_without_quorum_issues_join_data_to_a_node_that_restores_quorum() {
     fake.machine().online = Some(["pve1".to_owned()].into());
     fake.machine().start("pve-cluster.service");
     fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "of its former installation");
-    let result = call(&fake, json!([node_args("pve2", 12, &sample_key())]));
-    assert!(result.get("join_material").is_some_and(|sealed| sealed["pve2"].is_string()), "{result:?}");
+    let result = admit_nodes(&fake, json!([node_args("pve2", 12, &sample_key())]));
+    assert!(result.get("join_material").is_some_and(|encrypted| encrypted["pve2"].is_string()), "{result:?}");
     assert_eq!(result["changed"], false);
 }
 
@@ -404,6 +404,6 @@ fn the_last_survivor_admits_two_former_members_whose_certificates_it_still_has()
     for name in ["pve2", "pve3"] {
         fake.write(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"), "of its former installation");
     }
-    let result = call(&fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
-    assert!(result.get("join_material").is_some_and(|sealed| sealed["pve3"].is_string()), "{result:?}");
+    let result = admit_nodes(&fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
+    assert!(result.get("join_material").is_some_and(|encrypted| encrypted["pve3"].is_string()), "{result:?}");
 }

@@ -24,13 +24,13 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     // Check mode may assume that HA will be disarmed first. A real separation must not.
     args.ignore.retain(|id| is_check || id != "ha-active");
     let cluster = args.confirm.clone();
-    let target = |own: &str| reset::target(own, &cluster);
+    let target = |own_name: &str| reset::target(own_name, &cluster);
     let mut session = Session::begin(node, args.timeout, is_check, reset::Request::KIND, target)?;
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
-    let what = format!("node {name:?} cannot be reset");
+    let context = format!("node {name:?} cannot be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
     let dependents = match session.facts.pmxcfs.mounted {
         true => {
@@ -40,32 +40,32 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         false => dependents::Dependents::default(),
     };
     let plan =
-        plan::plan(&session.facts, &dependents, &args).map_err(|problems| session.refusal(&what, &problems))?;
+        plan::plan(&session.facts, &dependents, &args).map_err(|problems| session.refusal(&context, &problems))?;
     // Once the cluster configuration is removed, only the journal of a failed reset still lists the other nodes.
-    let earlier = match session.facts.cluster {
+    let failed_request = match session.facts.cluster {
         Some(_) => None,
-        None => session.inspect("look for a reset that failed", |node| reset::failed_request(node, &target(&name)))?,
+        None => session.inspect("check for a failed reset", |node| reset::failed_request(node, &target(&name)))?,
     };
-    let planned = match plan {
+    let planned_request = match plan {
         Plan::Reset(request) => Some(request),
-        Plan::Keep => None,
+        Plan::Unchanged => None,
     };
-    let Some(request) = earlier.or(planned) else {
-        let observed = json!({ "node": name, "fingerprint": session.facts.fingerprint });
+    let Some(request) = failed_request.or(planned_request) else {
+        let result_fields = json!({ "node": name, "fingerprint": session.facts.fingerprint });
         let msg = format!("node {name:?} is not in a cluster, and has no leftovers of one");
-        return Ok(with_result(session.outcome(session.attached.is_some(), msg), &observed));
+        return Ok(with_result(session.outcome(session.attached.is_some(), msg), &result_fields));
     };
     session.warnings.extend(plan::warnings(&dependents, &args));
     let before = session.facts.cluster.as_ref().map_or(String::new(), |cluster| cluster.text.clone());
     let mut diffs = vec![Diff::text("/etc/pve/corosync.conf", before, "")];
-    let storages = reset::shared_storages::change(node, &request.storages);
-    if let Some((before, after)) = storages.map_err(|error| session.failure(error))? {
+    let storage_edit = reset::shared_storages::plan_edit(node, &request.storages);
+    if let Some((before, after)) = storage_edit.map_err(|error| session.failure(error))? {
         diffs.push(Diff::text(&format!("storage.cfg of {name}"), before, after));
     }
     if is_check {
         let msg = format!("node {name:?} would leave cluster {cluster:?}");
-        let observed = json!({ "node": name, "cluster": cluster, "members": plan::online(&session.facts) });
-        return Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &observed));
+        let result_fields = json!({ "node": name, "cluster": cluster, "members": plan::online_members(&session.facts) });
+        return Ok(with_result(with_diffs(session.outcome(true, msg), diffs), &result_fields));
     }
     let result = session.perform(request)?;
     let msg = format!("node {name:?} left cluster {cluster:?} and can join again");

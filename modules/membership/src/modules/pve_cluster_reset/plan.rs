@@ -1,4 +1,4 @@
-//! Plans the reset of a node from its facts. Pure.
+//! Plans the reset of a node from its facts, without any I/O.
 
 use formats::check::Check;
 use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, NodeFacts, Leftover};
@@ -10,7 +10,7 @@ use crate::dependents::Dependents;
 use crate::leave::reset::{OtherNode, Request};
 use crate::pmxcfs_down;
 
-/// Describes the reset refusals that have an ID, for the documentation.
+/// Describes the reset checks that have an ID, for the documentation.
 pub const REFUSALS: &[Check] = &[
     Check::error(
         "ceph-services",
@@ -23,8 +23,8 @@ pub const REFUSALS: &[Check] = &[
         "shared-storages",
         "No guest that stays on the node has a disk on a shared storage that the other nodes continue to \
          use.",
-        "Migrate the guests, or move their disks to the node's local storage. If you ignore this refusal, \
-         the node keeps the shared storages, but no longer shares locks with the cluster.",
+        "Migrate the guests, or move their disks to the node's local storage. If you ignore this check, the node \
+         keeps the shared storages, but no longer shares locks with the cluster.",
         (),
     ),
 ];
@@ -32,7 +32,7 @@ pub const REFUSALS: &[Check] = &[
 /// The action that the node needs.
 pub(super) enum Plan {
     /// The node is not in a cluster and has no leftovers of one.
-    Keep,
+    Unchanged,
     /// The node must be reset.
     Reset(Request),
 }
@@ -43,20 +43,20 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
         ClusterState::NotInstalled => {
             return Err(vec!["Proxmox VE is not installed on this node".to_owned()]);
         }
-        ClusterState::Standalone => return Ok(Plan::Keep),
-        ClusterState::Remnants if is_only_unfinished(facts) => return Ok(Plan::Keep),
+        ClusterState::Standalone => return Ok(Plan::Unchanged),
+        ClusterState::Remnants if has_only_unfinished_operation(facts) => return Ok(Plan::Unchanged),
         ClusterState::Remnants | ClusterState::Member | ClusterState::NoQuorum => {}
     }
     let problems = [
-        incomplete_facts(facts),
-        other_cluster(facts, args),
-        ha_active(facts, args),
-        guests(facts, args),
-        renamed(facts, dependents, args),
-        orphans(&facts.node, dependents, args),
-        still_member(facts, args),
-        ceph_services(facts, dependents, args),
-        shared_storages(facts, dependents, args),
+        check_facts_complete(facts),
+        check_cluster_name(facts, args),
+        check_ha_inactive(facts, args),
+        check_guests(facts, args),
+        check_not_renamed(facts, dependents, args),
+        check_orphaned_guests(&facts.node, dependents, args),
+        check_other_members(facts, args),
+        check_ceph_daemons(facts, dependents, args),
+        check_shared_storages(facts, dependents, args),
     ];
     let problems: Vec<String> = problems.into_iter().flatten().collect();
     if !problems.is_empty() {
@@ -65,25 +65,25 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
     Ok(Plan::Reset(Request {
         cluster_name: args.confirm.clone(),
         node: facts.node.clone(),
-        others: others(facts),
+        others: other_nodes(facts),
         former_names: former_names(facts)
             .filter_map(|leftover| leftover.path.rsplit('/').next())
-            .chain(dependents.listed_as.iter().map(|(name, _)| name.as_str()))
+            .chain(dependents.former_name.iter().map(|(name, _)| name.as_str()))
             .map(str::to_owned)
             .collect(),
         leaves_ceph: dependents.ceph_access.is_some(),
-        storages: if keeps_storages(args) { Vec::new() } else { dependents.storages.clone() },
+        storages: if keeps_storages(args) { Vec::new() } else { dependents.shared_storages.clone() },
     }))
 }
 
 /// Whether the only leftover is an unfinished operation. An earlier reset is recovered before the facts are gathered,
 /// so the journal belongs to a different operation.
-fn is_only_unfinished(facts: &NodeFacts) -> bool {
+fn has_only_unfinished_operation(facts: &NodeFacts) -> bool {
     facts.remnants.iter().all(|leftover| leftover.id == "unfinished-operation")
 }
 
 /// Refuses incomplete facts, with which the checks below would miss guests and active HA.
-fn incomplete_facts(facts: &NodeFacts) -> Option<String> {
+fn check_facts_complete(facts: &NodeFacts) -> Option<String> {
     match facts.pmxcfs.mounted {
         true => facts.ensure_known(&["guests", "ha"]).err().map(|error| error.to_string()),
         false => {
@@ -92,15 +92,15 @@ fn incomplete_facts(facts: &NodeFacts) -> Option<String> {
     }
 }
 
-fn other_cluster(facts: &NodeFacts, args: &Args) -> Option<String> {
+fn check_cluster_name(facts: &NodeFacts, args: &Args) -> Option<String> {
     let cluster = facts.cluster.as_ref().filter(|cluster| cluster.name != args.confirm)?;
     Some(format!(
-        "it is in cluster {:?}, but confirm is {:?}: specify the cluster that it should leave",
+        "it is in cluster {:?}, but the option \"confirm\" is {:?}: specify the cluster that the node should leave",
         cluster.name, args.confirm
     ))
 }
 
-fn ha_active(facts: &NodeFacts, args: &Args) -> Option<String> {
+fn check_ha_inactive(facts: &NodeFacts, args: &Args) -> Option<String> {
     (facts.ha.active && !args.ignore.iter().any(|id| id == "ha-active")).then_some(())?;
     Some(
         "high availability is active on it, so it would be fenced 60 seconds after losing quorum: run again with -e \
@@ -109,33 +109,33 @@ fn ha_active(facts: &NodeFacts, args: &Args) -> Option<String> {
     )
 }
 
-fn guests(facts: &NodeFacts, args: &Args) -> Option<String> {
-    let unlisted = facts.guests.iter().map(|guest| guest.vmid).filter(|vmid| !args.guests.contains(vmid));
-    let unlisted: Vec<String> = unlisted.map(|vmid| vmid.to_string()).collect();
-    (!unlisted.is_empty()).then(|| {
-        let below: String =
+fn check_guests(facts: &NodeFacts, args: &Args) -> Option<String> {
+    let blocking_guests = facts.guests.iter().map(|guest| guest.vmid).filter(|vmid| !args.guests.contains(vmid));
+    let blocking_guests: Vec<String> = blocking_guests.map(|vmid| vmid.to_string()).collect();
+    (!blocking_guests.is_empty()).then(|| {
+        let details: String =
             former_names(facts).map(|leftover| format!("; {} holds {}", leftover.path, leftover.detail)).collect();
         format!(
-            "it has guests ({}), which no other node would know about afterwards: migrate them, or list them in \
-             guests{below}",
-            unlisted.join(", ")
+            "it has guests ({}), which no other node would know about afterwards: migrate them, or list them in the \
+             option \"guests\"{details}",
+            blocking_guests.join(", ")
         )
     })
 }
 
-/// A node that was renamed while it was a member remains one under its old name. No member could remove it by its new
-/// name, and the guests stored under the old name belong to it.
-fn renamed(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
-    let (name, guests) = dependents.listed_as.as_ref()?;
-    let unlisted: Vec<String> =
+/// Refuses a node that was renamed while it was a member. Such a node remains a member under its old name, so no other
+/// member could remove it by its new name. The guests stored under the old name also belong to it.
+fn check_not_renamed(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
+    let (name, guests) = dependents.former_name.as_ref()?;
+    let blocking_guests: Vec<String> =
         guests.iter().filter(|vmid| !args.guests.contains(vmid)).map(u32::to_string).collect();
-    (args.scope == Scope::Leaving || !unlisted.is_empty()).then(|| {
-        let below = match unlisted.is_empty() {
+    (args.scope == Scope::Leaving || !blocking_guests.is_empty()).then(|| {
+        let details = match blocking_guests.is_empty() {
             true => String::new(),
-            false => format!(", and its guests ({}) are stored under that name", unlisted.join(", ")),
+            false => format!(", and its guests ({}) are stored under that name", blocking_guests.join(", ")),
         };
         format!(
-            "it was renamed: the cluster lists it as {name:?}{below}. Restore that name (run \"hostnamectl \
+            "it was renamed: the cluster lists it as {name:?}{details}. Restore that name (run \"hostnamectl \
              set-hostname {name}\", update /etc/hosts to match, then reboot {})",
             facts.node
         )
@@ -148,55 +148,56 @@ fn former_names(facts: &NodeFacts) -> impl Iterator<Item = &Leftover> {
 
 /// Refuses to delete the guests of offline nodes. No other node keeps their configuration, and this node's copy would
 /// be removed with the files of their node.
-fn orphans(own: &str, dependents: &Dependents, args: &Args) -> Option<String> {
-    let mut lines = Vec::new();
+fn check_orphaned_guests(own_name: &str, dependents: &Dependents, args: &Args) -> Option<String> {
+    let mut locations = Vec::new();
     for (name, guests) in &dependents.orphans {
-        let unlisted = guests.iter().filter(|vmid| !args.guests.contains(vmid));
-        let unlisted: Vec<String> = unlisted.map(u32::to_string).collect();
-        if !unlisted.is_empty() {
-            lines.push(format!("{} in /etc/pve/nodes/{name}", unlisted.join(", ")));
+        let blocking_guests = guests.iter().filter(|vmid| !args.guests.contains(vmid));
+        let blocking_guests: Vec<String> = blocking_guests.map(u32::to_string).collect();
+        if !blocking_guests.is_empty() {
+            locations.push(format!("{} in /etc/pve/nodes/{name}", blocking_guests.join(", ")));
         }
     }
     let name = dependents.orphans.keys().next()?;
-    (!lines.is_empty()).then(|| {
+    (!locations.is_empty()).then(|| {
         format!(
-            "guests of offline nodes would lose their configuration ({}): move it to the node that has their \
-             disks\n  mv /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own}/qemu-server/ (or lxc)\n  or \
-             give them up (a copy is kept) by listing them in guests",
-            lines.join("; ")
+            "guests of offline nodes would lose their configuration ({}): move it to the node with their disks\n  mv \
+             /etc/pve/nodes/{name}/qemu-server/ID.conf /etc/pve/nodes/{own_name}/qemu-server/ (or lxc)\n  or give them up \
+             (a copy is kept) by listing them in the option \"guests\"",
+            locations.join("; ")
         )
     })
 }
 
-fn ceph_services(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
+fn check_ceph_daemons(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
     let is_ignored = args.ignore.iter().any(|ignored| ignored == "ceph-services");
-    let (variable, when) = match args.scope {
+    let (variable, condition) = match args.scope {
         Scope::Cluster => {
             ("pve_reset_ignore", "Ceph should keep running unmanaged")
         }
         Scope::Node | Scope::Leaving => ("pve_leave_ignore", "the node rejoins immediately"),
     };
-    (!dependents.ceph.is_empty() && !is_ignored).then(|| {
+    (!dependents.ceph_daemons.is_empty() && !is_ignored).then(|| {
         format!(
-            "[ceph-services] Ceph has {} on it, which the cluster could no longer manage: {}; or ignore this refusal \
-             ({variable} in the playbooks) if {when}",
-            dependents.ceph.join(", "),
+            "[ceph-services] Ceph has {} on it, which the cluster could no longer manage: {}; or ignore this check \
+             ({variable} in the playbooks) if {condition}",
+            dependents.ceph_daemons.join(", "),
             ceph::removal_hint(&facts.node)
         )
     })
 }
 
-/// Only the guests listed in `guests` are considered, because any other guest causes a refusal of its own.
-fn shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
+/// Refuses if a guest would lose its disks on shared storages. Only the guests listed in `guests` are considered,
+/// because any other guest already fails `check_guests`.
+fn check_shared_storages(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> Option<String> {
     (!keeps_storages(args)).then_some(())?;
-    let stay = dependents.disks.iter().filter(|(vmid, _)| args.guests.contains(vmid));
-    let lost: Vec<String> = stay.map(|(vmid, on)| format!("{vmid} on {}", on.join(", "))).collect();
-    (!lost.is_empty()).then(|| {
+    let remaining_guests = dependents.shared_disks.iter().filter(|(vmid, _)| args.guests.contains(vmid));
+    let affected: Vec<String> = remaining_guests.map(|(vmid, storage_ids)| format!("{vmid} on {}", storage_ids.join(", "))).collect();
+    (!affected.is_empty()).then(|| {
         format!(
             "[shared-storages] these guests would lose their disks on shared storages: {}. Migrate them\n  or move \
              the disks to local storage on {}: \"qm disk move ID DISK TO\", \"pct move-volume ID DISK TO\"\n  or keep \
              the storages, without shared locks: -e '{{\"pve_leave_ignore\": [\"shared-storages\"]}}'",
-            lost.join("; "),
+            affected.join("; "),
             facts.node
         )
     })
@@ -210,37 +211,37 @@ fn keeps_storages(args: &Args) -> bool {
 
 /// Returns the warnings for a node that may be reset.
 pub(super) fn warnings(dependents: &Dependents, args: &Args) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut messages = Vec::new();
     if let Some(storages) = dependents.ceph_access.as_ref().filter(|storages| !storages.is_empty()) {
-        lines.push(format!(
+        messages.push(format!(
             "the node loses access to the cluster's Ceph, so its storages {} are removed",
             storages.join(", ")
         ));
     }
-    if !keeps_storages(args) && !dependents.storages.is_empty() {
-        lines.push(format!(
+    if !keeps_storages(args) && !dependents.shared_storages.is_empty() {
+        messages.push(format!(
             "the node loses the cluster's shared storages {}, which the other nodes continue to use",
-            dependents.storages.join(", ")
+            dependents.shared_storages.join(", ")
         ));
     }
-    if args.scope == Scope::Cluster && !dependents.ceph.is_empty() {
-        lines.push(format!(
+    if args.scope == Scope::Cluster && !dependents.ceph_daemons.is_empty() {
+        messages.push(format!(
             "Ceph keeps running with {} on this node, and each node now has its own ceph.conf: form a cluster again \
              before you change anything in Ceph",
-            dependents.ceph.join(", ")
+            dependents.ceph_daemons.join(", ")
         ));
     }
-    if args.scope == Scope::Cluster && !dependents.storages.is_empty() {
-        lines.push(format!(
+    if args.scope == Scope::Cluster && !dependents.shared_storages.is_empty() {
+        messages.push(format!(
             "every node keeps the shared storages {}, without shared locks: use them on only one node until the \
              nodes form a cluster again",
-            dependents.storages.join(", ")
+            dependents.shared_storages.join(", ")
         ));
     }
-    lines
+    messages
 }
 
-fn still_member(facts: &NodeFacts, args: &Args) -> Option<String> {
+fn check_other_members(facts: &NodeFacts, args: &Args) -> Option<String> {
     let cluster = facts.cluster.as_ref()?;
     let online: Vec<&ClusterNode> =
         cluster.nodes.iter().filter(|node| node.name != facts.node && node.online == Some(true)).collect();
@@ -268,10 +269,10 @@ fn still_member(facts: &NodeFacts, args: &Args) -> Option<String> {
 }
 
 /// Returns the members that are online, including this node.
-pub(super) fn online(facts: &NodeFacts) -> Vec<String> {
+pub(super) fn online_members(facts: &NodeFacts) -> Vec<String> {
     let nodes = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_on = |node: &&ClusterNode| node.name == facts.node || node.online == Some(true);
-    nodes.filter(is_on).map(|node| node.name.clone()).collect()
+    let is_online = |node: &&ClusterNode| node.name == facts.node || node.online == Some(true);
+    nodes.filter(is_online).map(|node| node.name.clone()).collect()
 }
 
 fn total_votes<'a>(nodes: impl IntoIterator<Item = &'a ClusterNode>) -> u32 {
@@ -279,10 +280,10 @@ fn total_votes<'a>(nodes: impl IntoIterator<Item = &'a ClusterNode>) -> u32 {
 }
 
 /// Returns every other node in the cluster configuration, with the addresses that do not belong to this node.
-fn others(facts: &NodeFacts) -> Vec<OtherNode> {
-    let listed = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_own = |address: &String| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
-    listed
+fn other_nodes(facts: &NodeFacts) -> Vec<OtherNode> {
+    let nodes = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let is_own = |address: &String| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
+    nodes
         .filter(|node| node.name != facts.node)
         .map(|node| OtherNode {
             name: node.name.clone(),

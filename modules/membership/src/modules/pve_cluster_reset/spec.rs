@@ -32,7 +32,7 @@ pub struct Args {
     /// configuration is deleted, and remains only in the backup copy.
     #[option(default = [], most = limits::GUESTS)]
     pub guests: Vec<u32>,
-    /// Refusals to ignore.
+    /// Checks to ignore.
     ///
     /// V(ceph-services): this node has Ceph daemons, which the cluster could no longer manage.
     ///

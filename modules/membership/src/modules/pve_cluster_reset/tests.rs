@@ -1,5 +1,5 @@
-//! Tests the reset on a fake node: the guarantees of a module that makes changes, what remains afterwards, and the
-//! refusals.
+//! Tests the reset on a fake node: idempotence, check mode, recovery from interruptions, what remains afterwards, and
+//! the checks that prevent a reset.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, fresh_node, killed_at, state};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const THREE: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
+const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
 /// The authorized_keys entry that lets the holder of a join token request a join.
 const TOKEN_KEY: &str = "restrict,command=\"/usr/local/lib/sddc-pve/0.1.0/pve __token k3x9mqp2ab\" ssh-ed25519 AAAAtoken sddc-pve-token-k3x9mqp2ab";
@@ -24,7 +24,7 @@ fn call(fake: &Fake, args: Value) -> serde_json::Map<String, Value> {
 
 /// Returns pve1 of a three-node cluster, with files and keys from the other nodes.
 fn member() -> Fake {
-    let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(THREE));
+    let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in(THREE_NODE_CONF));
     fake.write("/etc/ssh/sshd_config", "PermitRootLogin yes\n");
     fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAApve1 root@pve1\n");
     fake.write(
@@ -46,7 +46,7 @@ fn the_first_run_separates_the_node_and_the_second_changes_nothing() {
     let fake = member();
     let first = call(&fake, args());
     assert_eq!(first["msg"], "node \"pve1\" left cluster \"oracle\" and can join again", "{first:?}");
-    for gone in [
+    for removed_path in [
         "/etc/pve/corosync.conf",
         "/etc/corosync/corosync.conf",
         "/etc/corosync/authkey",
@@ -55,7 +55,7 @@ fn the_first_run_separates_the_node_and_the_second_changes_nothing() {
         "/etc/pve/priv/sddc-pve/tokens",
         "/var/lib/corosync/ringid_1",
     ] {
-        assert!(!fake.node().exists(gone), "{gone}");
+        assert!(!fake.node().exists(removed_path), "{removed_path}");
     }
     let machine = fake.machine();
     assert_eq!(machine.read("/etc/pve/priv/known_hosts"), "pve1 ssh-rsa A\n");
@@ -76,10 +76,10 @@ fn only_the_ten_newest_backup_copies_are_kept() {
     for second in 10..22 {
         fake.write(&format!("/var/lib/sddc-pve/resets/10000000{second}-000-reset-1.tar.gz"), "older");
     }
-    let copy = call(&fake, args())["copy"].as_str().unwrap().to_owned();
-    let kept = fake.node().list("/var/lib/sddc-pve/resets").unwrap();
-    assert_eq!((kept.len(), kept[0].as_str()), (10, "1000000013-000-reset-1.tar.gz"), "{kept:?}");
-    assert!(copy.ends_with(&kept[9]), "{kept:?}");
+    let backup_path = call(&fake, args())["copy"].as_str().unwrap().to_owned();
+    let backups = fake.node().list("/var/lib/sddc-pve/resets").unwrap();
+    assert_eq!((backups.len(), backups[0].as_str()), (10, "1000000013-000-reset-1.tar.gz"), "{backups:?}");
+    assert!(backup_path.ends_with(&backups[9]), "{backups:?}");
 }
 
 #[test]
@@ -95,14 +95,14 @@ fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
 fn a_rerun_finishes_the_reset_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
-        let is_over =
+        let has_completed =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let rerun = call(&fake, args());
         assert!(!rerun.contains_key("failed"), "killed at command {number}: {rerun:?}");
         let facts = observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1));
         assert_eq!(facts.state, formats::facts::ClusterState::Standalone, "killed at command {number}");
         assert_eq!(call(&fake, args())["changed"], false);
-        if is_over {
+        if has_completed {
             assert!(number > 5, "only {number} commands were killed");
             break;
         }
@@ -120,7 +120,7 @@ fn a_failed_reset_is_repeated_even_if_the_cluster_has_no_leftovers() {
         should_fail.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
     });
     let first = call(&fake, args());
-    assert!(first["msg"].as_str().unwrap().contains("made no certificate"), "{first:?}");
+    assert!(first["msg"].as_str().unwrap().contains("did not create a certificate"), "{first:?}");
     is_broken.store(false, std::sync::atomic::Ordering::Relaxed);
     let second = call(&fake, args());
     assert_eq!(second["msg"], "node \"pve1\" left cluster \"oracle\" and can join again", "{second:?}");
@@ -202,25 +202,25 @@ fn a_reset_stopped_by_sigterm_is_resumed_by_the_next_run() {
 
 #[test]
 fn another_operation_resumes_a_reset_only_if_the_separation_has_begun() {
-    let mut observed = [0, 0];
+    let mut case_counts = [0, 0];
     for number in 1.. {
         let fake = member();
-        let is_over =
+        let has_completed =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         let unfinished = operation::unfinished(&fake.node()).unwrap();
         if let Some(unfinished) = unfinished {
             let has_begun = unfinished.marks.contains_key("separating");
-            observed[usize::from(has_begun)] += 1;
-            let time = std::time::Duration::from_secs(60);
-            operation::recover_previous(&fake.node(), "admit", "pve4 into \"oracle\"", time, false).unwrap();
+            case_counts[usize::from(has_begun)] += 1;
+            let timeout = std::time::Duration::from_secs(60);
+            operation::recover_previous(&fake.node(), "admit", "pve4 into \"oracle\"", timeout, false).unwrap();
             let is_member = fake.path("/etc/pve/corosync.conf").exists();
             assert_eq!(is_member, !has_begun, "killed at command {number}");
         }
-        if is_over {
+        if has_completed {
             break;
         }
     }
-    assert!(observed.iter().all(|times| *times > 0), "{observed:?}");
+    assert!(case_counts.iter().all(|count| *count > 0), "{case_counts:?}");
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn a_node_that_was_never_in_a_cluster_is_not_changed() {
 
 #[test]
 fn a_reset_that_risks_data_or_quorum_is_refused_before_anything_changes() {
-    let refuse = |change: &dyn Fn(&Fake), args: Value, reason: &str| {
+    let assert_refused = |change: &dyn Fn(&Fake), args: Value, reason: &str| {
         let fake = member();
         change(&fake);
         let before = state(&fake);
@@ -242,26 +242,26 @@ fn a_reset_that_risks_data_or_quorum_is_refused_before_anything_changes() {
         assert_unchanged(&fake, &before);
         assert!(Journal::all(&fake.node()).unwrap().is_empty());
     };
-    let nothing = |_: &Fake| {};
-    refuse(
-        &nothing,
+    let no_change = |_: &Fake| {};
+    assert_refused(
+        &no_change,
         json!({"confirm": "prod", "scope": "cluster"}),
-        "it is in cluster \"oracle\", but confirm is",
+        "it is in cluster \"oracle\", but the option \"confirm\" is",
     );
-    refuse(&nothing, json!({"confirm": "oracle"}), "pve2, pve3 would still count its vote");
-    let one_down = |fake: &Fake| fake.machine().online = Some(["pve2".to_owned()].into());
-    refuse(
-        &one_down,
+    assert_refused(&no_change, json!({"confirm": "oracle"}), "pve2, pve3 would still count its vote");
+    let take_pve3_offline = |fake: &Fake| fake.machine().online = Some(["pve2".to_owned()].into());
+    assert_refused(
+        &take_pve3_offline,
         json!({"confirm": "oracle", "scope": "leaving"}),
         "pve2 would be left without quorum (1 of 3 votes)",
     );
-    let armed = |fake: &Fake| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
-    refuse(&armed, args(), "high availability is active");
-    let guest = |fake: &Fake| {
-        let list = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
-        fake.write("/etc/pve/.vmlist", list);
+    let arm_ha = |fake: &Fake| fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
+    assert_refused(&arm_ha, args(), "high availability is active");
+    let add_guest = |fake: &Fake| {
+        let vmlist = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
+        fake.write("/etc/pve/.vmlist", vmlist);
     };
-    refuse(&guest, args(), "it has guests (100)");
+    assert_refused(&add_guest, args(), "it has guests (100)");
 }
 
 #[test]
@@ -283,8 +283,8 @@ fn the_quorum_device_is_removed_but_a_qnetd_host_keeps_its_ca() {
 #[test]
 fn listed_guests_may_stay_on_the_node() {
     let fake = member();
-    let list = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
-    fake.write("/etc/pve/.vmlist", list);
+    let vmlist = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
+    fake.write("/etc/pve/.vmlist", vmlist);
     let result = call(&fake, json!({"confirm": "oracle", "scope": "cluster", "guests": [100]}));
     assert_eq!(result["changed"], true, "{result:?}");
 }
@@ -301,8 +301,8 @@ fn guests_under_a_former_node_name_must_be_listed_and_are_kept() {
     let renamed = || {
         let fake = fresh_node("pve1", "10.88.0.11");
         fake.write("/etc/pve/nodes/pve/qemu-server/100.conf", "name: nas");
-        let list = r#"{"version": 1, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
-        fake.write("/etc/pve/.vmlist", list);
+        let vmlist = r#"{"version": 1, "ids": {"100": {"node": "pve", "type": "qemu", "version": 1}}}"#;
+        fake.write("/etc/pve/.vmlist", vmlist);
         fake
     };
     let fake = renamed();
@@ -315,8 +315,8 @@ fn guests_under_a_former_node_name_must_be_listed_and_are_kept() {
         "{text}"
     );
     assert_unchanged(&fake, &before);
-    let named = json!({"confirm": "oracle", "scope": "cluster", "guests": [100]});
-    let result = call(&fake, named);
+    let with_guests_listed = json!({"confirm": "oracle", "scope": "cluster", "guests": [100]});
+    let result = call(&fake, with_guests_listed);
     assert_eq!(result["changed"], true, "{result:?}");
     assert_eq!(fake.machine().read("/etc/pve/nodes/pve1/qemu-server/100.conf"), "name: nas");
     assert!(!fake.path("/etc/pve/nodes/pve").exists());
@@ -327,21 +327,21 @@ fn guests_under_a_former_node_name_must_be_listed_and_are_kept() {
 fn guests_of_an_offline_node_must_be_listed_to_dissolve_the_cluster() {
     let fake = member();
     fake.machine().online = Some(["pve2".to_owned()].into());
-    let list = r#"{"version": 1, "ids": {"200": {"node": "pve2", "type": "qemu", "version": 1},
+    let vmlist = r#"{"version": 1, "ids": {"200": {"node": "pve2", "type": "qemu", "version": 1},
                                          "300": {"node": "pve3", "type": "qemu", "version": 1}}}"#;
-    fake.write("/etc/pve/.vmlist", list);
+    fake.write("/etc/pve/.vmlist", vmlist);
     // pve3 refuses connections, as a running host does. It may have just been separated, and keeps its own guests.
-    let up = fake.node();
-    let facts = observe::gather::gather(&up, std::time::Duration::from_secs(1));
-    assert!(dependents::find(&up, &facts, false).unwrap().orphans.is_empty());
+    let fake_node = fake.node();
+    let facts = observe::gather::gather(&fake_node, std::time::Duration::from_secs(1));
+    assert!(dependents::find(&fake_node, &facts, false).unwrap().orphans.is_empty());
     for port in [22, 8006] {
         let address = std::net::SocketAddr::from(([10, 88, 0, 13], port));
         fake.machine().ports.insert(address, fake::Port::Silent);
     }
     let refused = call(&fake, args());
     assert!(refused["msg"].as_str().unwrap().contains("(300 in /etc/pve/nodes/pve3)"), "{refused:?}");
-    let named = json!({"confirm": "oracle", "scope": "cluster", "guests": [300]});
-    assert_eq!(call(&fake, named)["changed"], true);
+    let with_guests_listed = json!({"confirm": "oracle", "scope": "cluster", "guests": [300]});
+    assert_eq!(call(&fake, with_guests_listed)["changed"], true);
 }
 
 #[test]
@@ -365,7 +365,8 @@ fn dependents_of_a_node_are_reported_before_it_leaves() {
     let ignore = ["ceph-services"];
     let result = call(&fake, json!({"confirm": "oracle", "scope": "leaving", "ignore": ignore}));
     assert_eq!(result["changed"], true, "{result:?}");
-    // If the whole cluster is dissolved, no cluster remains that the shared storages could immediately harm.
+    // If the whole cluster is dissolved, no cluster remains that could conflict with this node over the shared
+    // storages.
     let refused = call(&with_dependents(), args());
     let text = refused["msg"].as_str().unwrap();
     assert!(text.contains("pve_reset_ignore"), "{text}");
@@ -392,10 +393,10 @@ fn a_leaving_node_loses_the_storages_that_the_others_continue_to_use() {
     fake.write("/etc/pve/priv/storage/backup.pw", "secret");
     fake.write("/proc/mounts", "10.88.0.9:/a /mnt/pve/nas nfs4 rw 0 0\n");
     let before = state(&fake);
-    let mut check = invocation(&MODULE, leaving.clone());
-    check.check_mode = true;
-    check.diff_mode = true;
-    let predicted = fields(run_module(run, &fake.node(), &check));
+    let mut check_mode_call = invocation(&MODULE, leaving.clone());
+    check_mode_call.check_mode = true;
+    check_mode_call.diff_mode = true;
+    let predicted = fields(run_module(run, &fake.node(), &check_mode_call));
     assert_unchanged(&fake, &before);
     assert_eq!(
         predicted["warnings"][0],
@@ -407,12 +408,12 @@ fn a_leaving_node_loses_the_storages_that_the_others_continue_to_use() {
     assert!(!fake.node().exists("/etc/pve/priv/storage/backup.pw"));
     // The storage is unmounted only after Proxmox VE can no longer remount it. A mount that hangs is detached.
     let calls = fake.calls();
-    let at = |line: &str| {
+    let position_of = |line: &str| {
         calls.iter().rposition(|call| call == line).unwrap_or_else(|| panic!("{line}: {calls:?}"))
     };
-    assert!(at("umount /mnt/pve/nas") > at("systemctl try-restart pvestatd"));
-    assert!(at("systemctl try-restart pvestatd") > at("systemctl start pve-cluster"));
-    assert!(at("umount --force --lazy /mnt/pve/nas") > at("umount /mnt/pve/nas"));
+    assert!(position_of("umount /mnt/pve/nas") > position_of("systemctl try-restart pvestatd"));
+    assert!(position_of("systemctl try-restart pvestatd") > position_of("systemctl start pve-cluster"));
+    assert!(position_of("umount --force --lazy /mnt/pve/nas") > position_of("umount /mnt/pve/nas"));
 }
 
 #[test]
@@ -424,22 +425,22 @@ fn a_remaining_guest_that_would_lose_a_disk_is_reported() {
             "/etc/pve/nodes/pve1/qemu-server/100.conf",
             format!("scsi0: {disk}:100/vm-100-disk-0.raw\n"),
         );
-        let list = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
-        fake.write("/etc/pve/.vmlist", list);
+        let vmlist = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
+        fake.write("/etc/pve/.vmlist", vmlist);
         fake
     };
-    let named = json!({"confirm": "oracle", "scope": "leaving", "guests": [100]});
+    let with_guests_listed = json!({"confirm": "oracle", "scope": "leaving", "guests": [100]});
     let fake = with_guest("nas");
     let before = state(&fake);
-    let refused = call(&fake, named.clone());
+    let refused = call(&fake, with_guests_listed.clone());
     let text = refused["msg"].as_str().unwrap();
     assert!(text.contains("[shared-storages]") && text.contains("100 on nas"), "{text}");
     assert_unchanged(&fake, &before);
-    let mut ignoring = named.clone();
-    ignoring["ignore"] = json!(["shared-storages"]);
-    assert_eq!(call(&fake, ignoring)["changed"], true);
+    let mut with_ignore = with_guests_listed.clone();
+    with_ignore["ignore"] = json!(["shared-storages"]);
+    assert_eq!(call(&fake, with_ignore)["changed"], true);
     assert_eq!(fake.machine().read("/etc/pve/storage.cfg"), STORAGES);
-    assert_eq!(call(&with_guest("local"), named)["changed"], true);
+    assert_eq!(call(&with_guest("local"), with_guests_listed)["changed"], true);
 }
 
 /// The node was renamed while it was a member. corosync still identifies it by node ID, and its guests are stored under
@@ -448,8 +449,8 @@ fn a_remaining_guest_that_would_lose_a_disk_is_reported() {
 fn a_member_that_was_renamed_keeps_its_guests() {
     let fake = member();
     fake.write("/proc/sys/kernel/hostname", "pve-999\n");
-    let list = r#"{"version": 1, "ids": {"112": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
-    fake.write("/etc/pve/.vmlist", list);
+    let vmlist = r#"{"version": 1, "ids": {"112": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
+    fake.write("/etc/pve/.vmlist", vmlist);
     let before = state(&fake);
     let refused = call(&fake, json!({"confirm": "oracle", "scope": "leaving"}));
     let text = refused["msg"].as_str().unwrap();
@@ -482,13 +483,13 @@ fn a_leaving_node_loses_its_access_to_the_clusters_ceph() {
         "{result:?}"
     );
     let calls = fake.calls();
-    let at = |line: &str| {
+    let position_of = |line: &str| {
         calls.iter().rposition(|call| call.starts_with(line)).unwrap_or_else(|| panic!("{line}: {calls:?}"))
     };
     // The storage is unmounted only after Proxmox VE can no longer remount it.
-    assert!(at("umount /mnt/pve/files") > at("systemctl stop"));
-    let left = fake.machine().read("/etc/pve/storage.cfg");
-    assert_eq!(left, "dir: local\n\tpath /var/lib/vz\n\nrbd: far\n\tmonhost 10.9.0.1\n\tdisable\n");
+    assert!(position_of("umount /mnt/pve/files") > position_of("systemctl stop"));
+    let storage_cfg = fake.machine().read("/etc/pve/storage.cfg");
+    assert_eq!(storage_cfg, "dir: local\n\tpath /var/lib/vz\n\nrbd: far\n\tmonhost 10.9.0.1\n\tdisable\n");
     for (path, should_exist) in [
         ("/etc/pve/ceph.conf", false),
         ("/etc/pve/priv/ceph/ceph-vm.keyring", false),
@@ -505,8 +506,8 @@ fn a_leaving_node_loses_its_access_to_the_clusters_ceph() {
 fn ha_keeps_only_the_resources_of_guests_that_stay_on_the_node() {
     let fake = member();
     fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "");
-    let list = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
-    fake.write("/etc/pve/.vmlist", list);
+    let vmlist = r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#;
+    fake.write("/etc/pve/.vmlist", vmlist);
     fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n\nvm: 200\n\tstate started\n\n");
     fake.write("/etc/pve/ha/manager_status", r#"{"master_node": "pve1"}"#);
     fake.write("/etc/pve/ha/rules.cfg", "node-affinity: x\n\tnodes pve2\n");
@@ -538,7 +539,7 @@ fn a_node_without_pmxcfs_gets_a_specific_remedy_and_can_be_reset_afterwards() {
     fake.node().remove("/etc/pve/stray").unwrap();
     // pmxcfs creates a new database, and imports the local corosync.conf.
     fake.node().remove("/var/lib/pve-cluster/config.db").unwrap();
-    fake.machine().cluster_files.insert("/etc/pve/corosync.conf".into(), golden::file_in(THREE).into());
+    fake.machine().cluster_files.insert("/etc/pve/corosync.conf".into(), golden::file_in(THREE_NODE_CONF).into());
     fake.machine().start("pve-cluster.service");
     assert!(refusal().contains("can join again"));
 }

@@ -1,4 +1,5 @@
-//! `pve_leave_plan_info`: plans the steps for each host when nodes leave a cluster. Pure: it uses only its arguments.
+//! `pve_leave_plan_info`: plans the steps for each host when nodes leave a cluster. It uses only its arguments and
+//! performs no I/O.
 
 mod plan;
 pub mod spec;
@@ -7,7 +8,7 @@ use ansible_module::{Failure, Module, Outcome};
 
 use spec::Args;
 
-pub(crate) use plan::lifetime;
+pub(crate) use plan::disarm_duration;
 
 /// Entry point and specification of the module.
 pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.args()?) };
@@ -15,16 +16,16 @@ pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.arg
 /// Runs the module with validated arguments.
 pub fn run(args: Args) -> Result<Outcome, Failure> {
     let plan = plan::plan(&args)?;
-    let names: Vec<&str> = plan.turns.iter().map(|departure| departure.name.as_str()).collect();
+    let names: Vec<&str> = plan.departures.iter().map(|departure| departure.name.as_str()).collect();
     let outcome =
         Outcome::unchanged(format!("nodes leave in this order: {}", names.join(", "))).with_fields(&plan);
-    if args.returns || plan.unreached.is_empty() {
+    if args.returns || plan.unreachable_members.is_empty() {
         return Ok(outcome);
     }
     Ok(outcome.warn(format!(
         "root's local key files were not checked on {}, so the removed nodes may still be able to log in there. Once \
          every member is online and in the inventory, run sddc.pve.remove -e pve_remove={} again, without --limit",
-        plan.unreached.join(", "),
+        plan.unreachable_members.join(", "),
         names.join(",")
     )))
 }

@@ -27,7 +27,7 @@ pub struct Args {
     /// Whether the nodes rejoin immediately, in which case they may keep shared storages.
     #[option(default = false)]
     pub returns: bool,
-    /// IDs of the separation and removal refusals to ignore.
+    /// IDs of the separation and removal checks to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,
     /// Whether HA may be disarmed.
@@ -41,7 +41,7 @@ pub struct Args {
 /// The module's specification, from which its documentation is generated.
 pub static SPEC: Spec = TABLE.strip_docs();
 
-const fn names(name: &'static str, description: &'static [&'static str]) -> Ret {
+const fn string_list(name: &'static str, description: &'static [&'static str]) -> Ret {
     Ret::new(name, Kind::List, description).elements(Kind::Str)
 }
 
@@ -60,14 +60,14 @@ const TABLE: Spec = Spec {
                 Ret::new("host", Kind::Str, &["The node's inventory host, or C(null) if it did not respond."]),
                 Ret::new("node", Kind::Dict, &["The node in the format that M(sddc.pve.pve_cluster_member) expects."]),
             ]),
-        names("separated", &["Hosts that separate themselves."]),
-        names("members", &["Hosts of the remaining quorate members. The first one removes the nodes."]),
-        names("staying", &["Nodes that remain in the cluster, including those that did not respond."]),
-        names("member_keys", &["Fingerprints of root's SSH keys on the remaining nodes."]),
-        names("lost", &["Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph."]),
-        names("foreseen", &["Removal refusals that no longer apply after the separation."]),
-        names("removal_ignores", &["Refusals that M(sddc.pve.pve_cluster_member) ignores."]),
-        names("separation_ignores", &["Refusals that M(sddc.pve.pve_cluster_reset) ignores."]),
+        string_list("separated", &["Hosts that separate themselves."]),
+        string_list("members", &["Hosts of the remaining quorate members. The first one removes the nodes."]),
+        string_list("staying", &["Nodes that remain in the cluster, including those that did not respond."]),
+        string_list("member_keys", &["Fingerprints of root's SSH keys on the remaining nodes."]),
+        string_list("lost", &["Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph."]),
+        string_list("foreseen", &["Removal checks that no longer apply after the separation."]),
+        string_list("removal_ignores", &["Checks that M(sddc.pve.pve_cluster_member) ignores."]),
+        string_list("separation_ignores", &["Checks that M(sddc.pve.pve_cluster_reset) ignores."]),
         Ret::new(
             "device",
             Kind::Str,

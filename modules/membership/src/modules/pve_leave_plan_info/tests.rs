@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 use super::*;
 
 fn nodes() -> Value {
-    let listed = (1..=4).map(|id| json!({"name": format!("pve{id}"), "nodeid": id, "votes": 1, "links": {}}));
-    let cluster = json!({"name": "prod", "nodes": listed.collect::<Vec<_>>()});
+    let configured = (1..=4).map(|id| json!({"name": format!("pve{id}"), "nodeid": id, "votes": 1, "links": {}}));
+    let cluster = json!({"name": "prod", "nodes": configured.collect::<Vec<_>>()});
     let node = |id: u8| {
         let name = format!("pve{id}");
         let info = (id < 4).then(|| json!({"node": name, "state": "member", "cluster": cluster}));
@@ -34,7 +34,7 @@ fn a_reachable_node_separates_itself_and_a_remaining_member_removes_it() {
 }
 
 #[test]
-fn an_unreachable_node_clears_no_refusals_and_is_removed_from_ceph() {
+fn an_unreachable_node_clears_no_checks_and_is_removed_from_ceph() {
     let plan = call(&nodes(), json!({"leave": ["pve4"]}));
     assert_eq!((&plan["separated"], &plan["foreseen"]), (&json!([]), &json!([])));
     assert_eq!((&plan["lost"], &plan["removal_ignores"]), (&json!(["pve4"]), &json!(["ceph-services"])));
@@ -51,7 +51,7 @@ fn an_unknown_name_does_not_prevent_other_nodes_from_leaving() {
 }
 
 #[test]
-fn each_module_is_told_to_ignore_only_its_own_refusals() {
+fn each_module_is_told_to_ignore_only_its_own_checks() {
     let plan =
         call(&nodes(), json!({"leave": ["pve4"], "ignore": "replication, shared-storages,ceph-services"}));
     assert_eq!(plan["removal_ignores"], json!(["replication", "ceph-services"]));

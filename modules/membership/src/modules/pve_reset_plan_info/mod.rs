@@ -1,5 +1,5 @@
-//! `pve_reset_plan_info`: decides whether a whole cluster may be dissolved, and how long HA must stay disarmed. Pure:
-//! it uses only its arguments.
+//! `pve_reset_plan_info`: decides whether a whole cluster may be dissolved, and how long HA must stay disarmed. It uses
+//! only its arguments and performs no I/O.
 
 pub mod spec;
 
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use ansible_module::{Failure, Module, Outcome};
 
-use crate::modules::pve_leave_plan_info::lifetime;
+use crate::modules::pve_leave_plan_info::disarm_duration;
 use spec::Args;
 
 /// Entry point and specification of the module.
@@ -17,17 +17,17 @@ pub static MODULE: Module = Module { spec: &spec::SPEC, run: |call| run(call.arg
 pub fn run(args: Args) -> Result<Outcome, Failure> {
     let is_reset = |name: &str| args.looks.iter().any(|result| result.node.as_deref() == Some(name));
     let online = args.looks.iter().flat_map(|result| &result.members).map(String::as_str);
-    let left: BTreeSet<&str> = online.filter(|name| !is_reset(name)).collect();
-    if !left.is_empty() {
+    let left_behind: BTreeSet<&str> = online.filter(|name| !is_reset(name)).collect();
+    if !left_behind.is_empty() {
         return Err(Failure::new(format!(
             "{} would be left in {} without the other members and without quorum: add every member to the \
              inventory's node group. To remove only some nodes, select them with --limit",
-            Vec::from_iter(left).join(", "),
+            Vec::from_iter(left_behind).join(", "),
             args.cluster_name
         )));
     }
-    let rounds = args.looks.len().div_ceil(args.forks.max(1)) as u64;
-    Ok(Outcome::unchanged("no member is left behind").with("lifetime", lifetime(args.timeout * rounds)))
+    let batches = args.looks.len().div_ceil(args.forks.max(1)) as u64;
+    Ok(Outcome::unchanged("no member is left behind").with("lifetime", disarm_duration(args.timeout * batches)))
 }
 
 #[cfg(test)]
@@ -37,22 +37,22 @@ mod tests {
 
     use super::*;
 
-    fn call(looks: &Value, forks: u8) -> Map<String, Value> {
-        fields(run(invocation(&MODULE, json!({"cluster_name": "prod", "looks": looks, "forks": forks}))
+    fn run_module(check_results: &Value, forks: u8) -> Map<String, Value> {
+        fields(run(invocation(&MODULE, json!({"cluster_name": "prod", "looks": check_results, "forks": forks}))
             .args()
             .unwrap()))
     }
 
     #[test]
     fn a_member_that_any_node_sees_online_must_be_reset_too() {
-        let looks = json!([{"node": "a", "members": ["a", "c"]}, {"node": "b", "members": ["b", "c", "d"]}]);
-        assert!(call(&looks, 5)["msg"].as_str().unwrap().starts_with("c, d would be left in prod"));
+        let check_results = json!([{"node": "a", "members": ["a", "c"]}, {"node": "b", "members": ["b", "c", "d"]}]);
+        assert!(run_module(&check_results, 5)["msg"].as_str().unwrap().starts_with("c, d would be left in prod"));
     }
 
     #[test]
     fn ha_stays_disarmed_until_the_timeout_of_the_last_node() {
         // The last node has already left.
-        let looks = json!([{"node": "a", "members": ["a", "b"]}, {"node": "b", "members": ["a", "b"]}, {"node": "c"}]);
-        assert_eq!((&call(&looks, 3)["lifetime"], &call(&looks, 2)["lifetime"]), (&json!(300), &json!(480)));
+        let check_results = json!([{"node": "a", "members": ["a", "b"]}, {"node": "b", "members": ["a", "b"]}, {"node": "c"}]);
+        assert_eq!((&run_module(&check_results, 3)["lifetime"], &run_module(&check_results, 2)["lifetime"]), (&json!(300), &json!(480)));
     }
 }

@@ -1,7 +1,8 @@
-//! The conditions that prevent the removal of a node, each with a stable ID. Pure.
+//! The checks that can prevent the removal of a node, each with a stable ID. They perform no I/O.
 //!
-//! A refusal can only be ignored if that risks neither data nor quorum. Guests must be specified individually instead,
-//! because the cluster loses their configuration and only the backup copy remains.
+//! A check can only be ignored if that risks neither data nor quorum. The check for guests cannot be ignored, because
+//! the cluster loses their configuration and only the backup copy remains. Instead, each guest must be specified
+//! individually.
 
 use std::time::Duration;
 
@@ -11,13 +12,13 @@ use tools::{ceph, lrm};
 
 use super::{Facts, Request};
 
-/// IDs of the refusals that a caller may ignore.
+/// IDs of the checks that a caller may ignore.
 pub const IGNORABLE: [&str; 4] = ["node-answers", "replication", "ceph-services", "login-key"];
 /// Time that corosync is given to notice that a node is offline. It considers the node online until the token and
 /// consensus timeouts have expired, which takes 5 s with three nodes and half a minute with thirty.
 const OFFLINE_DETECTION_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Describes every refusal to remove a node, for the documentation.
+/// Describes each check that can prevent a removal, for the documentation.
 pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "own-node",
@@ -75,10 +76,9 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::error(
         "ceph-services",
-        "The node has no Ceph daemons. Nodes with OSDs must be removed one at a time, even if this refusal \
-         is ignored.",
-        "Run `ceph` with `pve_ceph_drain` first. Ignore this refusal only if the node rejoins immediately, \
-         or was lost together with its daemons.",
+        "The node has no Ceph daemons. Nodes with OSDs must be removed one at a time, even if this check is ignored.",
+        "Run `ceph` with `pve_ceph_drain` first. Ignore this check only if the node rejoins immediately, or was lost \
+         together with its daemons.",
         (),
     ),
     Check::error(
@@ -97,8 +97,8 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "qdevice",
         "The cluster has no quorum device.",
-        "`remove` takes the device out temporarily if the other nodes have a majority without it. Otherwise, \
-         first run `qdevice` with `pve_qdevice_state=absent`.",
+        "`remove` removes the device temporarily if the other nodes have a majority without it. Otherwise, first run \
+         `qdevice` with `pve_qdevice_state=absent`.",
         (),
     ),
     Check::mandatory(
@@ -116,34 +116,34 @@ pub const REFUSALS: &[Check] = &[
     ),
 ];
 
-/// Returns every reason for refusing the removal, except those that are ignorable and that the request ignores.
+/// Runs all checks and returns the findings, except those of ignorable checks that the request ignores.
 pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
-    let all = [
-        own_node(request),
-        guests(facts, request),
-        no_quorum(facts, request),
-        quorum_without_node(facts, request),
-        online(facts, request),
-        responds(facts, request),
-        ha_placed(facts, request),
-        ha_armed(facts, request),
-        ceph_services(facts, request),
-        replication(facts, request),
-        login_key(facts, request),
-        qdevice(facts),
-        pending(facts),
+    let results = [
+        check_not_own_node(request),
+        check_guests(facts, request),
+        check_quorum(facts, request),
+        check_quorum_without_node(facts, request),
+        check_offline(facts, request),
+        check_unreachable(facts, request),
+        check_ha_resources(facts, request),
+        check_ha_inactive(facts, request),
+        check_ceph_daemons(facts, request),
+        check_replication(facts, request),
+        check_login_key(facts, request),
+        check_qdevice(facts),
+        check_pending_admissions(facts),
     ];
     let is_ignored =
         |finding: &Finding| IGNORABLE.contains(&finding.id.as_str()) && request.ignore.contains(&finding.id);
-    all.into_iter().flatten().filter(|finding| !is_ignored(finding)).collect()
+    results.into_iter().flatten().filter(|finding| !is_ignored(finding)).collect()
 }
 
-/// Whether all of these refusals will clear without intervention, so that waiting is worthwhile. That is the case if
-/// nothing responds at the node's addresses, and corosync or HA has just not noticed yet. `waited` is the time already
-/// spent waiting.
+/// Whether all of these findings will clear without intervention, so that waiting is worthwhile. That is the case if
+/// nothing responds at the node's addresses, and corosync or HA has not yet noticed that the node is offline. `waited`
+/// is the time already spent waiting.
 pub fn are_transient(facts: &Facts, request: &Request, findings: &[Finding], waited: Duration) -> bool {
     let is_accounted_for = |vmid: &u32| {
-        request.guests.contains(vmid) || facts.ha_placed.iter().any(|id| id.ends_with(&format!(":{vmid}")))
+        request.guests.contains(vmid) || facts.ha_resources.iter().any(|id| id.ends_with(&format!(":{vmid}")))
     };
     let is_transient = |finding: &Finding| match finding.id.as_str() {
         "node-online" => waited < OFFLINE_DETECTION_TIMEOUT,
@@ -152,14 +152,14 @@ pub fn are_transient(facts: &Facts, request: &Request, findings: &[Finding], wai
         "guests" => facts.is_ha_recovering && facts.guests.iter().all(is_accounted_for),
         _ => false,
     };
-    !findings.is_empty() && !facts.addresses.is_empty() && facts.responding.is_empty() && findings.iter().all(is_transient)
+    !findings.is_empty() && !facts.addresses.is_empty() && facts.responding_addresses.is_empty() && findings.iter().all(is_transient)
 }
 
 fn refusal(id: &'static str, text: String) -> Option<Finding> {
     Some(Finding::error(id, text))
 }
 
-fn own_node(request: &Request) -> Option<Finding> {
+fn check_not_own_node(request: &Request) -> Option<Finding> {
     (request.name == request.own_name).then_some(())?;
     refusal(
         "own-node",
@@ -170,27 +170,27 @@ fn own_node(request: &Request) -> Option<Finding> {
     )
 }
 
-fn guests(facts: &Facts, request: &Request) -> Option<Finding> {
-    let unlisted = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
-    let unlisted: Vec<String> = unlisted.map(u32::to_string).collect();
-    (!unlisted.is_empty()).then_some(())?;
+fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
+    let blocking_guests = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
+    let blocking_guests: Vec<String> = blocking_guests.map(u32::to_string).collect();
+    (!blocking_guests.is_empty()).then_some(())?;
     refusal(
         "guests",
         format!(
-            "node \"{name}\" has guests ({unlisted}): migrate them\n  if the node is lost, move their configuration \
+            "node \"{name}\" has guests ({blocking_guests}): migrate them\n  if the node is lost, move their configuration \
              from /etc/pve/nodes/{name} to another node's directory\n  or give them up (a copy is kept) by listing \
-             them in guests (pve_leave_guests in the playbooks)",
+             them in the option \"guests\" (pve_leave_guests in the playbooks)",
             name = request.name,
-            unlisted = unlisted.join(", ")
+            blocking_guests = blocking_guests.join(", ")
         ),
     )
 }
 
-fn no_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
-    let is_needed = facts.listed.is_some() || facts.leftovers.is_in_cluster();
-    (is_needed && !facts.membership.is_quorate).then_some(())?;
+fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
+    let needs_quorum = facts.conf_entry.is_some() || facts.leftovers.any_in_pmxcfs();
+    (needs_quorum && !facts.membership.is_quorate).then_some(())?;
     let (expected, online) = facts.membership.votes();
-    if facts.listed.is_none() {
+    if facts.conf_entry.is_none() {
         // A member that was offline when the node list changed has an outdated configuration, with which corosync does
         // not stay in the cluster.
         return refusal(
@@ -214,26 +214,26 @@ fn no_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
 }
 
 /// An online node is separated before it is removed, so quorum must not depend on its vote.
-fn quorum_without_node(facts: &Facts, request: &Request) -> Option<Finding> {
-    let listed = facts.listed.as_ref().filter(|listed| facts.membership.online.contains(&listed.name))?;
+fn check_quorum_without_node(facts: &Facts, request: &Request) -> Option<Finding> {
+    let conf_entry = facts.conf_entry.as_ref().filter(|conf_entry| facts.membership.online.contains(&conf_entry.name))?;
     let (expected, online) = facts.membership.votes();
-    let (membership, rest) = (&facts.membership, online - listed.votes.min(online));
-    let needed = membership.options.quorum(&membership.nodes, membership.online.len() - 1);
-    (membership.is_quorate && !membership.is_quorate_without(&listed.name)).then_some(())?;
+    let (membership, remaining_votes) = (&facts.membership, online - conf_entry.votes.min(online));
+    let needed_votes = membership.options.quorum(&membership.nodes, membership.online.len() - 1);
+    (membership.is_quorate && !membership.is_quorate_without(&conf_entry.name)).then_some(())?;
     refusal(
         "quorum-forecast",
         format!(
-            "removing \"{name}\" would break quorum ({rest} of {expected} votes left, {needed} needed): bring the \
+            "removing \"{name}\" would break quorum ({remaining_votes} of {expected} votes left, {needed_votes} needed): bring the \
              other members online\n  with two nodes, dissolve the cluster with sddc.pve.reset\n  or power \"{name}\" \
-             off permanently, then run \"pvecm expected {rest}\" and \"pvecm delnode {name}\" here",
+             off permanently, then run \"pvecm expected {remaining_votes}\" and \"pvecm delnode {name}\" here",
             name = request.name
         ),
     )
 }
 
-fn online(facts: &Facts, request: &Request) -> Option<Finding> {
-    facts.listed.as_ref()?;
-    let what = match (facts.membership.online.contains(&request.name), facts.connected.is_empty()) {
+fn check_offline(facts: &Facts, request: &Request) -> Option<Finding> {
+    facts.conf_entry.as_ref()?;
+    let state = match (facts.membership.online.contains(&request.name), facts.connected_links.is_empty()) {
         (true, _) => "is online",
         (false, true) => return None,
         (false, false) => "is not currently a member, but its corosync responds on a link",
@@ -241,31 +241,31 @@ fn online(facts: &Facts, request: &Request) -> Option<Finding> {
     refusal(
         "node-online",
         format!(
-            "node \"{name}\" {what}, so it would come back after its removal: separate it with pve_cluster_reset \
+            "node \"{name}\" {state}, so it would come back after its removal: separate it with pve_cluster_reset \
              (scope=leaving), or power it off",
             name = request.name
         ),
     )
 }
 
-fn responds(facts: &Facts, request: &Request) -> Option<Finding> {
+fn check_unreachable(facts: &Facts, request: &Request) -> Option<Finding> {
     let is_online = facts.membership.online.contains(&request.name);
-    (!is_online && !facts.responding.is_empty()).then_some(())?;
+    (!is_online && !facts.responding_addresses.is_empty()).then_some(())?;
     refusal(
         "node-answers",
         format!(
             "a host responds at {addresses}, so node \"{name}\" appears to be running: power it off, or verify over \
-             a direct connection that it is not in a cluster (proven_stopped)",
+             a direct connection that it is not in a cluster and set proven_stopped=true",
             name = request.name,
-            addresses = facts.responding.join(", ")
+            addresses = facts.responding_addresses.join(", ")
         ),
     )
 }
 
-fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
-    (!facts.ha_placed.is_empty()).then_some(())?;
+fn check_ha_resources(facts: &Facts, request: &Request) -> Option<Finding> {
+    (!facts.ha_resources.is_empty()).then_some(())?;
     if facts.is_ha_frozen {
-        let (name, resources) = (&request.name, facts.ha_placed.join(", "));
+        let (name, resources) = (&request.name, facts.ha_resources.join(", "));
         let text = format!(
             "HA has placed {resources} on node \"{name}\", and does not recover frozen resources. If the node is \
              powered off and HA is armed, {}",
@@ -279,13 +279,13 @@ fn ha_placed(facts: &Facts, request: &Request) -> Option<Finding> {
             "HA has placed {resources} on node \"{name}\", and they may still be running there: wait until they are \
              recovered on other nodes, migrate them, or remove them with ha-manager",
             name = request.name,
-            resources = facts.ha_placed.join(", ")
+            resources = facts.ha_resources.join(", ")
         ),
     )
 }
 
-fn ha_armed(facts: &Facts, request: &Request) -> Option<Finding> {
-    (facts.is_ha_armed && !request.is_proven_stopped).then_some(())?;
+fn check_ha_inactive(facts: &Facts, request: &Request) -> Option<Finding> {
+    (facts.is_ha_armed && !request.is_verified_stopped).then_some(())?;
     refusal(
         "ha-active",
         format!(
@@ -298,22 +298,22 @@ fn ha_armed(facts: &Facts, request: &Request) -> Option<Finding> {
 }
 
 /// The caller fills in the Ceph daemons only for a node that is in corosync.conf.
-fn ceph_services(facts: &Facts, request: &Request) -> Option<Finding> {
-    (!facts.ceph.is_empty()).then_some(())?;
+fn check_ceph_daemons(facts: &Facts, request: &Request) -> Option<Finding> {
+    (!facts.ceph_daemons.is_empty()).then_some(())?;
     refusal(
         "ceph-services",
         format!(
-            "Ceph has {services} on node \"{name}\": {farewell}\n  if the node rejoins immediately, or was lost with \
-             its daemons, ignore this refusal (pve_leave_ignore in the playbooks)",
+            "Ceph has {services} on node \"{name}\": {removal_hint}\n  if the node rejoins immediately, or was lost with \
+             its daemons, ignore this check (pve_leave_ignore in the playbooks)",
             name = request.name,
-            services = facts.ceph.join(", "),
-            farewell = ceph::removal_hint(&request.name)
+            services = facts.ceph_daemons.join(", "),
+            removal_hint = ceph::removal_hint(&request.name)
         ),
     )
 }
 
-fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
-    (facts.listed.is_some() && !facts.replication.is_empty()).then_some(())?;
+fn check_replication(facts: &Facts, request: &Request) -> Option<Finding> {
+    (facts.conf_entry.is_some() && !facts.replication_jobs.is_empty()).then_some(())?;
     // Without `--force`, a job is deleted only after its target has been cleaned up over SSH (PVE/Replication.pm,
     // `replicate`).
     let command = match facts.membership.online.contains(&request.name) {
@@ -324,27 +324,27 @@ fn replication(facts: &Facts, request: &Request) -> Option<Finding> {
         "replication",
         format!(
             "guests are replicated to node \"{name}\" by {jobs}: remove these jobs ({command}). If you ignore this \
-             refusal, the jobs will fail, and a VM without a second job can no longer migrate",
+             check, the jobs will fail, and a VM without a second job can no longer migrate",
             name = request.name,
-            jobs = facts.replication.join(", ")
+            jobs = facts.replication_jobs.join(", ")
         ),
     )
 }
 
-fn login_key(facts: &Facts, request: &Request) -> Option<Finding> {
-    facts.has_login_key.then_some(())?;
+fn check_login_key(facts: &Facts, request: &Request) -> Option<Finding> {
+    facts.revokes_login_key.then_some(())?;
     refusal(
         "login-key",
         format!(
             "this run logs in with an SSH key of node \"{name}\", which will be revoked on every member: log in with \
-             another key, or ignore this refusal (pve_leave_ignore in the playbooks)",
+             another key, or ignore this check (pve_leave_ignore in the playbooks)",
             name = request.name
         ),
     )
 }
 
-fn qdevice(facts: &Facts) -> Option<Finding> {
-    (facts.listed.is_some() && facts.membership.has_qdevice).then_some(())?;
+fn check_qdevice(facts: &Facts) -> Option<Finding> {
+    (facts.conf_entry.is_some() && facts.membership.has_qdevice).then_some(())?;
     refusal(
         "qdevice",
         "a quorum device is configured: use sddc.pve.remove, which removes it temporarily if the other nodes have a \
@@ -355,14 +355,14 @@ fn qdevice(facts: &Facts) -> Option<Finding> {
 
 /// A node hangs if it starts with a corosync.conf older than the cluster's, so nothing is changed while a node may be
 /// starting.
-fn pending(facts: &Facts) -> Option<Finding> {
-    (!facts.pending.is_empty()).then_some(())?;
+fn check_pending_admissions(facts: &Facts) -> Option<Finding> {
+    (!facts.other_pending_nodes.is_empty()).then_some(())?;
     refusal(
         "pending-admission",
         format!(
             "the join of {nodes} is unfinished (admitted, but never online), and corosync may be starting there: \
              finish that join (sddc.pve.site) or remove the node (sddc.pve.remove) first",
-            nodes = facts.pending.join(", ")
+            nodes = facts.other_pending_nodes.join(", ")
         ),
     )
 }

@@ -1,11 +1,11 @@
-//! Tests each removal refusal in isolation, and which refusals can be ignored.
+//! Tests each removal check in isolation, and which checks can be ignored.
 
 use formats::corosync_conf::ConfNode;
 use observe::membership_state::MembershipState;
 
 use super::*;
 
-fn listed(number: u32) -> ConfNode {
+fn conf_node(number: u32) -> ConfNode {
     let links = [(0, format!("10.88.0.1{number}"))].into();
     ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links }
 }
@@ -13,9 +13,9 @@ fn listed(number: u32) -> ConfNode {
 /// Returns the facts for pve4, the offline node of a four-node cluster. Nothing prevents its removal.
 fn facts() -> Facts {
     let online = ["pve1", "pve2", "pve3"].map(str::to_owned).into();
-    let nodes = (1..=4).map(listed).collect();
+    let nodes = (1..=4).map(conf_node).collect();
     let membership = MembershipState { nodes, online, is_quorate: true, ..MembershipState::default() };
-    Facts { listed: Some(listed(4)), membership, ..Facts::default() }
+    Facts { conf_entry: Some(conf_node(4)), membership, ..Facts::default() }
 }
 
 fn request() -> Request {
@@ -27,79 +27,79 @@ fn request() -> Request {
     }
 }
 
-fn ids(facts: &Facts, request: &Request) -> Vec<String> {
+fn finding_ids(facts: &Facts, request: &Request) -> Vec<String> {
     refusals(facts, request).into_iter().map(|finding| finding.id).collect()
 }
 
 #[test]
-fn each_refusal_has_an_id_and_only_some_can_be_ignored() {
-    assert!(ids(&facts(), &request()).is_empty());
+fn each_check_has_an_id_and_only_some_can_be_ignored() {
+    assert!(finding_ids(&facts(), &request()).is_empty());
     type Change = fn(&mut Facts);
     let cases: [(&str, Change); 10] = [
         ("guests", |facts| facts.guests = vec![100]),
         ("no-quorum", |facts| facts.membership.is_quorate = false),
-        ("node-online", |facts| facts.connected = vec![1]),
-        ("node-answers", |facts| facts.responding = vec!["10.88.0.14 port 22".into()]),
-        ("ha-resources", |facts| facts.ha_placed = vec!["vm:100".into()]),
+        ("node-online", |facts| facts.connected_links = vec![1]),
+        ("node-answers", |facts| facts.responding_addresses = vec!["10.88.0.14 port 22".into()]),
+        ("ha-resources", |facts| facts.ha_resources = vec!["vm:100".into()]),
         ("ha-active", |facts| facts.is_ha_armed = true),
-        ("ceph-services", |facts| facts.ceph = vec!["osd.3".into(), "mon.pve4".into()]),
-        ("replication", |facts| facts.replication = vec!["100-0".into()]),
+        ("ceph-services", |facts| facts.ceph_daemons = vec!["osd.3".into(), "mon.pve4".into()]),
+        ("replication", |facts| facts.replication_jobs = vec!["100-0".into()]),
         ("qdevice", |facts| facts.membership.has_qdevice = true),
-        ("pending-admission", |facts| facts.pending = vec!["pve5".into()]),
+        ("pending-admission", |facts| facts.other_pending_nodes = vec!["pve5".into()]),
     ];
     for (id, change) in cases {
         let mut facts = facts();
         change(&mut facts);
-        assert_eq!(ids(&facts, &request()), [id]);
-        let ignoring = Request { ignore: vec![id.to_owned()], ..request() };
-        assert_eq!(ids(&facts, &ignoring).is_empty(), IGNORABLE.contains(&id), "{id}");
+        assert_eq!(finding_ids(&facts, &request()), [id]);
+        let with_ignore = Request { ignore: vec![id.to_owned()], ..request() };
+        assert_eq!(finding_ids(&facts, &with_ignore).is_empty(), IGNORABLE.contains(&id), "{id}");
     }
 }
 
 #[test]
-fn an_online_node_is_refused_and_again_if_quorum_depends_on_it() {
+fn an_online_node_also_fails_the_quorum_check_if_quorum_depends_on_it() {
     let mut facts = facts();
     facts.membership.online.insert("pve4".into());
-    assert_eq!(ids(&facts, &request()), ["node-online"]);
+    assert_eq!(finding_ids(&facts, &request()), ["node-online"]);
     // Without pve4, only two of the four nodes would be online.
     facts.membership.online.remove("pve2");
-    assert_eq!(ids(&facts, &request()), ["quorum-forecast", "node-online"]);
+    assert_eq!(finding_ids(&facts, &request()), ["quorum-forecast", "node-online"]);
 }
 
 #[test]
 fn listed_guests_are_accepted_and_a_verified_stop_clears_ha_active() {
     let mut facts = facts();
     (facts.guests, facts.is_ha_armed) = (vec![100, 101], true);
-    let named = Request { guests: vec![100], is_proven_stopped: true, ..request() };
-    let findings = refusals(&facts, &named);
+    let one_guest_listed = Request { guests: vec![100], is_verified_stopped: true, ..request() };
+    let findings = refusals(&facts, &one_guest_listed);
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(
         findings[0].to_string().starts_with("[guests] node \"pve4\" has guests (101): migrate them"),
         "{}",
         findings[0]
     );
-    facts.ha_placed = vec!["vm:100".into()];
-    let all = Request { guests: vec![100, 101], ..named };
-    assert_eq!(ids(&facts, &all), ["ha-resources"]);
+    facts.ha_resources = vec!["vm:100".into()];
+    let all_guests_listed = Request { guests: vec![100, 101], ..one_guest_listed };
+    assert_eq!(finding_ids(&facts, &all_guests_listed), ["ha-resources"]);
 }
 
 #[test]
 fn a_member_cannot_remove_itself() {
-    let own = Request { name: "pve1".into(), ..request() };
-    assert_eq!(ids(&facts(), &own), ["own-node", "node-online"]);
+    let self_removal = Request { name: "pve1".into(), ..request() };
+    assert_eq!(finding_ids(&facts(), &self_removal), ["own-node", "node-online"]);
 }
 
 #[test]
 fn quorum_is_not_required_if_there_is_nothing_to_remove() {
-    let mut gone = facts();
-    (gone.listed, gone.membership.is_quorate) = (None, false);
-    assert!(ids(&gone, &request()).is_empty());
-    gone.leftovers.nonce = Some("/etc/pve/priv/sddc-pve-seen/pve4".into());
-    assert_eq!(ids(&gone, &request()), ["no-quorum"]);
+    let mut already_removed = facts();
+    (already_removed.conf_entry, already_removed.membership.is_quorate) = (None, false);
+    assert!(finding_ids(&already_removed, &request()).is_empty());
+    already_removed.leftovers.nonce = Some("/etc/pve/priv/sddc-pve-seen/pve4".into());
+    assert_eq!(finding_ids(&already_removed, &request()), ["no-quorum"]);
 }
 
 #[test]
-fn refusals_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
+fn findings_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
     let seconds = Duration::from_secs;
     let is_transient = |facts: &Facts, waited| are_transient(facts, &request(), &refusals(facts, &request()), waited);
     let mut facts = Facts { addresses: vec!["10.88.0.14".into()], ..facts() };
@@ -107,32 +107,32 @@ fn refusals_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
     facts.membership.online.insert("pve4".into());
     assert!(is_transient(&facts, seconds(0)));
     assert!(!is_transient(&facts, seconds(45)), "the node stays online");
-    facts.responding = vec!["10.88.0.14 port 22".into()];
+    facts.responding_addresses = vec!["10.88.0.14 port 22".into()];
     assert!(!is_transient(&facts, seconds(0)), "the node is running");
-    facts.responding.clear();
+    facts.responding_addresses.clear();
     facts.membership.online.remove("pve4");
     (facts.is_ha_armed, facts.ha_status_expires) = (true, true);
-    (facts.ha_placed, facts.is_ha_recovering) = (vec!["vm:100".into()], true);
+    (facts.ha_resources, facts.is_ha_recovering) = (vec!["vm:100".into()], true);
     assert!(is_transient(&facts, seconds(100)));
     facts.guests = vec![100];
     assert!(is_transient(&facts, seconds(100)), "the guest moves with its HA resource");
     facts.is_ha_recovering = false;
     assert!(!is_transient(&facts, seconds(0)), "a resource in the error state is not recovered");
-    (facts.ha_placed, facts.guests) = (Vec::new(), vec![101]);
+    (facts.ha_resources, facts.guests) = (Vec::new(), vec![101]);
     assert!(!is_transient(&facts, seconds(0)), "guests without HA do not move automatically");
 }
 
 #[test]
 fn deleting_a_replication_job_to_an_offline_node_requires_force() {
-    let mut facts = Facts { replication: vec!["100-0".into()], ..facts() };
-    let advice = |facts: &Facts| replication(facts, &request()).unwrap().finding;
+    let mut facts = Facts { replication_jobs: vec!["100-0".into()], ..facts() };
+    let advice = |facts: &Facts| check_replication(facts, &request()).unwrap().finding;
     assert!(advice(&facts).contains("(pvesr delete JOB --force)"));
     facts.membership.online.insert(request().name);
     assert!(advice(&facts).contains("(pvesr delete JOB)"));
 }
 
 #[test]
-fn the_guests_refusal_mentions_the_variable_for_giving_them_up() {
+fn the_guests_finding_mentions_the_variable_for_giving_them_up() {
     let refusal = refusals(&Facts { guests: vec![100], ..facts() }, &request()).remove(0).to_string();
     assert!(refusal.contains("has guests (100)") && refusal.contains("pve_leave_guests"), "{refusal}");
 }

@@ -1,5 +1,5 @@
-//! Tests the removal of a node on a fake member: the four guarantees of a module that makes changes, what is removed
-//! and what is kept, and the refusals.
+//! Tests the removal of a node on a fake member: idempotence, check mode, recovery from interruptions, what is removed
+//! and what is kept, and the checks that prevent a removal.
 
 use fake::harness::{run_module, fields, invocation, read_tree};
 use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, with_check_mode, killed_at, state};
@@ -79,10 +79,10 @@ fn only_the_ten_newest_backup_copies_are_kept() {
     for second in 10..22 {
         fake.write(&format!("/var/lib/sddc-pve/removed/10000000{second}-000-remove-1.tar.gz"), "older");
     }
-    let copy = call(&fake, args())["copies"][0].as_str().unwrap().to_owned();
-    let kept = fake.node().list("/var/lib/sddc-pve/removed").unwrap();
-    assert_eq!((kept.len(), kept[0].as_str()), (10, "1000000013-000-remove-1.tar.gz"), "{kept:?}");
-    assert!(copy.ends_with(&kept[9]), "{kept:?}");
+    let backup_path = call(&fake, args())["copies"][0].as_str().unwrap().to_owned();
+    let backups = fake.node().list("/var/lib/sddc-pve/removed").unwrap();
+    assert_eq!((backups.len(), backups[0].as_str()), (10, "1000000013-000-remove-1.tar.gz"), "{backups:?}");
+    assert!(backup_path.ends_with(&backups[9]), "{backups:?}");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
     let outcome =
         run_module(super::super::run, &fake.node(), &with_check_mode(invocation(&MODULE, args()), true)).unwrap();
     assert!(outcome.changed);
-    let shown: Vec<&str> = outcome.diff.iter().map(|diff| diff.before_header.as_deref().unwrap()).collect();
+    let diff_paths: Vec<&str> = outcome.diff.iter().map(|diff| diff.before_header.as_deref().unwrap()).collect();
     for path in [
         "/etc/pve/corosync.conf",
         "/etc/pve/nodes/pve3",
@@ -103,7 +103,7 @@ fn check_mode_shows_what_would_be_removed_and_changes_nothing() {
         "/etc/pve/ha/rules.cfg",
         "/root/.ssh/known_hosts",
     ] {
-        assert!(shown.contains(&path), "{path}: {shown:?}");
+        assert!(diff_paths.contains(&path), "{path}: {diff_paths:?}");
     }
     assert!(!outcome.diff[0].after.as_ref().unwrap().as_str().unwrap().contains("pve3"));
     assert!(read_tree(&fake.path("/")) == before, "a file has changed");
@@ -114,13 +114,13 @@ fn a_rerun_finishes_the_removal_after_a_kill_at_any_command() {
     for number in 1.. {
         let fake = member();
         let module = |node: &Node| run_module(super::super::run, node, &invocation(&MODULE, args()));
-        let is_over = killed_at(&fake, number, module).is_some();
+        let has_completed = killed_at(&fake, number, module).is_some();
         let rerun = call(&fake, args());
         assert!(!rerun.contains_key("failed"), "killed at command {number}: {rerun:?}");
         assert_removed(&fake);
         assert!(!fake.path("/etc/pve/priv/lock/sddc-pve-nodelist").exists(), "killed at command {number}");
         assert_eq!(call(&fake, args())["changed"], false);
-        if is_over {
+        if has_completed {
             assert!(number > 2, "only {number} commands were killed");
             break;
         }
@@ -161,8 +161,8 @@ fn an_unknown_or_invalid_node_name_changes_nothing() {
 fn guests_of_a_deleted_node_are_not_removed_unless_they_are_listed() {
     let fake = member();
     fake.write("/etc/pve/nodes/old/qemu-server/112.conf", "name: nas");
-    let list = r#"{"version": 1, "ids": {"112": {"node": "old", "type": "qemu", "version": 1}}}"#;
-    fake.write("/etc/pve/.vmlist", list);
+    let vmlist = r#"{"version": 1, "ids": {"112": {"node": "old", "type": "qemu", "version": 1}}}"#;
+    fake.write("/etc/pve/.vmlist", vmlist);
     let before = state(&fake);
     let refused =
         call(&fake, json!({"cluster_name": "oracle", "state": "absent", "nodes": [{"name": "old"}]}));
@@ -187,7 +187,7 @@ fn without_quorum_delnode_is_not_suggested_for_an_already_deleted_node() {
 
 #[test]
 fn refusals_report_their_ids_and_change_nothing() {
-    let refuse = |change: &dyn Fn(&Fake), ids: Value| {
+    let assert_refused = |change: &dyn Fn(&Fake), ids: Value| {
         let fake = member();
         change(&fake);
         let before = state(&fake);
@@ -196,22 +196,22 @@ fn refusals_report_their_ids_and_change_nothing() {
         assert_unchanged(&fake, &before);
         assert!(!fake.calls().iter().any(|line| line.starts_with("pvecm")));
     };
-    refuse(&|fake| fake.machine().online = None, json!(["node-online"]));
-    refuse(&|fake| fake.machine().online = Some([].into()), json!(["no-quorum"]));
-    refuse(&|fake| fake.machine().ports.clear(), json!(["node-answers"]));
+    assert_refused(&|fake| fake.machine().online = None, json!(["node-online"]));
+    assert_refused(&|fake| fake.machine().online = Some([].into()), json!(["no-quorum"]));
+    assert_refused(&|fake| fake.machine().ports.clear(), json!(["node-answers"]));
     let guest = r#"{"version": 1, "ids": {"100": {"node": "pve3", "type": "qemu", "version": 1}}}"#;
-    refuse(&|fake| fake.write("/etc/pve/.vmlist", guest), json!(["guests"]));
-    let armed = |fake: &Fake| fake.write("/etc/pve/nodes/pve3/lrm_status", r#"{"state":"active"}"#);
-    refuse(&armed, json!(["ha-active"]));
-    let placed = |fake: &Fake| {
-        armed(fake);
+    assert_refused(&|fake| fake.write("/etc/pve/.vmlist", guest), json!(["guests"]));
+    let arm_ha = |fake: &Fake| fake.write("/etc/pve/nodes/pve3/lrm_status", r#"{"state":"active"}"#);
+    assert_refused(&arm_ha, json!(["ha-active"]));
+    let place_resource = |fake: &Fake| {
+        arm_ha(fake);
         let status = r#"{"node_status":{"pve3":"unknown"},"service_status":{"vm:100":{"node":"pve3","state":"error"}}}"#;
         fake.write("/etc/pve/ha/manager_status", status);
     };
     // "unknown" means that the HA manager cannot see the node, not that the node was fenced.
-    refuse(&placed, json!(["ha-resources", "ha-active"]));
+    assert_refused(&place_resource, json!(["ha-resources", "ha-active"]));
     let job = "local: 100-0\n\ttarget pve3\n";
-    refuse(&|fake| fake.write("/etc/pve/replication.cfg", job), json!(["replication"]));
+    assert_refused(&|fake| fake.write("/etc/pve/replication.cfg", job), json!(["replication"]));
 }
 
 /// corosync considers the node online until the token times out.
@@ -232,7 +232,7 @@ fn removal_waits_for_a_node_that_was_just_powered_off() {
 
 #[test]
 fn a_running_node_is_refused_immediately_and_an_unresponsive_one_after_a_wait() {
-    let refused_after = |change: &dyn Fn(&Fake)| {
+    let seconds_until_refused = |change: &dyn Fn(&Fake)| {
         let fake = member();
         fake.machine().online = None;
         change(&fake);
@@ -240,8 +240,8 @@ fn a_running_node_is_refused_immediately_and_an_unresponsive_one_after_a_wait() 
         assert_eq!(result["refusals"], json!(["node-online"]), "{result:?}");
         fake.machine().clock.as_secs()
     };
-    assert_eq!(refused_after(&|fake| fake.machine().ports.clear()), 0);
-    assert!((45..60).contains(&refused_after(&|_| {})));
+    assert_eq!(seconds_until_refused(&|fake| fake.machine().ports.clear()), 0);
+    assert!((45..60).contains(&seconds_until_refused(&|_| {})));
 }
 
 /// The node's LRM last updated its status ten seconds ago, and the HA manager starts its guest on another node in a
@@ -256,14 +256,14 @@ fn removal_waits_for_ha_to_recover_the_resources() {
             r#"{{"timestamp":1795359600,"service_status":{{"vm:100":{{"node":"{node}","state":"started"}}}}}}"#
         )
     };
-    let list =
+    let vmlist =
         |node: &str| format!(r#"{{"ids": {{"100": {{"node": "{node}", "type": "qemu", "version": 1}}}}}}"#);
     fake.write("/etc/pve/ha/manager_status", status("pve3"));
-    fake.write("/etc/pve/.vmlist", list("pve3"));
+    fake.write("/etc/pve/.vmlist", vmlist("pve3"));
     fake.on(move |machine, _| {
         if machine.clock > Duration::from_secs(60) {
             machine.write("/etc/pve/ha/manager_status", status("pve1"));
-            machine.write("/etc/pve/.vmlist", list("pve1"));
+            machine.write("/etc/pve/.vmlist", vmlist("pve1"));
         }
         None
     });
@@ -278,7 +278,7 @@ fn removal_waits_for_ha_to_recover_the_resources() {
 const CEPH_CONF: &str = "[global]\n\tmon_host = 10.88.0.11\n";
 
 #[test]
-fn a_node_with_ceph_daemons_is_removed_only_if_the_refusal_is_ignored() {
+fn a_node_with_ceph_daemons_is_removed_only_if_the_check_is_ignored() {
     let fake = member();
     fake.write("/etc/pve/ceph.conf", CEPH_CONF);
     let nodes = r#"{"osd":{"pve1":[0],"pve3":[2]},"mon":{"pve3":["pve3"]},"mds":{},"mgr":{}}"#;
@@ -289,9 +289,9 @@ fn a_node_with_ceph_daemons_is_removed_only_if_the_refusal_is_ignored() {
         refused["msg"].as_str().unwrap().contains("Ceph has osd.2, mon.pve3 on node \"pve3\""),
         "{refused:?}"
     );
-    let mut ignoring = args();
-    ignoring["ignore"] = json!(["ceph-services"]);
-    let result = call(&fake, ignoring);
+    let mut with_ignore = args();
+    with_ignore["ignore"] = json!(["ceph-services"]);
+    let result = call(&fake, with_ignore);
     assert_eq!(result["removed"], json!(["pve3"]), "{result:?}");
 }
 
@@ -350,8 +350,8 @@ fn a_key_is_revoked_in_every_file_regardless_of_its_options_and_comment() {
     call(&fake, args());
     assert_eq!(key_files(&fake), ["", TOOL_KEY, ""]);
     assert_eq!(preview["key_files"], json!([KEYS, ROOT_FILE, SECOND_FILE]));
-    let again = call(&fake, args());
-    assert_eq!((&again["changed"], &again["key_files"]), (&json!(false), &json!([])), "{again:?}");
+    let rerun = call(&fake, args());
+    assert_eq!((&rerun["changed"], &rerun["key_files"]), (&json!(false), &json!([])), "{rerun:?}");
 }
 
 /// This is the situation on every member except the first, and on a member that was offline.
@@ -366,7 +366,7 @@ fn a_key_is_still_recognised_after_it_is_deleted_from_the_shared_file() {
 
 #[test]
 fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown() {
-    let with = |root_keys: Value| {
+    let remove_with_root_keys = |root_keys: Value| {
         let fake = member();
         fake.write(KEYS, "ssh-rsa AAAAgone root@template\n");
         let mut args = args();
@@ -376,8 +376,8 @@ fn a_key_with_a_foreign_comment_is_revoked_by_fingerprint_or_reported_as_unknown
         let outcome = run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
         (fake.machine().read(KEYS).is_empty(), outcome.warnings.concat().contains("no SSH key of"))
     };
-    assert_eq!(with(Value::Null), (false, true));
-    assert_eq!(with(json!([fingerprint("AAAAgone")])), (true, false));
+    assert_eq!(remove_with_root_keys(Value::Null), (false, true));
+    assert_eq!(remove_with_root_keys(json!([fingerprint("AAAAgone")])), (true, false));
 }
 
 /// Nodes that were cloned from one image have the same key.
@@ -389,9 +389,9 @@ fn a_key_that_a_remaining_member_uses_is_kept_and_reported() {
         |fake, _| fake.write(SECOND_FILE, "ssh-rsa AAAAgone root@pve2\n"),
         |_, args| args["member_keys"] = json!([fingerprint("AAAAgone")]),
     ];
-    for share in cases {
+    for share_key in cases {
         let (fake, mut args) = (member_with_copied_keys(), args());
-        share(&fake, &mut args);
+        share_key(&fake, &mut args);
         let before = key_files(&fake);
         let outcome = run_module(super::super::run, &fake.node(), &invocation(&MODULE, args)).unwrap();
         assert_eq!(key_files(&fake), before);
@@ -424,9 +424,9 @@ fn the_login_key_of_this_run_is_revoked_only_on_request() {
         is_query.then(|| Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
     });
     assert_eq!(call(&fake, args()).get("refusals"), Some(&json!(["login-key"])));
-    let mut ignoring = args();
-    ignoring["ignore"] = json!(["login-key"]);
-    assert_eq!(call(&fake, ignoring)["removed"], json!(["pve3"]));
+    let mut with_ignore = args();
+    with_ignore["ignore"] = json!(["login-key"]);
+    assert_eq!(call(&fake, with_ignore)["removed"], json!(["pve3"]));
 }
 
 #[test]
