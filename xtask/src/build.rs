@@ -36,7 +36,7 @@ pub struct Binary {
     /// The path of the built file.
     pub path: PathBuf,
     /// The architecture that it runs on, as printed by `uname -m`.
-    pub machine: &'static str,
+    pub architecture: &'static str,
     /// The file size in bytes.
     pub size: usize,
 }
@@ -52,7 +52,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     println!(
         "{}: static, {}, {} bytes ({:.2} of {:.1} MB)",
         binary.path.display(),
-        binary.machine,
+        binary.architecture,
         binary.size,
         binary.size as f64 / 1e6,
         MAX_SIZE as f64 / 1e6,
@@ -75,8 +75,8 @@ pub fn build_program(project: &Project, program: &'static str, target: Option<&s
             binary.path.display()
         );
     }
-    // The emulator resolves names as Proxmox VE does. It runs only in the lab image, where glibc needs no shared
-    // library for that.
+    // The emulator is exempt, because it resolves names as Proxmox VE does. It runs only in the lab image, where glibc
+    // can do that without loading a shared library.
     if program != LAB_PROGRAM && contains_bytes(&bytes, NSS_MARKER) {
         bail!(
             "{} contains glibc's name resolution, which fails in a static binary",
@@ -93,7 +93,7 @@ pub fn dev_cargo(project: &Project, command: &str) -> Result<Cmd> {
     tool::require_linker()?;
     // Procedural macros cannot be static, and cargo withholds the flag from them only if a target is specified.
     Ok(Cmd::cargo()
-        .args([command, "--locked", "--workspace", "--target", &host()?])
+        .args([command, "--locked", "--workspace", "--target", &host_triple()?])
         .env("CARGO_ENCODED_RUSTFLAGS", STATIC_FLAG)
         .env("CARGO_TARGET_DIR", project.cargo_target())
         .dir(project.root()))
@@ -101,7 +101,7 @@ pub fn dev_cargo(project: &Project, command: &str) -> Result<Cmd> {
 
 /// Returns the path of a binary, or of `examples/NAME`, in the development build.
 pub fn dev_binary(project: &Project, name: &str) -> Result<PathBuf> {
-    Ok(project.cargo_target().join(host()?).join("debug").join(name))
+    Ok(project.cargo_target().join(host_triple()?).join("debug").join(name))
 }
 
 /// Builds all binaries and examples for the tests, once per process. Including the examples enables the crate features
@@ -109,7 +109,7 @@ pub fn dev_binary(project: &Project, name: &str) -> Result<PathBuf> {
 pub fn ensure_dev_build(project: &Project) -> Result<()> {
     static IS_BUILT: Mutex<bool> = Mutex::new(false);
     let mut is_built = IS_BUILT.lock().unwrap_or_else(PoisonError::into_inner);
-    if !*is_built && !is_fresh(project) {
+    if !*is_built && !was_just_built(project) {
         dev_cargo(project, "build")?.args(["--bins", "--examples"]).run()?;
         *is_built = true;
     }
@@ -119,16 +119,16 @@ pub fn ensure_dev_build(project: &Project) -> Result<()> {
 /// Builds the collection's binaries for the tests. They are large and slow, and unused code is not removed.
 pub fn for_tests(project: &Project) -> Result<Vec<Binary>> {
     ensure_dev_build(project)?;
-    PROGRAMS.into_iter().map(|program| checked(program, dev_binary(project, program)?)).collect()
+    PROGRAMS.into_iter().map(|program| inspect_binary(program, dev_binary(project, program)?)).collect()
 }
 
 /// Builds the collection's binaries and the `docs` example for an installation from source. The user is waiting, so
 /// this is a single build that optimises each crate separately.
-pub fn for_installing(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
+pub fn for_source_install(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
     let programs = PROGRAMS.into_iter().flat_map(|program| ["--bin", program]);
     dev_cargo(project, "build")?.args(["--profile", "pip", "--example", "docs"]).args(programs).run()?;
-    let output_dir = project.cargo_target().join(host()?).join("pip");
-    let binaries = PROGRAMS.into_iter().map(|program| checked(program, output_dir.join(program)));
+    let output_dir = project.cargo_target().join(host_triple()?).join("pip");
+    let binaries = PROGRAMS.into_iter().map(|program| inspect_binary(program, output_dir.join(program)));
     Ok((binaries.collect::<Result<_>>()?, output_dir.join("examples/docs")))
 }
 
@@ -138,12 +138,12 @@ pub fn for_earlier_release(project: &Project) -> Result<Binary> {
     let settings = ["profile.dev.strip=true", "profile.dev.debug=false", "profile.dev.incremental=false"];
     let settings = settings.into_iter().flat_map(|setting| ["--config", setting]);
     dev_cargo(project, "build")?.args(["--bin", program]).args(settings).run()?;
-    checked(program, dev_binary(project, program)?)
+    inspect_binary(program, dev_binary(project, program)?)
 }
 
 /// Builds an example of the workspace, and returns its path.
 pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
-    if !is_fresh(project) {
+    if !was_just_built(project) {
         dev_cargo(project, "build")?.args(["--example", name]).run()?;
     }
     dev_binary(project, &format!("examples/{name}"))
@@ -158,7 +158,7 @@ fn compile(project: &Project, program: &'static str, target: Option<&str>) -> Re
     tool::require_linker()?;
     let target = match target {
         Some(triple) => triple.to_owned(),
-        None => host()?,
+        None => host_triple()?,
     };
     let libraries = Cmd::new("rustc").args(["--print", "target-libdir", "--target", &target]).read()?;
     if !PathBuf::from(libraries.trim()).is_dir() {
@@ -171,13 +171,13 @@ fn compile(project: &Project, program: &'static str, target: Option<&str>) -> Re
         .env("CARGO_TARGET_DIR", project.cargo_target())
         .dir(project.root())
         .run()?;
-    checked(program, project.cargo_target().join(&target).join("release").join(program))
+    inspect_binary(program, project.cargo_target().join(&target).join("release").join(program))
 }
 
-fn checked(program: &'static str, path: PathBuf) -> Result<Binary> {
+fn inspect_binary(program: &'static str, path: PathBuf) -> Result<Binary> {
     let bytes = fs::read(&path).with_context(|| format!("can't read {}", path.display()))?;
-    let machine = static_binary_arch(&bytes).with_context(|| path.display().to_string())?;
-    Ok(Binary { program, path, machine, size: bytes.len() })
+    let architecture = static_binary_arch(&bytes).with_context(|| path.display().to_string())?;
+    Ok(Binary { program, path, architecture, size: bytes.len() })
 }
 
 /// Returns a binary's architecture as printed by `uname -m`. Fails if the binary requires a dynamic loader or a shared
@@ -211,8 +211,8 @@ const NSS_MARKER: &[u8] = b"/etc/nsswitch.conf\0";
 /// A string that identifies the provisioning web server, which hosts query for what to boot.
 const WEB_SERVER_MARKER: &[u8] = b"sanboot --no-describe";
 
-fn contains_bytes(binary: &[u8], text: &[u8]) -> bool {
-    binary.windows(text.len()).any(|window| window == text)
+fn contains_bytes(binary: &[u8], needle: &[u8]) -> bool {
+    binary.windows(needle.len()).any(|window| window == needle)
 }
 
 fn check_size(size: usize) -> Result<()> {
@@ -225,19 +225,19 @@ fn check_size(size: usize) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn host() -> Result<String> {
+pub(crate) fn host_triple() -> Result<String> {
     let version = Cmd::new("rustc").arg("-vV").read()?;
     let host = version.lines().find_map(|line| line.strip_prefix("host: "));
     host.map(str::to_owned).context("rustc -vV does not report a host triple")
 }
 
 /// Returns whether the test command has just built this checkout.
-pub fn is_fresh(project: &Project) -> bool {
+pub fn was_just_built(project: &Project) -> bool {
     std::env::var_os(STAGED_VARIABLE).is_some_and(|root| root == project.root())
 }
 
 /// Returns the name of the binary that contains a module.
-pub fn program_of(module: &str) -> &'static str {
+pub fn binary_for_module(module: &str) -> &'static str {
     match module {
         _ if module.starts_with("pve_provision") => "pve-provision",
         _ if module.starts_with("pve_lab") => LAB_PROGRAM,
@@ -251,8 +251,8 @@ mod tests {
 
     #[test]
     fn a_dynamic_binary_or_a_script_is_refused() {
-        let refusal = static_binary_arch(&fs::read("/bin/ls").unwrap()).unwrap_err();
-        assert_eq!(refusal.to_string(), "the binary is not statically linked");
+        let error = static_binary_arch(&fs::read("/bin/ls").unwrap()).unwrap_err();
+        assert_eq!(error.to_string(), "the binary is not statically linked");
         assert!(static_binary_arch(b"#!/bin/sh\n").is_err());
     }
 

@@ -14,19 +14,19 @@ use crate::{test, tidy, venv};
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask check");
     let changed = changed_paths(project)?;
-    let changed_with = |extension: &str| -> Vec<&String> {
+    let changed_files = |extension: &str| -> Vec<&String> {
         changed.iter().filter(|path| path.ends_with(extension) && project.path(path).exists()).collect()
     };
     Cmd::cargo().args(["fmt", "--all", "--check"]).dir(project.root()).run()?;
     tidy::run(project, &[])?;
-    for (program, option, files) in [("yamllint", "--strict", changed_with(".yml")), ("ruff", "check", changed_with(".py"))] {
+    for (program, option, files) in [("yamllint", "--strict", changed_files(".yml")), ("ruff", "check", changed_files(".py"))] {
         if !files.is_empty() {
             venv::ensure(project)?;
             venv::program(project, program).arg(option).args(files).run()?;
         }
     }
     let manifests: BTreeSet<PathBuf> =
-        changed_with(".rs").into_iter().filter_map(|path| manifest(project, path)).collect();
+        changed_files(".rs").into_iter().filter_map(|path| manifest(project, path)).collect();
     if manifests.is_empty() {
         println!("no Rust code has changed: run `cargo xtask test` to test the playbooks");
     }

@@ -43,7 +43,7 @@ struct Crate {
 
 /// Returns the content of the licence file: each crate with its licence, followed by each distinct licence text.
 pub fn text(project: &Project) -> Result<String> {
-    let host = build::host()?;
+    let host = build::host_triple()?;
     let cargo = |args: &[&str]| Cmd::cargo().args(args).arg("--locked").dir(project.root()).read();
     let packages = build::PROGRAMS.map(|program| format!("--package={}", build::package(program)));
     let tree = ["tree", "--edges=normal,no-proc-macro", "--prefix=none"];
@@ -69,8 +69,8 @@ fn render(crates: &[Crate]) -> Result<String> {
             !files.is_empty() || license.contains("MIT") || license.contains("Apache-2.0"),
             "the crate {name} does not include its licence text"
         );
-        let by = if files.is_empty() { format!(", by {}", authors.join(", ")) } else { String::new() };
-        page += &format!("{name} {version}: {license}{by}\n");
+        let attribution = if files.is_empty() { format!(", by {}", authors.join(", ")) } else { String::new() };
+        page += &format!("{name} {version}: {license}{attribution}\n");
         for file in files {
             let text = fs::read(&file).with_context(|| format!("can't read {}", file.display()))?;
             texts
@@ -88,7 +88,7 @@ fn render(crates: &[Crate]) -> Result<String> {
 
 fn is_licence_file(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy().to_uppercase();
-    LICENCE_FILE_PREFIXES.iter().any(|start| name.starts_with(start)) && !name.ends_with(".RS")
+    LICENCE_FILE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && !name.ends_with(".RS")
 }
 
 #[cfg(test)]

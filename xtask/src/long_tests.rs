@@ -23,7 +23,7 @@ pub struct LongTest {
     /// The area that the test is listed under.
     pub area: String,
     /// The preceding test, if this test may reuse its nodes.
-    pub follows: Option<String>,
+    pub predecessor: Option<String>,
     /// The duration of the last pass, or an estimate.
     pub seconds: u64,
     /// The last time that the test passed on the first attempt.
@@ -67,7 +67,7 @@ impl LongTest {
 /// Formats the test as its line in the file.
 impl fmt::Display for LongTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = format!("{}{}", if self.follows.is_some() { "+ " } else { "" }, self.name);
+        let name = format!("{}{}", if self.predecessor.is_some() { "+ " } else { "" }, self.name);
         write!(f, "{name:<28} {:>5}  ", self.seconds)?;
         match &self.last_pass {
             Some(Pass { version, date }) => write!(f, "{version}  {date}")?,
@@ -91,8 +91,8 @@ pub fn read(project: &Project) -> Result<Vec<LongTest>> {
 pub fn update(project: &Project, name: &str, change: impl FnOnce(&mut LongTest)) -> Result<()> {
     let path = project.path(FILE);
     let text = read_text(&path)?;
-    let found = parse_numbered(&text)?.into_iter().find(|(_, test)| test.name == name);
-    let (index, mut test) = found.with_context(|| format!("{FILE} does not list {name}"))?;
+    let entry = parse_numbered(&text)?.into_iter().find(|(_, test)| test.name == name);
+    let (index, mut test) = entry.with_context(|| format!("{FILE} does not list {name}"))?;
     change(&mut test);
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     lines[index] = test.to_string();
@@ -119,7 +119,7 @@ fn parse_numbered(text: &str) -> Result<Vec<(usize, LongTest)>> {
         if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
             area = Some(name);
         } else if !line.is_empty() && !line.starts_with('#') {
-            let test = parse_line(line, area, tests.last().map(|(_, above)| above))
+            let test = parse_line(line, area, tests.last().map(|(_, previous)| previous))
                 .with_context(|| format!("line {}", index + 1))?;
             ensure!(tests.iter().all(|(_, other)| other.name != test.name), "{} is listed twice", test.name);
             tests.push((index, test));
@@ -128,22 +128,22 @@ fn parse_numbered(text: &str) -> Result<Vec<(usize, LongTest)>> {
     Ok(tests)
 }
 
-fn parse_line(line: &str, area: Option<&str>, above: Option<&LongTest>) -> Result<LongTest> {
+fn parse_line(line: &str, area: Option<&str>, previous: Option<&LongTest>) -> Result<LongTest> {
     let area = area.context("a test is listed before the first [AREA]")?;
     let (follows, line) = match line.strip_prefix('+') {
         Some(rest) => {
-            let above = above.filter(|above| above.area == area);
-            (Some(above.context("the first test of an area can't have `+`")?.name.clone()), rest)
+            let previous = previous.filter(|previous| previous.area == area);
+            (Some(previous.context("the first test of an area can't have `+`")?.name.clone()), rest)
         }
         None => (None, line),
     };
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let (problem, words) = match words.split_last() {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let (problem, fields) = match fields.split_last() {
         Some((&"failed", rest)) => (Some(Problem::Failed), rest),
         Some((&"flaky", rest)) => (Some(Problem::Flaky), rest),
-        _ => (None, &words[..]),
+        _ => (None, &fields[..]),
     };
-    let (name, seconds, last_pass) = match *words {
+    let (name, seconds, last_pass) = match *fields {
         [name, seconds, "never"] => (name, seconds, None),
         [name, seconds, version, date] if is_date(date) => {
             (name, seconds, Some(Pass { version: version.to_owned(), date: date.to_owned() }))
@@ -151,11 +151,11 @@ fn parse_line(line: &str, area: Option<&str>, above: Option<&LongTest>) -> Resul
         _ => bail!("expected `NAME SECONDS VERSION YYYY-MM-DD` or `NAME SECONDS never`"),
     };
     let seconds = seconds.parse().with_context(|| format!("{seconds:?} is not a number of seconds"))?;
-    Ok(LongTest { name: name.to_owned(), area: area.to_owned(), follows, seconds, last_pass, problem })
+    Ok(LongTest { name: name.to_owned(), area: area.to_owned(), predecessor: follows, seconds, last_pass, problem })
 }
 
-fn is_date(word: &str) -> bool {
-    word.split('-').map(str::len).eq([4, 2, 2]) && word.chars().all(|c| c == '-' || c.is_ascii_digit())
+fn is_date(text: &str) -> bool {
+    text.split('-').map(str::len).eq([4, 2, 2]) && text.chars().all(|c| c == '-' || c.is_ascii_digit())
 }
 
 #[cfg(test)]
@@ -194,7 +194,7 @@ earlier                         50  2.0.0  2030-01-01
         update(&project, "older", |test| test.problem = Some(Problem::Failed)).unwrap();
         let expected = SAMPLE.replace("2030-01-03", "2030-01-03  failed");
         assert_eq!(fs::read_to_string(project.path(FILE)).unwrap(), expected);
-        assert_eq!(read(&project).unwrap()[1].follows.as_deref(), Some("current"));
+        assert_eq!(read(&project).unwrap()[1].predecessor.as_deref(), Some("current"));
         assert!(update(&project, "unknown", |_| ()).is_err());
     }
 

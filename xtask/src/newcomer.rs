@@ -20,7 +20,7 @@ pub struct Newcomer {
     environment: Vec<(String, String)>,
     path: String,
     /// The prefix that runs each command under a different user ID, if any.
-    identity: Vec<String>,
+    user_switch_prefix: Vec<String>,
 }
 
 impl Newcomer {
@@ -48,7 +48,7 @@ impl Newcomer {
             fs::set_permissions(&cargo, fs::Permissions::from_mode(0o755))?;
         }
         Cmd::new(tool::python()?).args(["-m", "venv"]).arg(home.join("venv")).read()?;
-        Ok(Newcomer { home, environment, path, identity: Vec::new() })
+        Ok(Newcomer { home, environment, path, user_switch_prefix: Vec::new() })
     }
 
     /// Returns the home directory, which is also the working directory.
@@ -64,9 +64,9 @@ impl Newcomer {
     /// Runs all later commands as an unprivileged user with access to Docker, as on a hosted CI runner.
     pub fn drop_root(&mut self) -> Result<()> {
         Cmd::new("chown").args(["-R", "-h", "nobody:nogroup"]).arg(&self.home).read()?;
-        let docker = fs::metadata("/var/run/docker.sock").context("can't access the Docker socket")?.gid();
-        let prefix = format!("setpriv --reuid=nobody --regid=nogroup --groups={docker}");
-        self.identity = prefix.split(' ').map(str::to_owned).collect();
+        let docker_gid = fs::metadata("/var/run/docker.sock").context("can't access the Docker socket")?.gid();
+        let prefix = format!("setpriv --reuid=nobody --regid=nogroup --groups={docker_gid}");
+        self.user_switch_prefix = prefix.split(' ').map(str::to_owned).collect();
         self.environment.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), "nobody".to_owned())));
         // Ansible looks up the account's home directory, and this account has none.
         self.set_env("ANSIBLE_REMOTE_TMP", format!("{}/remote", self.home.display()));
@@ -81,30 +81,30 @@ impl Newcomer {
     /// Runs a shell command in `dir`, and returns its standard output and standard error.
     pub fn run_in(&self, dir: &Path, line: &str) -> Result<String> {
         let mut cmd = Cmd::new("env")
-            .args(&self.identity)
+            .args(&self.user_switch_prefix)
             .args(["sh", "-c", line])
             .dir(dir)
             .env("HOME", &self.home)
             .env("PWD", dir);
         for name in std::env::vars().map(|(name, _)| name) {
-            if ["ANSIBLE_", "CARGO", "PYTHON", "VIRTUAL_ENV"].iter().any(|start| name.starts_with(start)) {
+            if ["ANSIBLE_", "CARGO", "PYTHON", "VIRTUAL_ENV"].iter().any(|prefix| name.starts_with(prefix)) {
                 cmd = cmd.env_remove(&name);
             }
         }
         cmd = self.environment.iter().fold(cmd, |cmd, (name, value)| cmd.env(name, value));
         let output = cmd.env("PATH", &self.path).env("ANSIBLE_NOCOLOR", "1").output()?;
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let combined = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if !output.status.success() {
-            bail!("{line}: {}\n{}", output.status, tail(&printed));
+            bail!("{line}: {}\n{}", output.status, tail(&combined));
         }
-        Ok(printed)
+        Ok(combined)
     }
 
     /// Lists the files of the collection that remain in the home directory. Directories are ignored, because pip leaves
     /// the empty namespace directory behind.
     pub fn leftover_files(&self) -> Result<Vec<String>> {
-        let found = self.run("find . -ipath '*sddc*' ! -type d")?;
-        Ok(found.lines().map(str::to_owned).collect())
+        let listing = self.run("find . -ipath '*sddc*' ! -type d")?;
+        Ok(listing.lines().map(str::to_owned).collect())
     }
 }
 
@@ -114,30 +114,30 @@ impl Drop for Newcomer {
     }
 }
 
-/// Returns the shell commands in the README that begin with `start`, in order and without their comments.
-pub fn readme_commands(project: &Project, start: &str) -> Result<Vec<String>> {
+/// Returns the shell commands in the README that begin with `prefix`, in order and without their comments.
+pub fn readme_commands(project: &Project, prefix: &str) -> Result<Vec<String>> {
     let readme = fs::read_to_string(project.path("README.md")).context("README.md")?;
-    let found = commands(&readme, start);
-    ensure!(!found.is_empty(), "the README has no command that begins with {start:?}");
-    Ok(found)
+    let matching = commands(&readme, prefix);
+    ensure!(!matching.is_empty(), "the README has no command that begins with {prefix:?}");
+    Ok(matching)
 }
 
-/// Returns the shell commands in a page's fenced and indented code blocks that begin with `start`. Lines that are
+/// Returns the shell commands that begin with `prefix` in a page's fenced and indented code blocks. Lines that are
 /// continued with a backslash are joined.
-pub fn commands(page: &str, start: &str) -> Vec<String> {
+pub fn commands(page: &str, prefix: &str) -> Vec<String> {
     let page = page.replace("\\\n", "");
     let mut is_fenced = false;
-    let mut found = Vec::new();
+    let mut matching = Vec::new();
     for line in page.lines() {
         if line.trim_start().starts_with("```") {
             is_fenced = !is_fenced;
         } else if is_fenced || line.starts_with("    ") {
             let words = line.split(" #").next().unwrap_or(line).split_whitespace();
-            found.push(words.collect::<Vec<_>>().join(" "));
+            matching.push(words.collect::<Vec<_>>().join(" "));
         }
     }
-    found.retain(|line| line.starts_with(start));
-    found
+    matching.retain(|line| line.starts_with(prefix));
+    matching
 }
 
 /// Returns the code blocks of a page that are INI inventories.

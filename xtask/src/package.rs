@@ -67,22 +67,22 @@ fn wheel(project: &Project, output_dir: &Path, time: &str) -> Result<PathBuf> {
 /// records the current time, so its archive is repacked with sorted files and a fixed time.
 pub fn tarball(project: &Project, output_dir: &Path) -> Result<PathBuf> {
     let time = commit_time(project)?;
-    let work = output_dir.join("work");
-    let unpacked = work.join("unpacked");
+    let work_dir = output_dir.join("work");
+    let unpacked = work_dir.join("unpacked");
     fs::create_dir_all(&unpacked)?;
     venv::program(project, "ansible-galaxy")
         .args(["collection", "build", "--output-path"])
-        .arg(&work)
+        .arg(&work_dir)
         .arg(project.staged())
         .read()?;
-    let built = list(&work)?.pop().context("ansible-galaxy did not produce a tarball")?;
-    Cmd::new("tar").arg("-xzf").arg(&built).arg("-C").arg(&unpacked).read()?;
+    let galaxy_tarball = list(&work_dir)?.pop().context("ansible-galaxy did not produce a tarball")?;
+    Cmd::new("tar").arg("-xzf").arg(&galaxy_tarball).arg("-C").arg(&unpacked).read()?;
     sort_files(&unpacked)?;
 
     let mut names: Vec<_> =
         fs::read_dir(&unpacked)?.map(|entry| Ok(entry?.file_name())).collect::<Result<_>>()?;
     names.sort();
-    let tarball = output_dir.join(built.file_name().unwrap_or_default());
+    let tarball = output_dir.join(galaxy_tarball.file_name().unwrap_or_default());
     Cmd::new("tar")
         .args(["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
         .args([
@@ -96,26 +96,26 @@ pub fn tarball(project: &Project, output_dir: &Path) -> Result<PathBuf> {
         .arg(&unpacked)
         .args(names)
         .read()?;
-    tree::remove(&work)?;
+    tree::remove(&work_dir)?;
     Ok(tarball)
 }
 
 /// Sorts the file list and updates its checksum in the manifest.
 fn sort_files(unpacked: &Path) -> Result<()> {
-    let change = |name: &str, change: &dyn Fn(&mut Value) -> Result<()>| {
+    let edit_json = |name: &str, edit: &dyn Fn(&mut Value) -> Result<()>| {
         let path = unpacked.join(name);
         let text = fs::read_to_string(&path).with_context(|| format!("can't read {name}"))?;
         let mut value = serde_json::from_str(&text).with_context(|| name.to_owned())?;
-        change(&mut value)?;
+        edit(&mut value)?;
         fs::write(&path, serde_json::to_string_pretty(&value)?).with_context(|| format!("can't write {name}"))
     };
-    change("FILES.json", &|list| {
+    edit_json("FILES.json", &|list| {
         let files = list["files"].as_array_mut().context("FILES.json lists no files")?;
         files.sort_by(|a, b| a["name"].as_str().cmp(&b["name"].as_str()));
         Ok(())
     })?;
     let sum = Cmd::new("sha256sum").arg("FILES.json").dir(unpacked).read()?;
-    change("MANIFEST.json", &|manifest| {
+    edit_json("MANIFEST.json", &|manifest| {
         manifest["file_manifest_file"]["chksum_sha256"] = sum.split(' ').next().unwrap_or_default().into();
         Ok(())
     })

@@ -3,8 +3,8 @@
 
 /// Returns the repository URL from `galaxy.yml`, unless it is the placeholder.
 pub fn repository(galaxy: &str) -> Option<&str> {
-    let address = galaxy.lines().find_map(|line| line.strip_prefix("repository: "))?;
-    Some(address.trim_end_matches('/')).filter(|address| !address.starts_with("https://example.org/"))
+    let url = galaxy.lines().find_map(|line| line.strip_prefix("repository: "))?;
+    Some(url.trim_end_matches('/')).filter(|url| !url.starts_with("https://example.org/"))
 }
 
 /// Maps a path in the project to its path in the collection.
@@ -24,15 +24,15 @@ pub fn published(page: &str, text: &str, repository: &str) -> String {
 /// Rewrites the links of a page to point to files in the collection. A link whose target is not in the collection is
 /// replaced by its text.
 pub fn in_collection(page: &str, text: &str, exists: impl Fn(&str) -> bool) -> String {
-    let top = "../".repeat(collection_path(page).matches('/').count());
+    let root_prefix = "../".repeat(collection_path(page).matches('/').count());
     rewrite_links(page, text, |path, heading| {
-        exists(collection_path(path)).then(|| format!("{top}{}{heading}", collection_path(path)))
+        exists(collection_path(path)).then(|| format!("{root_prefix}{}{heading}", collection_path(path)))
     })
 }
 
-/// Replaces the target of each link within the project. `target_of` computes the new target from the link's path in the
-/// project and its `#heading`.
-fn rewrite_links(page: &str, text: &str, target_of: impl Fn(&str, &str) -> Option<String>) -> String {
+/// Replaces the target of each link within the project. `new_target` computes the replacement from the link's path in
+/// the project and its `#heading`.
+fn rewrite_links(page: &str, text: &str, new_target: impl Fn(&str, &str) -> Option<String>) -> String {
     let mut rewritten = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("](") {
@@ -42,7 +42,7 @@ fn rewrite_links(page: &str, text: &str, target_of: impl Fn(&str, &str) -> Optio
         let (file, heading) = target.split_at(target.find('#').unwrap_or(target.len()));
         let is_external = file.contains("://") || file.contains(' ');
         let target =
-            if is_external { Some(target.to_owned()) } else { target_of(&resolve(page, file), heading) };
+            if is_external { Some(target.to_owned()) } else { new_target(&resolve(page, file), heading) };
         if let Some(target) = target {
             rewritten.extend(["](", &target, ")"]);
         } else if let Some(opening) = rewritten.rfind('[') {
@@ -57,15 +57,15 @@ fn resolve(page: &str, file: &str) -> String {
     if file.is_empty() {
         return page.to_owned();
     }
-    let mut parts: Vec<&str> = page.split('/').collect();
-    parts.pop();
-    for part in file.split('/') {
-        match part {
-            ".." => drop(parts.pop()),
-            part => parts.push(part),
+    let mut components: Vec<&str> = page.split('/').collect();
+    components.pop();
+    for component in file.split('/') {
+        match component {
+            ".." => drop(components.pop()),
+            component => components.push(component),
         }
     }
-    parts.join("/")
+    components.join("/")
 }
 
 #[cfg(test)]
@@ -80,16 +80,16 @@ mod tests {
             in_collection("docs/a.md", page, exists),
             "[a](../roles/r/README.md#x), the *lab*, [d](https://example.com/x), x[0]("
         );
-        let of_role = in_collection("collection/roles/r/README.md", "[a](../../../docs/a.md)", exists);
-        assert_eq!(of_role, "[a](../../docs/a.md)");
+        let role_page = in_collection("collection/roles/r/README.md", "[a](../../../docs/a.md)", exists);
+        assert_eq!(role_page, "[a](../../docs/a.md)");
     }
 
     #[test]
     fn a_published_page_links_to_its_version_in_the_repository() {
         assert_eq!(repository("repository: https://example.org/sddc/pve\n"), None);
-        let address = repository("name: pve\nrepository: https://git.test/r/\n").unwrap();
+        let url = repository("name: pve\nrepository: https://git.test/r/\n").unwrap();
         assert_eq!(
-            published("docs/a.md", "[a](#b) ![c](d.png)", address).replace(env!("CARGO_PKG_VERSION"), "N"),
+            published("docs/a.md", "[a](#b) ![c](d.png)", url).replace(env!("CARGO_PKG_VERSION"), "N"),
             "[a](https://git.test/r/blob/vN/docs/a.md#b) ![c](https://git.test/r/raw/vN/docs/d.png)"
         );
     }

@@ -68,7 +68,7 @@ struct Role {
 
 /// The part of the output of the example `docs` that describes the checks.
 #[derive(Deserialize)]
-struct Described {
+struct DocsOutput {
     checks: Vec<CheckTable>,
 }
 
@@ -102,8 +102,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 /// The `reference` layer: verifies that the pages match what the command would write.
 pub fn check_up_to_date(project: &Project) -> Result<()> {
     for (name, text) in pages(project)? {
-        let written = fs::read_to_string(project.path(name)).context(name)?;
-        ensure!(written == text, "{name} is out of date: run `cargo xtask docs`");
+        let on_disk = fs::read_to_string(project.path(name)).context(name)?;
+        ensure!(on_disk == text, "{name} is out of date: run `cargo xtask docs`");
     }
     Ok(())
 }
@@ -113,7 +113,7 @@ fn pages(project: &Project) -> Result<[(&'static str, String); 3]> {
     venv::ensure(project)?;
     let modules = ansible_docs(project, "module")?;
     let output = Cmd::new(build::example(project, "docs")?).read()?;
-    let Described { checks } = serde_json::from_str(&output).context("can't parse the output of the docs example")?;
+    let DocsOutput { checks } = serde_json::from_str(&output).context("can't parse the output of the docs example")?;
     Ok([
         ("docs/module-reference.md", render_modules(&modules)),
         ("docs/variables.md", render_variables(&ansible_docs(project, "role")?)),
@@ -128,9 +128,9 @@ fn ansible_docs<T: DeserializeOwned>(project: &Project, kind: &str) -> Result<BT
             .args(["--json", "--type", kind])
             .env("ANSIBLE_COLLECTIONS_PATH", project.collections())
     };
-    let listed: BTreeMap<String, Value> = serde_json::from_str(&doc().args(["--list", "sddc.pve"]).read()?)?;
-    let all: BTreeMap<String, T> = serde_json::from_str(&doc().args(listed.keys()).read()?)?;
-    Ok(all.into_iter().map(|(name, one)| (name.replace(PREFIX, ""), one)).collect())
+    let summaries: BTreeMap<String, Value> = serde_json::from_str(&doc().args(["--list", "sddc.pve"]).read()?)?;
+    let docs: BTreeMap<String, T> = serde_json::from_str(&doc().args(summaries.keys()).read()?)?;
+    Ok(docs.into_iter().map(|(name, entry)| (name.replace(PREFIX, ""), entry)).collect())
 }
 
 fn render_modules(modules: &BTreeMap<String, Module>) -> String {
@@ -153,14 +153,14 @@ fn render_modules(modules: &BTreeMap<String, Module>) -> String {
 fn render_variables(roles: &BTreeMap<String, Role>) -> String {
     let index: Vec<String> = roles.keys().map(|role| format!("[{role}](#{role})")).collect();
     let mut page = format!("{GENERATED_NOTICE}{VARIABLES}{}\n", index.join(" · "));
-    let mut described = BTreeMap::new();
+    let mut first_declarations = BTreeMap::new();
     for (role, Role { entry_points }) in roles {
         let variables: BTreeMap<_, _> = entry_points.values().rev().flat_map(|doc| &doc.options).collect();
         let (mut rows, mut shared) = (String::new(), Vec::new());
         for (name, variable) in variables {
-            match *described.entry(name).or_insert((role, variable)) {
-                (first, same) if first != role && same == variable => {
-                    shared.push(format!("[`{name}`](#{first})"))
+            match *first_declarations.entry(name).or_insert((role, variable)) {
+                (first_role, first_definition) if first_role != role && first_definition == variable => {
+                    shared.push(format!("[`{name}`](#{first_role})"))
                 }
                 _ => rows += &variable.row(name, usize::MAX),
             }
@@ -184,13 +184,13 @@ fn render_checks(tables: &[CheckTable]) -> String {
         for playbook in playbooks {
             index.entry(playbook.as_str()).or_default().push(format!("[{title}](#{anchor})"));
         }
-        let first = playbooks.first().map_or(section, String::as_str);
-        if first != section {
-            sections += &format!("\n## {first}\n");
-            section = first;
+        let first_playbook = playbooks.first().map_or(section, String::as_str);
+        if first_playbook != section {
+            sections += &format!("\n## {first_playbook}\n");
+            section = first_playbook;
         }
-        let users: Vec<String> = playbooks.iter().map(|playbook| format!("`{playbook}`")).collect();
-        sections += &format!("\n### {title}\n\nUsed by {}.\n\n{text}\n\n", users.join(", "));
+        let playbook_names: Vec<String> = playbooks.iter().map(|playbook| format!("`{playbook}`")).collect();
+        sections += &format!("\n### {title}\n\nUsed by {}.\n\n{text}\n\n", playbook_names.join(", "));
         sections += "| ID | severity | condition | if it is not met |\n|---|---|---|---|\n";
         for CheckRow { id, severity, doc, remedy } in rows {
             let (doc, remedy) = (markdown(doc), remedy.replace('|', "\\|"));
@@ -204,11 +204,11 @@ fn render_checks(tables: &[CheckTable]) -> String {
     page + &sections
 }
 
-fn table(what: &str, rows: String) -> String {
+fn table(kind: &str, rows: String) -> String {
     if rows.is_empty() {
-        return format!("It has no {what}s of its own.\n");
+        return format!("It has no {kind}s of its own.\n");
     }
-    format!("| {what} | type | default | meaning |\n|---|---|---|---|\n{rows}")
+    format!("| {kind} | type | default | meaning |\n|---|---|---|---|\n{rows}")
 }
 
 impl Opt {
@@ -219,13 +219,13 @@ impl Opt {
             Value::String(text) if !text.is_empty() => format!("`{text}`"),
             other => format!("`{other}`"),
         };
-        let mut meaning =
+        let mut description =
             markdown(&Vec::from_iter(texts(&self.description).into_iter().take(paragraphs)).join(" "));
         let choices: Vec<String> = texts(&self.choices).iter().map(|choice| format!("`{choice}`")).collect();
-        if choices.iter().any(|choice| !meaning.contains(choice)) {
-            meaning += &format!(" Choices: {}.", choices.join(", "));
+        if choices.iter().any(|choice| !description.contains(choice)) {
+            description += &format!(" Choices: {}.", choices.join(", "));
         }
-        format!("| `{name}` | {} | {} | {meaning} |\n", self.r#type, default.replace('|', "\\|"))
+        format!("| `{name}` | {} | {} | {description} |\n", self.r#type, default.replace('|', "\\|"))
     }
 }
 
@@ -233,8 +233,8 @@ fn texts(value: &Value) -> Vec<String> {
     match value {
         Value::Null => Vec::new(),
         Value::String(text) => vec![text.trim().to_owned()],
-        Value::Array(all) => all.iter().flat_map(texts).collect(),
-        Value::Object(all) => all.keys().cloned().collect(),
+        Value::Array(items) => items.iter().flat_map(texts).collect(),
+        Value::Object(items) => items.keys().cloned().collect(),
         other => vec![other.to_string()],
     }
 }
@@ -244,20 +244,20 @@ fn markdown(text: &str) -> String {
     let mut cell = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('(') {
-        let plain = before.trim_end_matches(char::is_alphanumeric);
-        let mark = match &before[plain.len()..] {
+        let leading_text = before.trim_end_matches(char::is_alphanumeric);
+        let delimiter = match &before[leading_text.len()..] {
             "C" | "E" | "M" | "O" | "P" | "RV" | "U" | "V" => Some("`"),
             "B" => Some("**"),
             "I" => Some("*"),
             _ => None,
         };
-        if let Some((mark, (inner, remainder))) = mark.zip(after.split_once(')')) {
+        if let Some((delimiter, (inner, remainder))) = delimiter.zip(after.split_once(')')) {
             // For options and return values, the prefix `ignore:` only stops Ansible from resolving the name.
-            let inner = match &before[plain.len()..] {
+            let inner = match &before[leading_text.len()..] {
                 "O" | "RV" => inner.strip_prefix("ignore:").unwrap_or(inner),
                 _ => inner,
             };
-            cell.extend([plain, mark, &inner.replace("#role", "").replace("#module:", ": "), mark]);
+            cell.extend([leading_text, delimiter, &inner.replace("#role", "").replace("#module:", ": "), delimiter]);
             rest = remainder;
         } else {
             cell.extend([before, "("]);

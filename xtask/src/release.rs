@@ -38,8 +38,8 @@ mod tests {
         };
         assert_eq!(check("other 1 2.0.0 2030-01-01"), Ok(()));
         for state in ["never", "1.0.0 2030-01-01", "2.0.0 2030-01-01 failed", "2.0.0 2030-01-01 flaky"] {
-            let refusal = check(&format!("other 1 {state}")).unwrap_err();
-            assert!(refusal.contains("\nother ") && refusal.contains("1 of 2 are stale"), "{refusal}");
+            let message = check(&format!("other 1 {state}")).unwrap_err();
+            assert!(message.contains("\nother ") && message.contains("1 of 2 are stale"), "{message}");
         }
     }
 }

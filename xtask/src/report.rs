@@ -18,18 +18,18 @@ const WIDTHS: [u32; 2] = [390, 1280];
 /// The test clusters. Each has a file in `xtask/report`.
 const CASES: [&str; 6] = ["healthy", "sick", "silent", "hostile", "tame", "many"];
 /// Minimum number of text elements in a report. An empty page would pass all other checks.
-const MIN_TEXTS: usize = 60;
+const MIN_TEXT_ELEMENTS: usize = 60;
 
 /// The browser's measurements of one report at one width.
 #[derive(Debug, Deserialize)]
 pub struct Rendering {
     name: String,
     width: u32,
-    faults: Vec<String>,
-    texts: usize,
+    #[serde(rename = "faults")] defects: Vec<String>,
+    #[serde(rename = "texts")] text_count: usize,
     height: u32,
     /// The report's elements with the names of their attributes.
-    shape: String,
+    #[serde(rename = "shape")] structure: String,
 }
 
 /// A colour scheme, with the value of the corresponding Blink setting.
@@ -63,10 +63,10 @@ pub fn report(project: &Project) -> Result<()> {
     for scheme in [Scheme::Light, Scheme::Dark] {
         let renderings = browser.measure(&CASES, &WIDTHS, scheme)?;
         for rendering in &renderings {
-            let at = format!("{} at {} px, {}", rendering.name, rendering.width, scheme.name());
-            ensure!(rendering.faults.is_empty(), "{at}:\n{}", rendering.faults.join("\n"));
-            ensure!(rendering.texts >= MIN_TEXTS, "{at}: only {} text elements", rendering.texts);
-            count += rendering.texts;
+            let label = format!("{} at {} px, {}", rendering.name, rendering.width, scheme.name());
+            ensure!(rendering.defects.is_empty(), "{label}:\n{}", rendering.defects.join("\n"));
+            ensure!(rendering.text_count >= MIN_TEXT_ELEMENTS, "{label}: only {} text elements", rendering.text_count);
+            count += rendering.text_count;
         }
         check_same_structure(&renderings)?;
         for rendering in &renderings {
@@ -81,19 +81,19 @@ pub fn report(project: &Project) -> Result<()> {
 
 /// Checks a report that a play has written, at every width and in both colour schemes. `output_dir` is emptied and
 /// receives the screenshots.
-pub fn check_legible(project: &Project, output_dir: PathBuf, written: &Path) -> Result<()> {
+pub fn check_legible(project: &Project, output_dir: PathBuf, report_file: &Path) -> Result<()> {
     let browser = Browser::at(project, output_dir)?;
-    fs::copy(written, browser.directory.join("written.html")).context("no report was written")?;
+    fs::copy(report_file, browser.directory.join("written.html")).context("no report was written")?;
     for scheme in [Scheme::Light, Scheme::Dark] {
         for rendering in browser.measure(&["written"], &WIDTHS, scheme)? {
             ensure!(
-                rendering.faults.is_empty(),
+                rendering.defects.is_empty(),
                 "{} px, {}:\n{}",
                 rendering.width,
                 scheme.name(),
-                rendering.faults.join("\n")
+                rendering.defects.join("\n")
             );
-            ensure!(rendering.texts >= MIN_TEXTS, "only {} text elements", rendering.texts);
+            ensure!(rendering.text_count >= MIN_TEXT_ELEMENTS, "only {} text elements", rendering.text_count);
             browser.screenshot(&rendering, scheme)?;
         }
     }
@@ -103,18 +103,18 @@ pub fn check_legible(project: &Project, output_dir: PathBuf, written: &Path) -> 
 /// Checks that the hostile report has the same elements and attributes as the harmless one. A string that broke out of
 /// its context would add one.
 fn check_same_structure(renderings: &[Rendering]) -> Result<()> {
-    let shape_of = |name: &str| {
+    let structure_of = |name: &str| {
         renderings
             .iter()
             .find(|rendering| rendering.name == name)
             .context("a rendering is missing")
-            .map(|rendering| &rendering.shape)
+            .map(|rendering| &rendering.structure)
     };
-    let (hostile, tame) = (shape_of("hostile")?, shape_of("tame")?);
-    let differing = hostile.lines().zip(tame.lines()).enumerate().find(|(_, (a, b))| a != b);
-    if let Some((index, (a, b))) = differing {
+    let (hostile, tame) = (structure_of("hostile")?, structure_of("tame")?);
+    let differing = hostile.lines().zip(tame.lines()).enumerate().find(|(_, (hostile_element, tame_element))| hostile_element != tame_element);
+    if let Some((index, (hostile_element, tame_element))) = differing {
         bail!(
-            "hostile strings change the report: element {index} is {a:?}, but it is {b:?} with harmless strings"
+            "hostile strings change the report: element {index} is {hostile_element:?}, but it is {tame_element:?} with harmless strings"
         );
     }
     ensure!(hostile == tame, "hostile strings change the number of elements");
@@ -124,8 +124,8 @@ fn check_same_structure(renderings: &[Rendering]) -> Result<()> {
 /// Tests the measurement itself: every defect of a deliberately broken page must be reported.
 fn check_defects_are_detected(browser: &Browser) -> Result<()> {
     let renderings = browser.measure(&["broken"], &WIDTHS[..1], Scheme::Light)?;
-    let found = renderings.first().map(|rendering| rendering.faults.join("\n")).unwrap_or_default();
-    for fault in [
+    let detected = renderings.first().map(|rendering| rendering.defects.join("\n")).unwrap_or_default();
+    for defect in [
         "px wide in 390",
         "element script",
         "style with url()",
@@ -135,17 +135,17 @@ fn check_defects_are_detected(browser: &Browser) -> Result<()> {
         "a contrast of",
         "px high",
     ] {
-        ensure!(found.contains(fault), "measure.html did not detect {fault:?}: {found}");
+        ensure!(detected.contains(defect), "measure.html did not detect {defect:?}: {detected}");
     }
     Ok(())
 }
 
-fn write_reports(project: &Project, into: &Path, cases: &[&str], canary: u16) -> Result<()> {
+fn write_reports(project: &Project, output_dir: &Path, cases: &[&str], canary_port: u16) -> Result<()> {
     let values = serde_json::json!({
         "templates": project.path("playbooks/templates"),
-        "into": into,
+        "into": output_dir,
         "cases": cases,
-        "canary": canary,
+        "canary": canary_port,
     });
     venv::program(project, "ansible-playbook")
         .args(["--inventory", "localhost,", "--connection", "local", "--extra-vars", &values.to_string()])
@@ -195,10 +195,10 @@ impl Browser {
     pub fn measure(&self, names: &[&str], widths: &[u32], scheme: Scheme) -> Result<Vec<Rendering>> {
         let widths: Vec<String> = widths.iter().map(u32::to_string).collect();
         let page = self.directory.join("measure.html");
-        let address =
+        let url =
             format!("file://{}?reports={}&widths={}", page.display(), names.join(","), widths.join(","));
         let dom =
-            self.command(scheme).args(["--virtual-time-budget=30000", "--dump-dom", &address]).read()?;
+            self.command(scheme).args(["--virtual-time-budget=30000", "--dump-dom", &url]).read()?;
         let result = dom.split_once("<pre id=\"result\">").and_then(|(_, rest)| rest.split_once("</pre>"));
         let result = result.context("measure.html produced no result")?.0;
         let result = result.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
@@ -206,10 +206,10 @@ impl Browser {
     }
 
     /// Takes a screenshot of the top of a report, for the documentation.
-    pub fn screenshot_top(&self, report: &Path, picture: &Path) -> Result<()> {
+    pub fn screenshot_top(&self, report: &Path, image: &Path) -> Result<()> {
         self.command(Scheme::Light)
             .arg("--window-size=1100,750")
-            .arg(format!("--screenshot={}", picture.display()))
+            .arg(format!("--screenshot={}", image.display()))
             .arg(format!("file://{}", report.display()))
             .read()
             .map(drop)
@@ -224,11 +224,11 @@ impl Browser {
             .arg(format!("--screenshot={}", file.display()))
             .arg(format!("file://{}", self.directory.join(format!("{name}.html")).display()))
             .read()?;
-        let picture = fs::read(&file).with_context(|| format!("can't read {}", file.display()))?;
+        let image = fs::read(&file).with_context(|| format!("can't read {}", file.display()))?;
         // The 8-byte signature is followed by the header chunk's length and type, then the width and height (PNG
         // specification, 11.2.2).
-        let size = picture.get(16..24).map(|size| {
-            let number = |at: usize| u32::from_be_bytes([size[at], size[at + 1], size[at + 2], size[at + 3]]);
+        let size = image.get(16..24).map(|size| {
+            let number = |offset: usize| u32::from_be_bytes([size[offset], size[offset + 1], size[offset + 2], size[offset + 3]]);
             (number(0), number(4))
         });
         ensure!(size == Some((*width, *height)), "{} has the unexpected dimensions {size:?}", file.display());

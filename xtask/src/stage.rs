@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::build::{Binary, NODE_PROGRAM, is_fresh};
+use crate::build::{Binary, NODE_PROGRAM, was_just_built};
 use crate::project::Project;
 use crate::tree::{Entry, Tree, list};
 use crate::{build, docs, licences, pages};
 
 /// The directory in the collection that holds the binaries, with one subdirectory per architecture.
-const BINARIES: &str = "plugins/plugin_utils/_bin";
+const BINARIES_DIR: &str = "plugins/plugin_utils/_bin";
 /// The environment variable that makes the tests use the optimised binaries that are shipped to users.
-pub const SHIPPED: &str = "SDDC_PVE_SHIPPED";
+pub const SHIPPED_VARIABLE: &str = "SDDC_PVE_SHIPPED";
 /// The architecture of the binaries that the links in `plugins/modules` point to.
-const LINKED_MACHINE: &str = "x86_64";
+const LINKED_ARCHITECTURE: &str = "x86_64";
 /// Pages and files from outside `collection` that the installed collection includes: the README and everything that it
 /// links to.
 const PAGES: [&str; 5] = ["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "BENCHMARKS.md", "docs"];
@@ -26,10 +26,10 @@ const FILES: [&str; 2] = ["LICENSE", "inventory.example"];
 /// Runs the command `stage [--quick | --pip | --target TRIPLE…]`, with one set of binaries per target.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     match args {
-        [] if is_fresh(project) => return Ok(()),
-        [flag] if flag == "--pip" && is_fresh(project) => return Ok(()),
+        [] if was_just_built(project) => return Ok(()),
+        [flag] if flag == "--pip" && was_just_built(project) => return Ok(()),
         [flag] if flag == "--pip" => {
-            let (binaries, docs) = build::for_installing(project)?;
+            let (binaries, docs) = build::for_source_install(project)?;
             return assemble_with(project, binaries, || Ok(docs));
         }
         [flag] if flag == "--quick" => return assemble(project, build::for_tests(project)?),
@@ -52,11 +52,11 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 /// Stages the collection for the tests and the demo. It uses the development build, unless the environment requests the
 /// shipped binaries.
 pub fn for_tests(project: &Project) -> Result<()> {
-    if is_fresh(project) {
+    if was_just_built(project) {
         return Ok(());
     }
     let programs = build::for_tests(project)?;
-    if std::env::var_os(SHIPPED).is_some() { stage(project, &[None]) } else { assemble(project, programs) }
+    if std::env::var_os(SHIPPED_VARIABLE).is_some() { stage(project, &[None]) } else { assemble(project, programs) }
 }
 
 /// Builds the binaries for each target and assembles the collection. A target of `None` means this host.
@@ -72,7 +72,7 @@ pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
 
 /// Returns the path of the staged `pve` binary.
 pub fn staged_program(project: &Project) -> PathBuf {
-    project.staged().join(BINARIES).join(std::env::consts::ARCH).join(NODE_PROGRAM)
+    project.staged().join(BINARIES_DIR).join(std::env::consts::ARCH).join(NODE_PROGRAM)
 }
 
 /// Assembles the collection of a checkout with the given binaries.
@@ -83,7 +83,7 @@ pub fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
 fn assemble_with(
     project: &Project,
     binaries: Vec<Binary>,
-    example: impl FnOnce() -> Result<PathBuf>,
+    build_docs_example: impl FnOnce() -> Result<PathBuf>,
 ) -> Result<()> {
     let mut tree = Tree::default();
     tree.put_directory(Path::new(""), &project.path("collection"))?;
@@ -94,20 +94,20 @@ fn assemble_with(
     put_pages(project, &mut tree)?;
     // Earlier releases include the files that derive from the module specs in their sources.
     if modules(&tree).is_empty() {
-        for (at, entry) in docs::files(&example()?)? {
+        for (destination, entry) in docs::files(&build_docs_example()?)? {
             // An action plugin that does more than run its module is hand-written, so it must not be replaced.
-            if !tree.paths().any(|path| path == at) {
-                tree.put(at, entry);
+            if !tree.paths().any(|path| path == destination) {
+                tree.put(destination, entry);
             }
         }
         tree.put(licences::FILE, Entry::Text(licences::text(project)?));
     }
     for binary in binaries {
-        let at = format!("{BINARIES}/{}/{}", binary.machine, binary.program);
-        tree.put(at, Entry::File { source: binary.path, mode: 0o755 });
+        let destination = format!("{BINARIES_DIR}/{}/{}", binary.architecture, binary.program);
+        tree.put(destination, Entry::File { source: binary.path, mode: 0o755 });
     }
     for name in modules(&tree) {
-        let program = Path::new(BINARIES).join(LINKED_MACHINE).join(build::program_of(&name));
+        let program = Path::new(BINARIES_DIR).join(LINKED_ARCHITECTURE).join(build::binary_for_module(&name));
         // Earlier releases have only one binary.
         let program = if tree.paths().any(|path| path == program) { program.file_name() } else { None };
         tree.put(
@@ -115,7 +115,7 @@ fn assemble_with(
             Entry::Link(
                 PathBuf::from("..")
                     .join("plugin_utils/_bin")
-                    .join(LINKED_MACHINE)
+                    .join(LINKED_ARCHITECTURE)
                     .join(program.unwrap_or(NODE_PROGRAM.as_ref())),
             ),
         );
@@ -133,26 +133,26 @@ fn assemble_with(
 /// Adds the documentation pages to the tree, with their links rewritten for the collection.
 fn put_pages(project: &Project, tree: &mut Tree) -> Result<()> {
     let mut pages = Vec::new();
-    for name in PAGES {
-        let path = project.path(name);
+    for relative_path in PAGES {
+        let path = project.path(relative_path);
         pages.extend(if path.is_dir() { list(&path)? } else { vec![path] });
     }
     pages.extend(
         list(&project.path("collection/roles"))?.into_iter().filter(|path| path.ends_with("README.md")),
     );
-    let name = |page: &Path| page.strip_prefix(project.root()).unwrap_or(page).to_string_lossy().into_owned();
+    let relative_path = |page: &Path| page.strip_prefix(project.root()).unwrap_or(page).to_string_lossy().into_owned();
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md" || extension == "png"));
-    pages.iter().try_for_each(|page| tree.put_file(pages::collection_path(&name(page)), page))?;
+    pages.iter().try_for_each(|page| tree.put_file(pages::collection_path(&relative_path(page)), page))?;
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
     let staged_paths: BTreeSet<PathBuf> = tree.paths().map(Path::to_owned).collect();
     let galaxy = fs::read_to_string(project.path("collection/galaxy.yml")).context("galaxy.yml")?;
     for page in &pages {
         let text = fs::read_to_string(page).with_context(|| format!("can't read {}", page.display()))?;
         let text = match pages::repository(&galaxy) {
-            Some(repository) => pages::published(&name(page), &text, repository),
-            None => pages::in_collection(&name(page), &text, |path| staged_paths.contains(Path::new(path))),
+            Some(repository) => pages::published(&relative_path(page), &text, repository),
+            None => pages::in_collection(&relative_path(page), &text, |path| staged_paths.contains(Path::new(path))),
         };
-        tree.put(pages::collection_path(&name(page)), Entry::Text(text));
+        tree.put(pages::collection_path(&relative_path(page)), Entry::Text(text));
     }
     Ok(())
 }
@@ -171,8 +171,8 @@ mod tests {
     #[test]
     fn module_names_come_from_the_documentation_files() {
         let mut tree = Tree::default();
-        for at in ["plugins/modules/pve_x.py", "plugins/action/pve_y.py", "plugins/modules/notes.txt"] {
-            tree.put(at, Entry::Link("x".into()));
+        for destination in ["plugins/modules/pve_x.py", "plugins/action/pve_y.py", "plugins/modules/notes.txt"] {
+            tree.put(destination, Entry::Link("x".into()));
         }
         assert_eq!(modules(&tree), ["pve_x"]);
     }

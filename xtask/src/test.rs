@@ -10,7 +10,7 @@ mod roles;
 mod sanity;
 mod schedule;
 mod selection;
-mod tally;
+mod counts;
 mod verdict;
 
 use std::ffi::OsString;
@@ -30,9 +30,9 @@ use crate::{build, lab_number, proof, tool, tree};
 pub use layers::fast_temp_dir;
 use layers::{Lane, Layer};
 use progress::Progress;
-use schedule::{LABS, Lab, Place, Runner};
+use schedule::{LABS, Lab, Placement, Runner};
 use selection::{Job, Selection};
-use tally::Tally;
+use counts::TestCounts;
 use verdict::Verdict;
 
 /// Time in seconds that a test gets to clean up after its timeout.
@@ -83,8 +83,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let verdicts = run.progress.show_during(start, || schedule::run(&run.selection.jobs, &run));
     let has_image = verdicts.iter().any(|(name, verdict)| name == "image" && verdict.is_pass());
     let labs = LABS.into_iter().filter(|_| needs_labs && has_image);
-    let left_over = labs.filter_map(|lab| run.take_down(lab).err());
-    let mut errors: Vec<String> = left_over.map(|error| format!("can't remove a lab: {error:#}")).collect();
+    let teardown_errors = labs.filter_map(|lab| run.take_down(lab).err());
+    let mut errors: Vec<String> = teardown_errors.map(|error| format!("can't remove a lab: {error:#}")).collect();
     errors.extend(run.errors.into_inner().unwrap_or_else(PoisonError::into_inner));
     println!("finished in {}\n{}", format_duration(start.elapsed()), verdict::summary(&verdicts));
     ensure!(errors.is_empty(), "{}", errors.join("\n"));
@@ -96,7 +96,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 /// Runs the command `layer NAME`, which runs one test with its output on the terminal.
 pub fn run_one(project: &Project, args: &[String]) -> Result<()> {
     let [name] = args else { bail!("usage: cargo xtask layer NAME") };
-    match (Layer::named(name), name.strip_prefix("faults-")) {
+    match (Layer::find(name), name.strip_prefix("faults-")) {
         (Some(layer), _) => (layer.run)(project),
         (None, Some(row)) => proof::exec(project, &["faults", "--workers", "2", &format!("{row}/")]),
         (None, None) => proof::exec(project, &["acceptance", name]),
@@ -104,23 +104,23 @@ pub fn run_one(project: &Project, args: &[String]) -> Result<()> {
 }
 
 impl Runner for Run<'_> {
-    fn run(&self, job: &Job, place: Place) -> Verdict {
-        if job.is_long && !matches!(place, Place::Retry(_)) {
+    fn run(&self, job: &Job, placement: Placement) -> Verdict {
+        if job.is_long && !matches!(placement, Placement::Retry(_)) {
             let elapsed = self.long_tests_started.get_or_init(Instant::now).elapsed();
             if self.selection.time_limit.is_some_and(|limit| elapsed >= limit) {
                 report(job, Verdict::NotRun, None, "the time limit was reached");
                 return Verdict::NotRun;
             }
         }
-        self.prepare(job, place).and_then(|lab| self.start(job, lab)).unwrap_or_else(|error| {
+        self.prepare(job, placement).and_then(|lab| self.execute(job, lab)).unwrap_or_else(|error| {
             report(job, Verdict::Failed, None, &format!("{error:#}"));
             Verdict::Failed
         })
     }
 
-    fn finish(&self, job: &Job, verdict: Verdict, missing: Option<&str>) {
-        if let Some(need) = missing {
-            report(job, verdict, None, &format!("requires {need}"));
+    fn finish(&self, job: &Job, verdict: Verdict, failed_prerequisite: Option<&str>) {
+        if let Some(prerequisite) = failed_prerequisite {
+            report(job, verdict, None, &format!("requires {prerequisite}"));
         }
         if verdict == Verdict::Flaky {
             let log = self.logs.join(format!("{}.first.log", job.name));
@@ -137,15 +137,15 @@ impl Runner for Run<'_> {
 
 impl Run<'_> {
     /// Prepares and returns the test's lab, if it needs one.
-    fn prepare(&self, job: &Job, place: Place) -> Result<Option<Lab>> {
-        match place {
-            Place::Local => Ok(None),
-            Place::SameNodes(lab) => Ok(Some(lab)),
-            Place::NewNodes(lab) => self.take_down(lab).map(|()| Some(lab)),
-            Place::Retry(lab) => {
+    fn prepare(&self, job: &Job, placement: Placement) -> Result<Option<Lab>> {
+        match placement {
+            Placement::Local => Ok(None),
+            Placement::SameNodes(lab) => Ok(Some(lab)),
+            Placement::NewNodes(lab) => self.take_down(lab).map(|()| Some(lab)),
+            Placement::Retry(lab) => {
                 println!("retrying {} once on new nodes", job.name);
                 self.keep_first_logs(&job.name)?;
-                self.prepare(job, Place::NewNodes(lab))
+                self.prepare(job, Placement::NewNodes(lab))
             }
         }
     }
@@ -164,7 +164,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn start(&self, job: &Job, lab: Option<Lab>) -> Result<Verdict> {
+    fn execute(&self, job: &Job, lab: Option<Lab>) -> Result<Verdict> {
         let path = self.logs.join(format!("{}.log", job.name));
         let log = File::create(&path).with_context(|| format!("can't write {}", path.display()))?;
         let start = Instant::now();
@@ -174,40 +174,40 @@ impl Run<'_> {
         let status = Cmd::new("setpriv")
             .args(["--pdeathsig", "TERM"])
             .args(["timeout", "--kill-after", GRACE_SECONDS, &job.timeout.as_secs().to_string()])
-            .args([&own_executable(), "layer", &job.name])
+            .args([&current_executable(), "layer", &job.name])
             .env("CARGO_TERM_COLOR", "never")
             .env("NO_COLOR", "1")
             .env("TERM", "dumb")
-            .envs(self.environment(lab, job.needs.contains(&"build")))
+            .envs(self.environment(lab, job.prerequisites.contains(&"build")))
             .dir(self.project.root())
             .log(&log)?;
         drop(progress_guard);
         let passed = Verdict::Passed(start.elapsed());
-        let printed = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
+        let log_text = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
         let (verdict, detail) = match status.code() {
-            Some(0) if job.description.is_empty() => (passed, tally::last_line(&printed).to_owned()),
-            Some(0) => (passed, tally::summary(&printed)),
+            Some(0) if job.description.is_empty() => (passed, counts::last_line(&log_text).to_owned()),
+            Some(0) => (passed, counts::summary(&log_text)),
             Some(124 | 137) => (Verdict::Failed, format!("timed out after {}", format_duration(start.elapsed()))),
             Some(code) if code == i32::from(cannot_run::STATUS) => {
-                (Verdict::NotRun, tally::last_line(&printed).to_owned())
+                (Verdict::NotRun, counts::last_line(&log_text).to_owned())
             }
-            _ => (Verdict::Failed, Tally::read(&printed).to_string()),
+            _ => (Verdict::Failed, TestCounts::from_log(&log_text).to_string()),
         };
         report(job, verdict, Some(start.elapsed()), &detail);
         if verdict == Verdict::Failed {
-            println!("--- {} ---\n{}\n---", path.display(), tally::excerpt(&printed));
+            println!("--- {} ---\n{}\n---", path.display(), counts::excerpt(&log_text));
         }
         Ok(verdict)
     }
 
     fn record(&self, job: &Job, verdict: Verdict) -> Result<()> {
         let date = Cmd::new("date").args(["--utc", "+%F"]).read()?.trim().to_owned();
-        let now = Pass { version: VERSION.to_owned(), date };
-        long_tests::update(self.project, &job.name, |test| verdict.record(test, now))
+        let pass = Pass { version: VERSION.to_owned(), date };
+        long_tests::update(self.project, &job.name, |test| verdict.record(test, pass))
     }
 
     fn take_down(&self, lab: Lab) -> Result<()> {
-        Cmd::new(own_executable()).args(["lab", "down"]).envs(self.environment(Some(lab), true)).read().map(drop)
+        Cmd::new(current_executable()).args(["lab", "down"]).envs(self.environment(Some(lab), true)).read().map(drop)
     }
 
     /// Returns the environment variables for a test. `is_built` means that the `build` layer has passed, so cargo need
@@ -221,7 +221,7 @@ impl Run<'_> {
 }
 
 /// Returns the path of this binary under /proc, because cargo may replace the file while the tests run.
-fn own_executable() -> String {
+fn current_executable() -> String {
     format!("/proc/{}/exe", std::process::id())
 }
 

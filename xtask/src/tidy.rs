@@ -35,7 +35,7 @@ struct Rule {
 
 const RULES: &[Rule] = &[
     Rule { name: "only-modules-know-ansible", check: boundaries::only_modules_use_ansible },
-    Rule { name: "files-through-host-seam", check: boundaries::files_through_host_seam },
+    Rule { name: "files-through-host-seam", check: boundaries::files_opened_through_host_crate },
     Rule { name: "file-header", check: conventions::file_header },
     Rule { name: "descriptive-names", check: conventions::descriptive_names },
     Rule { name: "no-silenced-lints", check: conventions::no_silenced_lints },
@@ -48,7 +48,7 @@ const RULES: &[Rule] = &[
     Rule { name: "values-escaped", check: templates::values_escaped },
     Rule { name: "short-messages", check: messages::short_messages },
     Rule { name: "named-things-exist", check: messages::names_exist },
-    Rule { name: "commands-are-typed", check: commands::commands_are_typed },
+    Rule { name: "commands-are-typed", check: commands::commands_are_tested },
     Rule { name: "scripts-are-run", check: commands::scripts_are_run },
 ];
 

@@ -26,13 +26,13 @@ pub fn require_linker() -> Result<()> {
 /// interpreter.
 pub fn python() -> Result<&'static str> {
     require("python3", "python3")?;
-    let runs = |python: &str, script: &str| Cmd::new(python).args(["-c", script]).succeeds();
-    let is_recent = |python: &&str| runs(python, "import sys; sys.exit(sys.version_info < (3, 11))");
+    let script_succeeds = |python: &str, script: &str| Cmd::new(python).args(["-c", script]).succeeds();
+    let is_recent = |python: &&str| script_succeeds(python, "import sys; sys.exit(sys.version_info < (3, 11))");
     let Some(python) = ["/usr/bin/python3", "python3"].into_iter().find(is_recent) else {
-        let found = Cmd::new("python3").arg("--version").read()?;
-        bail!("{} is too old: put Python 3.11 or later first on PATH as python3", found.trim());
+        let version = Cmd::new("python3").arg("--version").read()?;
+        bail!("{} is too old: put Python 3.11 or later first on PATH as python3", version.trim());
     };
-    ensure_installed("the Python module venv", "python3-venv", || runs(python, "import venv, ensurepip"))?;
+    ensure_installed("the Python module venv", "python3-venv", || script_succeeds(python, "import venv, ensurepip"))?;
     Ok(python)
 }
 
@@ -69,23 +69,23 @@ pub fn find(program: &str) -> Option<PathBuf> {
 
 /// Installs a Debian package if `is_installed` returns false. If that is not possible, fails with installation
 /// instructions.
-pub fn ensure_installed(what: &str, package: &str, is_installed: impl Fn() -> bool) -> Result<()> {
+pub fn ensure_installed(requirement: &str, package: &str, is_installed: impl Fn() -> bool) -> Result<()> {
     if is_installed() {
         return Ok(());
     }
     if find("apt-get").is_none() {
-        bail!("{what} is missing: install it (Debian package {package})");
+        bail!("{requirement} is missing: install it (Debian package {package})");
     }
     if !is_root() {
-        bail!("{what} is missing: run `apt-get install {package}` as root");
+        bail!("{requirement} is missing: run `apt-get install {package}` as root");
     }
-    eprintln!("{what} is missing: installing the package {package}");
+    eprintln!("{requirement} is missing: installing the package {package}");
     if !install(package).succeeds() {
         apt_get(&["update", "-qq"]).run()?;
         install(package).run()?;
     }
     if !is_installed() {
-        bail!("{what} is still missing after installing {package}");
+        bail!("{requirement} is still missing after installing {package}");
     }
     Ok(())
 }

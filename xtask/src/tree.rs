@@ -32,28 +32,28 @@ pub struct Tree {
 
 impl Tree {
     /// Adds an entry, replacing any existing entry at that path.
-    pub fn put(&mut self, at: impl Into<PathBuf>, entry: Entry) {
-        self.entries.insert(at.into(), entry);
+    pub fn put(&mut self, destination: impl Into<PathBuf>, entry: Entry) {
+        self.entries.insert(destination.into(), entry);
     }
 
     /// Adds a copy of a file. The copy is world-readable, and executable if the source is.
-    pub fn put_file(&mut self, at: impl Into<PathBuf>, source: &Path) -> Result<()> {
-        let found = fs::metadata(source).with_context(|| format!("can't read {}", source.display()))?;
-        let mode = if found.mode() & 0o100 != 0 { 0o755 } else { 0o644 };
-        self.put(at, Entry::File { source: source.to_owned(), mode });
+    pub fn put_file(&mut self, destination: impl Into<PathBuf>, source: &Path) -> Result<()> {
+        let metadata = fs::metadata(source).with_context(|| format!("can't read {}", source.display()))?;
+        let mode = if metadata.mode() & 0o100 != 0 { 0o755 } else { 0o644 };
+        self.put(destination, Entry::File { source: source.to_owned(), mode });
         Ok(())
     }
 
     /// Adds everything below a directory, except the caches of interpreters and editors.
-    pub fn put_directory(&mut self, at: &Path, source: &Path) -> Result<()> {
+    pub fn put_directory(&mut self, destination: &Path, source: &Path) -> Result<()> {
         for path in list(source)? {
             let relative = path.strip_prefix(source).expect("list returns paths below its argument");
             if is_cache(relative) {
                 continue;
             }
             match path.is_symlink() {
-                true => self.put(at.join(relative), Entry::Link(fs::read_link(&path)?)),
-                false => self.put_file(at.join(relative), &path)?,
+                true => self.put(destination.join(relative), Entry::Link(fs::read_link(&path)?)),
+                false => self.put_file(destination.join(relative), &path)?,
             }
         }
         Ok(())
@@ -66,10 +66,10 @@ impl Tree {
 
     /// Returns whether a directory contains exactly this tree, ignoring the caches of interpreters and linters.
     pub fn matches(&self, root: &Path) -> bool {
-        let Ok(found) = list(root) else { return false };
-        let found =
-            found.iter().filter_map(|path| path.strip_prefix(root).ok()).filter(|path| !is_cache(path));
-        found.eq(self.paths()) && self.entries.iter().all(|(at, entry)| entry.matches(&root.join(at)))
+        let Ok(actual) = list(root) else { return false };
+        let actual =
+            actual.iter().filter_map(|path| path.strip_prefix(root).ok()).filter(|path| !is_cache(path));
+        actual.eq(self.paths()) && self.entries.iter().all(|(destination, entry)| entry.matches(&root.join(destination)))
     }
 
     /// Writes the tree next to `root` and then swaps it in, so that readers never see a partially written tree.
@@ -81,8 +81,8 @@ impl Tree {
         };
         let (new, old) = (sibling(".new"), sibling(".old"));
         remove(&new)?;
-        for (at, entry) in &self.entries {
-            entry.write(&new.join(at))?;
+        for (destination, entry) in &self.entries {
+            entry.write(&new.join(destination))?;
         }
         remove(&old)?;
         if root.exists() {
@@ -97,15 +97,15 @@ impl Entry {
     fn matches(&self, path: &Path) -> bool {
         match self {
             Entry::Text(text) => {
-                fs::symlink_metadata(path).is_ok_and(|found| found.is_file() && found.mode() & 0o777 == 0o644)
-                    && fs::read(path).is_ok_and(|found| found == text.as_bytes())
+                fs::symlink_metadata(path).is_ok_and(|actual| actual.is_file() && actual.mode() & 0o777 == 0o644)
+                    && fs::read(path).is_ok_and(|actual| actual == text.as_bytes())
             }
-            Entry::Link(text) => fs::read_link(path).is_ok_and(|found| found == *text),
+            Entry::Link(text) => fs::read_link(path).is_ok_and(|actual| actual == *text),
             Entry::File { source, mode } => {
-                let Ok(found) = fs::symlink_metadata(path) else { return false };
-                found.is_file()
-                    && found.mode() & 0o777 == *mode
-                    && fs::metadata(source).is_ok_and(|source| source.len() == found.len())
+                let Ok(actual) = fs::symlink_metadata(path) else { return false };
+                actual.is_file()
+                    && actual.mode() & 0o777 == *mode
+                    && fs::metadata(source).is_ok_and(|source| source.len() == actual.len())
                     && matches!((fs::read(source), fs::read(path)), (Ok(a), Ok(b)) if a == b)
             }
         }
@@ -133,25 +133,25 @@ impl Entry {
 
 /// Returns all files and links below a directory, sorted by path.
 pub fn list(root: &Path) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
+    let mut paths = Vec::new();
     let mut pending = vec![root.to_owned()];
     while let Some(dir) = pending.pop() {
         for entry in fs::read_dir(&dir).with_context(|| format!("can't list {}", dir.display()))? {
             let entry = entry?;
             match entry.file_type()?.is_dir() {
                 true => pending.push(entry.path()),
-                false => found.push(entry.path()),
+                false => paths.push(entry.path()),
             }
         }
     }
-    found.sort();
-    Ok(found)
+    paths.sort();
+    Ok(paths)
 }
 
 fn is_cache(path: &Path) -> bool {
     let names = [".ansible", "__pycache__", ".ruff_cache", ".mypy_cache", ".pytest_cache", ".gitkeep"];
-    path.iter().any(|part| names.iter().any(|name| part == *name))
-        || path.extension().is_some_and(|e| e == "pyc")
+    path.iter().any(|component| names.iter().any(|name| component == *name))
+        || path.extension().is_some_and(|extension| extension == "pyc")
 }
 
 /// Removes a directory recursively if it exists.

@@ -11,14 +11,14 @@ use crate::tool;
 
 const REQUIREMENTS: &str = "xtask/requirements.txt";
 
-/// The packages that are compiled to bytecode in advance, because some tests run Ansible where Python may not write any. Compiling
-/// all packages would take longer than installing them.
+/// The packages that are compiled to bytecode in advance, because some tests run Ansible without permission to write
+/// bytecode files. Compiling all packages would take longer than installing them.
 const ALWAYS_IMPORTED: [&str; 5] = ["ansible", "cryptography", "jinja2", "packaging", "yaml"];
-const COMPILE: &str = "import compileall, sys, sysconfig; site = sysconfig.get_path('purelib'); \
+const COMPILE_SCRIPT: &str = "import compileall, sys, sysconfig; site = sysconfig.get_path('purelib'); \
                        sys.exit(not all(compileall.compile_dir(f'{site}/{name}', quiet=1) for name in sys.argv[1:]))";
 
 /// The ansible-core versions that are tested, oldest first. `target/venv` uses the oldest.
-pub const TESTED: [&str; 3] = ["2.19.14", "2.20.10", "2.21.5"];
+pub const TESTED_VERSIONS: [&str; 3] = ["2.19.14", "2.20.10", "2.21.5"];
 
 /// Runs the command `venv`.
 pub fn run(project: &Project, _args: &[String]) -> Result<()> {
@@ -43,7 +43,7 @@ pub fn ensure(project: &Project) -> Result<()> {
         .arg("--requirement")
         .arg(project.path(REQUIREMENTS))
         .run()?;
-    Cmd::new(project.venv_program("python")).args(["-c", COMPILE]).args(ALWAYS_IMPORTED).run()?;
+    Cmd::new(project.venv_program("python")).args(["-c", COMPILE_SCRIPT]).args(ALWAYS_IMPORTED).run()?;
     fs::write(&marker, requirements).with_context(|| format!("can't write {}", marker.display()))
 }
 
@@ -65,6 +65,6 @@ mod tests {
     #[test]
     fn the_environment_uses_the_oldest_tested_version() {
         let requirements = include_str!("../requirements.txt");
-        assert!(requirements.contains(&format!("\nansible-core=={}\n", TESTED[0])));
+        assert!(requirements.contains(&format!("\nansible-core=={}\n", TESTED_VERSIONS[0])));
     }
 }

@@ -15,7 +15,7 @@ const TAIL_LINES: usize = 20;
 /// A program to run, with its arguments.
 pub struct Cmd {
     command: Command,
-    shown: Vec<OsString>,
+    display_args: Vec<OsString>,
 }
 
 impl Cmd {
@@ -24,19 +24,19 @@ impl Cmd {
         let program = program.as_ref();
         let mut command = Command::new(program);
         command.stdin(Stdio::null());
-        Cmd { command, shown: vec![program.to_owned()] }
+        Cmd { command, display_args: vec![program.to_owned()] }
     }
 
     /// Creates a command for the cargo executable that started this process.
     pub fn cargo() -> Cmd {
         let mut cmd = Cmd::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cmd.shown[0] = "cargo".into();
+        cmd.display_args[0] = "cargo".into();
         // Cargo sets these variables for our package. The package that the child builds must not see them.
         cmd.command.env_remove("CARGO_MANIFEST_DIR").env_remove("CARGO_PKG_NAME");
-        // The build script of ring watches these variables, so everything that depends on ring would be recompiled
-        // after a plain `cargo` run.
-        for part in ["MAJOR", "MINOR", "PATCH", "PRE"] {
-            cmd.command.env_remove(format!("CARGO_PKG_VERSION_{part}"));
+        // The build script of ring watches these variables. If they were passed on, switching between this command and
+        // a plain `cargo` run would recompile everything that depends on ring.
+        for component in ["MAJOR", "MINOR", "PATCH", "PRE"] {
+            cmd.command.env_remove(format!("CARGO_PKG_VERSION_{component}"));
         }
         // No date is compiled in, but every change of this variable would recompile all C code.
         cmd.command.env_remove("SOURCE_DATE_EPOCH");
@@ -45,7 +45,7 @@ impl Cmd {
 
     /// Appends an argument.
     pub fn arg(mut self, arg: impl AsRef<OsStr>) -> Cmd {
-        self.shown.push(arg.as_ref().to_owned());
+        self.display_args.push(arg.as_ref().to_owned());
         self.command.arg(arg);
         self
     }
@@ -90,13 +90,13 @@ impl Cmd {
 
     /// Runs the command and returns its standard output. Fails on a non-zero exit status.
     pub fn read(self) -> Result<String> {
-        let shown = self.to_string();
+        let command_line = self.to_string();
         let output = self.output()?;
         if !output.status.success() {
-            let printed = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
-            bail!("{shown}: {}\n{}", output.status, tail(&String::from_utf8_lossy(&printed)));
+            let combined = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
+            bail!("{command_line}: {}\n{}", output.status, tail(&String::from_utf8_lossy(&combined)));
         }
-        String::from_utf8(output.stdout).with_context(|| format!("{shown}: the output is not valid UTF-8"))
+        String::from_utf8(output.stdout).with_context(|| format!("{command_line}: the output is not valid UTF-8"))
     }
 
     /// Runs the command and captures its output. The caller must check the exit status.
@@ -118,8 +118,8 @@ impl Cmd {
     }
 
     /// Sets the text that errors show in place of the command line. Useful for very long commands.
-    pub fn shown_as(mut self, what: &str) -> Cmd {
-        self.shown = what.split(' ').map(OsString::from).collect();
+    pub fn shown_as(mut self, description: &str) -> Cmd {
+        self.display_args = description.split(' ').map(OsString::from).collect();
         self
     }
 
@@ -139,13 +139,13 @@ impl Cmd {
 
 impl fmt::Display for Cmd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, word) in self.shown.iter().enumerate() {
-            let word = word.to_string_lossy();
-            let space = if index == 0 { "" } else { " " };
-            if word.is_empty() || word.contains([' ', '\'', '"', '*', '\n']) {
-                write!(f, "{space}'{}'", word.replace('\'', "'\\''"))?;
+        for (index, arg) in self.display_args.iter().enumerate() {
+            let arg = arg.to_string_lossy();
+            let separator = if index == 0 { "" } else { " " };
+            if arg.is_empty() || arg.contains([' ', '\'', '"', '*', '\n']) {
+                write!(f, "{separator}'{}'", arg.replace('\'', "'\\''"))?;
             } else {
-                write!(f, "{space}{word}")?;
+                write!(f, "{separator}{arg}")?;
             }
         }
         Ok(())

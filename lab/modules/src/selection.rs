@@ -40,8 +40,8 @@ pub const REQUIREMENTS: &[&str] = &[
     "Podman and disks require root privileges or passwordless sudo.",
 ];
 
-/// The length that one of Ansible's SSH control sockets adds to the directory path, and the maximum length of a socket
-/// path (unix(7)).
+/// A pair of lengths: what one of Ansible's SSH control sockets adds to the directory path, and the maximum for a
+/// socket path (unix(7)).
 const SOCKET_PATH_LENGTHS: (usize, usize) = ("/cp/pve99/0123456789.0123456789abcdef".len(), 107);
 
 /// Selects the lab for this process from the module options, and returns the lab's directory.
@@ -63,7 +63,7 @@ pub fn select(number: Option<u8>, engine: &str, directory: Option<&str>) -> Resu
     layout::select(number)?;
     let default_dir = format!("~/.ansible/sddc-pve-lab{number}");
     let directory = absolute(directory.unwrap_or(&default_dir))?;
-    check_for_ssh(&directory)?;
+    check_ssh_compatible(&directory)?;
     Access::at(&directory).check_ownership()?;
     Ok(directory)
 }
@@ -84,13 +84,13 @@ pub fn absolute(path: &str) -> Result<PathBuf> {
     std::path::absolute(&path).with_context(|| format!("{path:?} is not a valid path"))
 }
 
-/// Checks that the directory is usable in SSH options, which is how it appears in the inventory.
-fn check_for_ssh(directory: &Path) -> Result<()> {
+/// Checks that the directory path can be used in SSH options, because the inventory contains it in such options.
+fn check_ssh_compatible(directory: &Path) -> Result<()> {
     let text = directory.to_string_lossy();
-    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-+@".contains(c));
+    let has_safe_chars = text.chars().all(|c| c.is_alphanumeric() || "/._-+@".contains(c));
     let max_length = SOCKET_PATH_LENGTHS.1 - SOCKET_PATH_LENGTHS.0;
     ensure!(
-        is_plain && text.len() <= max_length,
+        has_safe_chars && text.len() <= max_length,
         "the lab directory {text:?} cannot be used with SSH: set \"directory\" to a path of at most {max_length} bytes \
          that contains only letters, digits and /._-+@"
     );
@@ -103,9 +103,9 @@ mod tests {
 
     #[test]
     fn a_directory_that_ssh_would_misread_is_refused() {
-        assert!(check_for_ssh(Path::new("/home/jürgen@corp/.ansible/sddc-pve-lab0")).is_ok());
+        assert!(check_ssh_compatible(Path::new("/home/jürgen@corp/.ansible/sddc-pve-lab0")).is_ok());
         for path in ["/home/a b/lab", "/home/%h/lab", "/a\"b", "/{{x}}", &"/long".repeat(15)] {
-            assert!(check_for_ssh(Path::new(path)).is_err(), "{path}");
+            assert!(check_ssh_compatible(Path::new(path)).is_err(), "{path}");
         }
     }
 }

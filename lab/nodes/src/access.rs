@@ -115,23 +115,23 @@ impl Access {
     /// Reads the host keys of `nodes`, and writes `known_hosts` and the inventory. A node that is not running keeps the
     /// keys that were last read from it.
     pub fn write(&self, nodes: &[Node]) -> Result<()> {
-        // Nodes may be recreated concurrently, and while logins to other nodes are in progress.
+        // Several nodes may be recreated concurrently, while logins to other nodes are in progress.
         static WRITING: Mutex<()> = Mutex::new(());
         let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = fs::read_to_string(self.known_hosts()).unwrap_or_default();
-        let mut known = String::new();
+        let previous_entries = fs::read_to_string(self.known_hosts()).unwrap_or_default();
+        let mut entries = String::new();
         for node in nodes {
             let hosts = format!("{},{node}", node.address(LINKS[0]));
             let script = "cat /etc/ssh/ssh_host_*_key.pub";
             let keys = engine::exec(&node.container(), &["sh", "-c", script], 10)?;
             match keys.status.success() {
-                true => known.push_str(&host_lines(&hosts, &String::from_utf8_lossy(&keys.stdout))),
-                false => known.extend(
-                    before.lines().filter(|line| line.starts_with(&hosts)).map(|line| format!("{line}\n")),
+                true => entries.push_str(&host_lines(&hosts, &String::from_utf8_lossy(&keys.stdout))),
+                false => entries.extend(
+                    previous_entries.lines().filter(|line| line.starts_with(&hosts)).map(|line| format!("{line}\n")),
                 ),
             }
         }
-        replace(&self.known_hosts(), &known)?;
+        replace(&self.known_hosts(), &entries)?;
         replace(&self.inventory, &self.inventory_text(nodes))
     }
 
@@ -169,7 +169,7 @@ impl Access {
 
     /// Closes the connections to the nodes, and removes `known_hosts` and the inventory. The key is kept, so that a
     /// later lab accepts the same clients.
-    pub fn forget(&self, nodes: &[Node]) -> Result<()> {
+    pub fn clean_up(&self, nodes: &[Node]) -> Result<()> {
         for node in nodes {
             self.close_connections(*node)?;
         }
@@ -213,12 +213,12 @@ mod tests {
 
     #[test]
     fn only_an_empty_directory_or_one_with_the_lab_key_is_accepted() {
-        let own = ("id_ed25519.pub", "ssh-ed25519 AAAA sddc-pve-lab\n");
+        let lab_key = ("id_ed25519.pub", "ssh-ed25519 AAAA sddc-pve-lab\n");
         for (files, is_accepted) in [
             (&[][..], true),
             (&[("lock", "")], true),
-            (&[own, ("inventory.ini", INVENTORY_HEADER)], true),
-            (&[own, ("inventory.ini", "[proxmox_nodes]")], false),
+            (&[lab_key, ("inventory.ini", INVENTORY_HEADER)], true),
+            (&[lab_key, ("inventory.ini", "[proxmox_nodes]")], false),
             (&[("id_ed25519.pub", "ssh-ed25519 AAAA jane@work\n"), ("authorized_keys", "")], false),
             (&[("disks", "")], false),
         ] {

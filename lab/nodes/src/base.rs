@@ -64,7 +64,7 @@ pub(crate) fn name(packages: &[String]) -> String {
 pub(crate) fn ensure(
     dir: &Path,
     cache: Option<&Path>,
-    debian: Option<&str>,
+    debian_image: Option<&str>,
     packages: &[String],
 ) -> Result<()> {
     let name = name(packages);
@@ -78,7 +78,7 @@ pub(crate) fn ensure(
         fs::create_dir_all(archive_dir).with_context(|| format!("can't create {}", archive_dir.display()))?;
         let partial = archive.with_extension("part");
         let file = File::create(&partial).with_context(|| format!("can't write {}", partial.display()))?;
-        let result = mmdebstrap(dir, debian, packages).and_then(|cmd| cmd.write_to(file));
+        let result = mmdebstrap(dir, debian_image, packages).and_then(|cmd| cmd.write_to(file));
         result.inspect_err(|_| drop(fs::remove_file(&partial))).context("can't build the node image")?;
         fs::rename(&partial, &archive)?;
     }
@@ -95,16 +95,16 @@ pub(crate) fn ensure(
 
 /// Returns the mmdebstrap command. It runs directly on the lab host if possible, which needs no registry, and in a
 /// container otherwise.
-fn mmdebstrap(dir: &Path, debian: Option<&str>, packages: &[String]) -> Result<Cmd> {
+fn mmdebstrap(dir: &Path, debian_image: Option<&str>, packages: &[String]) -> Result<Cmd> {
     let can_run_on_host = privileges::is_root() && which::which("mmdebstrap").is_ok() && Path::new(KEYRING).is_file();
-    if let (true, None, Ok(mirror)) = (can_run_on_host, debian, mirror()) {
+    if let (true, None, Ok(mirror)) = (can_run_on_host, debian_image, mirror()) {
         let options = dir.join("apt.conf");
         fs::write(&options, apt_options()?)?;
         let cmd = Cmd::new("mmdebstrap").args(["--quiet", "--format=tar", &format!("--keyring={KEYRING}")]);
         let cmd = cmd.args(packages).args(ARGUMENTS).arg(format!("--aptopt={}", options.display()));
         return Ok(cmd.args([SUITE, "-", &mirror]));
     }
-    let debian = debian.map_or_else(|| format!("debian:{SUITE}"), str::to_owned);
+    let debian_image = debian_image.map_or_else(|| format!("debian:{SUITE}"), str::to_owned);
     Ok(engine::container("run")
         .args(["--rm", "--network=host", "--log-driver=none", "--cap-add=SYS_ADMIN", "--cap-add=MKNOD"])
         .args([
@@ -113,10 +113,10 @@ fn mmdebstrap(dir: &Path, debian: Option<&str>, packages: &[String]) -> Result<C
             "--env=DEBIAN_FRONTEND=noninteractive",
         ])
         .args(["--env=http_proxy", "--env=https_proxy", "--env=no_proxy"])
-        .args(["--", &debian, "sh", "-ec", CONTAINER_SCRIPT, "sh", SUITE])
+        .args(["--", &debian_image, "sh", "-ec", CONTAINER_SCRIPT, "sh", SUITE])
         .args(packages)
         .args(ARGUMENTS)
-        .shown_as(&format!("mmdebstrap in a {debian} container")))
+        .shown_as(&format!("mmdebstrap in a {debian_image} container")))
 }
 
 /// Returns the Debian mirror from `SDDC_LAB_MIRROR`, or the one that apt on the lab host uses if that variable is not
@@ -150,7 +150,7 @@ pub fn apt_options() -> Result<String> {
     let dump = Cmd::new("apt-config").arg("dump").read()?;
     let is_relevant = |line: &&str| {
         let key = line.to_ascii_lowercase();
-        ["acquire::http", "acquire::check-"].iter().any(|start| key.starts_with(start))
+        ["acquire::http", "acquire::check-"].iter().any(|prefix| key.starts_with(prefix))
     };
     Ok(dump.lines().filter(is_relevant).map(|line| format!("{line}\n")).collect())
 }
@@ -175,8 +175,8 @@ mod tests {
 
     #[test]
     fn a_changed_package_list_changes_the_name_of_the_base_layer() {
-        let one = name(&["chrony".to_owned()]);
-        assert_eq!(one, name(&["chrony".to_owned()]));
-        assert_ne!(one, name(&["corosync".to_owned()]));
+        let chrony_layer = name(&["chrony".to_owned()]);
+        assert_eq!(chrony_layer, name(&["chrony".to_owned()]));
+        assert_ne!(chrony_layer, name(&["corosync".to_owned()]));
     }
 }

@@ -59,8 +59,8 @@ fn device(node: Node, link: Link) -> Result<String> {
         let entry = entry?;
         // Errors are ignored because /sys/class/net also contains plain files (bonding_masters), and devices can
         // disappear while it is being read.
-        let found = fs::read_to_string(entry.path().join("ifindex")).unwrap_or_default();
-        if found.trim() == index {
+        let ifindex = fs::read_to_string(entry.path().join("ifindex")).unwrap_or_default();
+        if ifindex.trim() == index {
             return Ok(entry.file_name().to_string_lossy().into_owned());
         }
     }

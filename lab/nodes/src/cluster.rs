@@ -16,45 +16,45 @@ const SERVED_FINGERPRINT: &str = "openssl s_client -connect 127.0.0.1:8006 </dev
 impl Lab<'_> {
     /// Returns those of the given running nodes that are not in a cluster.
     pub fn standalone(&self, nodes: &[Node]) -> Result<Vec<Node>> {
-        let mut found = Vec::new();
+        let mut standalone_nodes = Vec::new();
         for node in nodes {
             let files = self.exec_checked(*node, &["ls", "/etc/corosync"])?;
-            found.extend((!files.lines().any(|file| file == "corosync.conf")).then_some(*node));
+            standalone_nodes.extend((!files.lines().any(|file| file == "corosync.conf")).then_some(*node));
         }
-        Ok(found)
+        Ok(standalone_nodes)
     }
 
-    /// Makes all of `nodes` members of one cluster with both links. The emulated Proxmox VE delays are switched off
-    /// while it runs.
+    /// Joins all of `nodes` into one cluster that uses both links. The emulated Proxmox VE delays are switched off for
+    /// the duration of the call.
     pub fn form_cluster(&self, nodes: &[Node]) -> Result<()> {
         let had_delays = self.has_delays();
         self.set_delays(false)?;
-        let formed = self.join_all(nodes);
-        self.set_delays(had_delays).and(formed)
+        let result = self.join_all(nodes);
+        self.set_delays(had_delays).and(result)
     }
 
     fn join_all(&self, nodes: &[Node]) -> Result<()> {
         let standalone_nodes = self.standalone(nodes)?;
-        let Some(&first) = nodes.iter().find(|node| !standalone_nodes.contains(node)).or(nodes.first()) else {
+        let Some(&first_member) = nodes.iter().find(|node| !standalone_nodes.contains(node)).or(nodes.first()) else {
             return Ok(());
         };
-        let links =
+        let link_args =
             |node: Node| LINKS.map(|link| format!("--link{} {}", link.0, node.address(link))).join(" ");
-        if standalone_nodes.contains(&first) {
-            log_progress(&format!("creating the cluster on {first}"));
-            self.exec_checked(first, &["sh", "-c", &format!("pvecm create {CLUSTER} {}", links(first))])?;
+        if standalone_nodes.contains(&first_member) {
+            log_progress(&format!("creating the cluster on {first_member}"));
+            self.exec_checked(first_member, &["sh", "-c", &format!("pvecm create {CLUSTER} {}", link_args(first_member))])?;
         }
-        for node in standalone_nodes.into_iter().filter(|node| *node != first) {
-            self.wait_until_member(first, 1)?;
+        for node in standalone_nodes.into_iter().filter(|node| *node != first_member) {
+            self.wait_until_member(first_member, 1)?;
             log_progress(&format!("joining {node}"));
-            let served = self.exec_checked(first, &["sh", "-c", SERVED_FINGERPRINT])?;
-            let fingerprint = served.trim().rsplit('=').next().unwrap_or_default();
-            let peer = first.address(LINKS[0]);
-            let add = format!(
+            let openssl_output = self.exec_checked(first_member, &["sh", "-c", SERVED_FINGERPRINT])?;
+            let fingerprint = openssl_output.trim().rsplit('=').next().unwrap_or_default();
+            let peer = first_member.address(LINKS[0]);
+            let join_command = format!(
                 "echo '{PASSWORD}' | pvecm add {peer} --fingerprint {fingerprint} {} 2>&1",
-                links(node)
+                link_args(node)
             );
-            let output = self.exec_within(node, &["sh", "-c", &add], JOIN_TIMEOUT.as_secs())?;
+            let output = self.exec_within(node, &["sh", "-c", &join_command], JOIN_TIMEOUT.as_secs())?;
             let output = String::from_utf8_lossy(&output.stdout);
             // The exit status is 0 even if the join fails.
             ensure!(output.contains("successfully added"), "{node} failed to join the cluster: {}", command::tail(&output));
@@ -72,8 +72,8 @@ impl Lab<'_> {
         );
         ready::wait(&format!("{node} is a quorate member"), JOIN_TIMEOUT, || {
             let output = self.exec_within(node, &["sh", "-c", &script], 60)?;
-            let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-            Ok(if output.status.success() { Ok(()) } else { Err(printed) })
+            let combined = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            Ok(if output.status.success() { Ok(()) } else { Err(combined) })
         })
     }
 }

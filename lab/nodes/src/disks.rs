@@ -25,7 +25,7 @@ pub struct Disks {
 
 impl Disks {
     /// Returns the disks of the lab whose state is stored in `dir`.
-    pub fn of(dir: &Path) -> Disks {
+    pub fn in_lab_dir(dir: &Path) -> Disks {
         Disks { directory: dir.join("disks") }
     }
 
@@ -50,18 +50,18 @@ impl Disks {
 
     /// Ensures that a node's disks are attached, for example after a reboot of the lab host. Returns their devices.
     pub fn attach(&self, node: Node) -> Result<Vec<PathBuf>> {
-        let plug = |number| {
+        let attach_disk = |number| {
             let (device, file) = (device(node, number), self.file(node, number));
             match backing_file(&device)? {
                 Some(current) if Path::new(&current) == file => {}
-                Some(other) => bail!("{} is already attached to {other}: detach it with losetup -d", device.display()),
+                Some(other_file) => bail!("{} is already attached to {other_file}: detach it with losetup -d", device.display()),
                 None => {
                     as_root("losetup").arg(&device).arg(&file).read()?;
                 }
             }
             Ok(device)
         };
-        (1..=self.count(node)).map(plug).collect()
+        (1..=self.count(node)).map(attach_disk).collect()
     }
 
     /// Removes a node's disks. The node must have been removed first.
@@ -90,7 +90,7 @@ impl Disks {
             set_immutable(&file, false)?;
             fs::remove_file(&file).with_context(|| format!("can't remove {}", file.display()))?;
         }
-        if fs::read_dir(&self.directory).is_ok_and(|mut left| left.next().is_none()) {
+        if fs::read_dir(&self.directory).is_ok_and(|mut entries| entries.next().is_none()) {
             fs::remove_dir(&self.directory)
                 .with_context(|| format!("can't remove {}", self.directory.display()))?;
         }
@@ -99,8 +99,8 @@ impl Disks {
 
     /// Returns the backing files of all disks, ignoring any other files in the directory.
     fn files(&self) -> Vec<PathBuf> {
-        let files_of = |node| (1..=MAX_PER_NODE).map(move |number| self.file(node, number));
-        Node::first(99).into_iter().flat_map(files_of).filter(|file| file.exists()).collect()
+        let node_files = |node| (1..=MAX_PER_NODE).map(move |number| self.file(node, number));
+        Node::first(99).into_iter().flat_map(node_files).filter(|file| file.exists()).collect()
     }
 
     /// Returns whether a disk is set to return I/O errors.
@@ -146,13 +146,13 @@ fn set_immutable(file: &Path, is_immutable: bool) -> Result<()> {
 
 /// Changes the offset into the backing file of a loop device that is in use, which losetup(8) cannot do.
 fn set_offset(device: &Path, offset: u64) -> Result<()> {
-    const MOVE: &str = "import fcntl, struct, sys\n\
+    const SET_OFFSET_SCRIPT: &str = "import fcntl, struct, sys\n\
         with open(sys.argv[1], 'rb') as device:\n\
         \x20   status = bytearray(232)\n\
         \x20   fcntl.ioctl(device, 0x4C05, status)  # LOOP_GET_STATUS64\n\
         \x20   struct.pack_into('=Q', status, 24, int(sys.argv[2]))  # lo_offset\n\
         \x20   fcntl.ioctl(device, 0x4C04, status)  # LOOP_SET_STATUS64\n";
-    as_root("python3").args(["-I", "-c", MOVE]).arg(device).arg(offset.to_string()).read().map(drop)
+    as_root("python3").args(["-I", "-c", SET_OFFSET_SCRIPT]).arg(device).arg(offset.to_string()).read().map(drop)
 }
 
 /// Returns the number of the lab's first loop device. Each lab owns a range of 1000 devices.
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn unrelated_files_are_not_treated_as_disks() {
         let dir = tempfile::tempdir().unwrap();
-        let disks = Disks::of(dir.path());
+        let disks = Disks::in_lab_dir(dir.path());
         fs::create_dir(&disks.directory).unwrap();
         for name in ["win.qcow2", "pve1-disk1.copy", "pve12-disk3"] {
             File::create(disks.directory.join(name)).unwrap();

@@ -37,14 +37,14 @@ impl Lab<'_> {
 
     /// Returns whether the Proxmox VE delays are enabled, according to the most recent setting.
     pub fn has_delays(&self) -> bool {
-        !fs::read_to_string(self.delays_setting_file()).is_ok_and(|choice| !choice.is_empty())
+        !fs::read_to_string(self.delays_setting_file()).is_ok_and(|setting| !setting.is_empty())
     }
 
     /// Enables or disables the Proxmox VE delays on all nodes, including those that are created later.
-    pub fn set_delays(&self, is_on: bool) -> Result<()> {
-        fs::write(self.delays_setting_file(), if is_on { "" } else { "off\n" })?;
+    pub fn set_delays(&self, is_enabled: bool) -> Result<()> {
+        fs::write(self.delays_setting_file(), if is_enabled { "" } else { "off\n" })?;
         for node in Lab::nodes()? {
-            match is_on {
+            match is_enabled {
                 true => self.set_delay_factor(node, None)?,
                 false => self.write(node, DELAYS_FILE, "off")?,
             }

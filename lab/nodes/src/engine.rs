@@ -125,14 +125,14 @@ pub fn containers() -> Result<Vec<Container>> {
         if is_podman() { (".ListContainer.State", "index .Labels") } else { (".State", ".Label") };
     let format = format!("{{{{.Names}}}} {{{{{state}}}}} {{{{.Image}}}} {{{{{label} \"{KEY_LABEL}\"}}}}");
     let filter = format!("name=^{}", prefix());
-    let listed = client(["ps", "--all", "--no-trunc", "--filter", &filter, "--format", &format]).read()?;
-    Ok(listed.lines().filter_map(parse_container).collect())
+    let listing = client(["ps", "--all", "--no-trunc", "--filter", &filter, "--format", &format]).read()?;
+    Ok(listing.lines().filter_map(parse_container).collect())
 }
 
 fn parse_container(line: &str) -> Option<Container> {
     let mut fields = line.split(' ');
-    let mut next = || fields.next().map(str::to_owned);
-    Some(Container { name: next()?, state: next()?, image: without_registry(&next()?), key: next().unwrap_or_default() })
+    let mut next_field = || fields.next().map(str::to_owned);
+    Some(Container { name: next_field()?, state: next_field()?, image: without_registry(&next_field()?), key: next_field().unwrap_or_default() })
 }
 
 /// Strips the registry that Podman prepends to image names.
@@ -185,7 +185,7 @@ pub fn disconnect_stale(network: &str) -> Result<()> {
         return Ok(());
     }
     let existing = containers()?;
-    for name in attached(network)?.iter().filter(|name| name.starts_with(&prefix())) {
+    for name in attached_containers(network)?.iter().filter(|name| name.starts_with(&prefix())) {
         if !existing.iter().any(|container| container.name == *name) {
             log_progress(&format!("disconnecting the removed container {name} from {network}"));
             client(["network", "disconnect", "--force", network, name]).read()?;
@@ -208,22 +208,22 @@ pub fn remove_network(network: &str) -> Result<()> {
     }
     disconnect_stale(network)?;
     match client(["network", "rm", network]).read() {
-        Err(error) if attached(network)?.is_empty() => {
+        Err(error) if attached_containers(network)?.is_empty() => {
             log_progress(&format!(
                 "{network} could not be removed although it is empty ({error:#}): the engine releases it when it is \
                  restarted"
             ));
             Ok(())
         }
-        removed => removed.map(drop),
+        result => result.map(drop),
     }
 }
 
 /// Returns the names of the containers that are attached to a network.
-fn attached(network: &str) -> Result<Vec<String>> {
+fn attached_containers(network: &str) -> Result<Vec<String>> {
     let format = "{{range .Containers}}{{.Name}}\n{{end}}";
-    let listed = client(["network", "inspect", "--format", format, network]).read()?;
-    Ok(listed.lines().filter(|name| !name.is_empty()).map(str::to_owned).collect())
+    let listing = client(["network", "inspect", "--format", format, network]).read()?;
+    Ok(listing.lines().filter(|name| !name.is_empty()).map(str::to_owned).collect())
 }
 
 /// Runs a program in a container. The caller must check the exit status, which is 124 if the program ran for longer

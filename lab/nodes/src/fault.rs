@@ -17,7 +17,7 @@ pub enum Fault {
     /// The node has lost power.
     PowerOff,
     /// The cable of one link is unplugged, or all cables if no link is given.
-    CableOut(Option<Link>),
+    CableUnplugged(Option<Link>),
     /// All writes below a directory fail.
     DiskFull(String),
     /// The disk with this number returns I/O errors.
@@ -30,15 +30,15 @@ impl Lab<'_> {
     /// Returns whether a fault is fully present, or fully absent if `is_present` is false. A partially applied fault is
     /// neither.
     pub fn fault_state_is(&self, node: Node, fault: &Fault, is_present: bool) -> Result<bool> {
-        let is_on = Lab::running()?.contains(&node);
+        let is_running = Lab::running()?.contains(&node);
         ensure!(
-            is_on || matches!(fault, Fault::PowerOff | Fault::DiskBroken(_)),
+            is_running || matches!(fault, Fault::PowerOff | Fault::DiskBroken(_)),
             "{node} is powered off: power it on first"
         );
         let has_fault = match fault {
-            Fault::PowerOff => !is_on,
-            Fault::CableOut(link) => {
-                let links = LINKS.into_iter().filter(|one| link.is_none_or(|link| link == *one));
+            Fault::PowerOff => !is_running,
+            Fault::CableUnplugged(link) => {
+                let links = LINKS.into_iter().filter(|candidate| link.is_none_or(|link| link == *candidate));
                 let plugged: Vec<bool> =
                     links.map(|link| cable::is_plugged(node, link)).collect::<Result<_>>()?;
                 return Ok(!plugged.contains(&is_present));
@@ -58,8 +58,8 @@ impl Lab<'_> {
                 self.start(node).and_then(|()| self.verify_root_login(&[node], "after booting"))
             }
             // An open connection would be slow to detect the outage and to recover from it.
-            (Fault::CableOut(link), true) => self.close_connections(node).and_then(|()| self.unplug(node, *link)),
-            (Fault::CableOut(link), false) => self.plug_in(node, *link),
+            (Fault::CableUnplugged(link), true) => self.close_connections(node).and_then(|()| self.unplug(node, *link)),
+            (Fault::CableUnplugged(link), false) => self.plug_in(node, *link),
             (Fault::DiskFull(path), _) => {
                 self.exec_checked(node, &[FILL_SCRIPT, if is_present { "on" } else { "off" }, path]).map(drop)
             }
@@ -68,10 +68,10 @@ impl Lab<'_> {
                 self.set_disk_failed(node, *number, is_present)
             }
             (Fault::GuestStuck(vmid), _) => {
-                let (mut faults, mut stuck) = self.read_emulator_faults(node)?;
-                stuck.retain(|other| other != vmid);
-                stuck.extend(is_present.then_some(vmid));
-                faults.insert(STUCK_GUESTS_KEY.to_owned(), stuck.into());
+                let (mut faults, mut stuck_guests) = self.read_emulator_faults(node)?;
+                stuck_guests.retain(|other| other != vmid);
+                stuck_guests.extend(is_present.then_some(vmid));
+                faults.insert(STUCK_GUESTS_KEY.to_owned(), stuck_guests.into());
                 self.set_emulator_faults(node, Some(&Value::from(faults).to_string()))
             }
         }
@@ -83,9 +83,9 @@ impl Lab<'_> {
             node,
             &["sh", "-c", "if [ -e \"$0\" ]; then cat \"$0\"; else echo {}; fi", FAULTS_FILE],
         )?;
-        let corrupt = || format!("{FAULTS_FILE} on {node} is corrupt: remove it");
-        let mut faults: Map<String, Value> = serde_json::from_str(&text).with_context(corrupt)?;
-        let stuck = faults.remove(STUCK_GUESTS_KEY).map(serde_json::from_value).transpose().with_context(corrupt)?;
-        Ok((faults, stuck.unwrap_or_default()))
+        let corrupt_message = || format!("{FAULTS_FILE} on {node} is corrupt: remove it");
+        let mut faults: Map<String, Value> = serde_json::from_str(&text).with_context(corrupt_message)?;
+        let stuck_guests = faults.remove(STUCK_GUESTS_KEY).map(serde_json::from_value).transpose().with_context(corrupt_message)?;
+        Ok((faults, stuck_guests.unwrap_or_default()))
     }
 }

@@ -39,9 +39,9 @@ impl<'a> Recipe<'a> {
     pub fn check(&self) -> Result<()> {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "+-.".contains(c);
         for name in &self.packages {
-            let is_name = name.starts_with(char::is_alphanumeric) && name.chars().all(is_allowed);
+            let is_valid = name.starts_with(char::is_alphanumeric) && name.chars().all(is_allowed);
             ensure!(
-                is_name,
+                is_valid,
                 "{name:?} is not a valid Debian package name: specify each package as a separate list item"
             );
         }
@@ -57,25 +57,25 @@ pub enum Kind {
     /// A node with the Ceph packages.
     Ceph,
     /// A node with the Ceph packages and its own kernel.
-    Machine,
+    VirtualMachine,
     /// A plain Debian server, with a repository that stands in for the Proxmox one.
     Debian,
     /// A plain Debian server with its own kernel.
-    DebianMachine,
+    DebianVirtualMachine,
 }
 
 impl Kind {
     /// All image variants.
-    pub const ALL: [Kind; 5] = [Kind::Plain, Kind::Ceph, Kind::Machine, Kind::Debian, Kind::DebianMachine];
+    pub const ALL: [Kind; 5] = [Kind::Plain, Kind::Ceph, Kind::VirtualMachine, Kind::Debian, Kind::DebianVirtualMachine];
 
     /// Returns the files that list the Debian packages of this variant.
     fn package_lists(self) -> &'static [&'static str] {
         match self {
             Kind::Plain => &["packages.txt"],
             Kind::Ceph => &["packages.txt", "ceph-packages.txt"],
-            Kind::Machine => &["packages.txt", "ceph-packages.txt", "machine-packages.txt"],
+            Kind::VirtualMachine => &["packages.txt", "ceph-packages.txt", "machine-packages.txt"],
             Kind::Debian => &["debian-packages.txt"],
-            Kind::DebianMachine => &["debian-packages.txt", "machine-packages.txt"],
+            Kind::DebianVirtualMachine => &["debian-packages.txt", "machine-packages.txt"],
         }
     }
 
@@ -84,16 +84,16 @@ impl Kind {
         match self {
             Kind::Plain => "node",
             Kind::Ceph => "ceph-node",
-            Kind::Machine => "machine",
+            Kind::VirtualMachine => "machine",
             Kind::Debian => "debian",
-            Kind::DebianMachine => "debian-machine",
+            Kind::DebianVirtualMachine => "debian-machine",
         }
     }
 }
 
 /// Builds the image if it is missing, removes outdated ones, and returns the image name. `dir` holds temporary files.
 pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
-    let files = content(&(recipe.emulator)()?)?;
+    let files = image_files(&(recipe.emulator)()?)?;
     let packages = packages(recipe, kind);
     let base = base::name(&packages);
     let mut hash = Sha256::new();
@@ -111,7 +111,7 @@ pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
     base::ensure(dir, recipe.cache.as_deref(), recipe.debian.as_deref(), &packages)?;
     log_progress(&format!("building the image {image}"));
     let context = tempfile::tempdir()?;
-    write(context.path(), &files)?;
+    write_build_context(context.path(), &files)?;
     // Use the classic builder. It needs no plugin, and it is the only one that the engine in Debian 12 has.
     client(["build", "--quiet", "--force-rm", "--network", "none", "--tag", &image])
         .arg(format!("--build-arg=BASE={base}"))
@@ -119,9 +119,9 @@ pub fn build(dir: &Path, recipe: &Recipe<'_>, kind: Kind) -> Result<String> {
         .env("DOCKER_BUILDKIT", "0")
         .read()?;
     // An image that a container still uses cannot be removed. The next build tries again.
-    for old in engine::images()?.iter().filter(|old| old.starts_with(&repository) && **old != image) {
-        if client(["rmi", old]).succeeds() {
-            log_progress(&format!("removed the outdated image {old}"));
+    for old_image in engine::images()?.iter().filter(|old_image| old_image.starts_with(&repository) && **old_image != image) {
+        if client(["rmi", old_image]).succeeds() {
+            log_progress(&format!("removed the outdated image {old_image}"));
         }
     }
     Ok(image)
@@ -138,25 +138,25 @@ fn embedded_file(name: &str) -> &'static str {
 
 /// Returns the mmdebstrap arguments that select the packages of an image variant.
 fn packages(recipe: &Recipe<'_>, kind: Kind) -> Vec<String> {
-    let listed = |kind: Kind| -> Vec<&str> {
+    let listed_packages = |kind: Kind| -> Vec<&str> {
         let lines = kind.package_lists().iter().flat_map(|list| embedded_file(list).lines()).map(str::trim);
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
     };
     let additional: std::collections::BTreeSet<&str> = recipe.packages.iter().map(String::as_str).collect();
-    let mut arguments = vec![format!("--include={}", [listed(kind), Vec::from_iter(additional)].concat().join(" "))];
-    if matches!(kind, Kind::Debian | Kind::DebianMachine) {
+    let mut arguments = vec![format!("--include={}", [listed_packages(kind), Vec::from_iter(additional)].concat().join(" "))];
+    if matches!(kind, Kind::Debian | Kind::DebianVirtualMachine) {
         arguments.push(format!(
             "--customize-hook=chroot \"$1\" sh -ec 'mkdir -p /srv/debian/partial; apt-get install --quiet=2 --download-only \
              --option Dir::Cache::archives=/srv/debian {} postfix open-iscsi'",
-            listed(Kind::Plain).join(" ")
+            listed_packages(Kind::Plain).join(" ")
         ));
     }
     arguments
 }
 
 /// Returns the files to copy into the root of the image: `rootfs`, the emulator, and the inputs of the setup.
-fn content(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
-    let placed = |(path, mode, text): &(&str, u32, &str)| {
+fn image_files(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
+    let to_image_file = |(path, mode, text): &(&str, u32, &str)| {
         let path = path
             .strip_prefix("rootfs/")
             .map_or_else(|| format!("usr/lib/pve-lab/image/{path}"), str::to_owned);
@@ -168,12 +168,12 @@ fn content(emulator: &Path) -> Result<Vec<(String, u32, Vec<u8>)>> {
         (EMULATOR[1..].to_owned(), 0o755, program),
         ("usr/lib/pve-lab/lab.env".to_owned(), 0o644, layout::environment().into_bytes()),
     ];
-    Ok(FILES.iter().map(placed).chain(generated).collect())
+    Ok(FILES.iter().map(to_image_file).chain(generated).collect())
 }
 
 /// Writes the build context. Modes are set explicitly, regardless of the umask, because the directories in the image
-/// take them over.
-fn write(context: &Path, files: &[(String, u32, Vec<u8>)]) -> Result<()> {
+/// inherit them.
+fn write_build_context(context: &Path, files: &[(String, u32, Vec<u8>)]) -> Result<()> {
     fs::write(context.join("Dockerfile"), embedded_file("Dockerfile"))?;
     for (path, mode, bytes) in files {
         let path = context.join("root").join(path);

@@ -149,7 +149,7 @@ impl Node {
     }
 
     /// Returns the node that runs in the container `name`, if any.
-    pub fn of_container(name: &str) -> Option<Node> {
+    pub fn from_container(name: &str) -> Option<Node> {
         name.strip_prefix(&prefix())?.parse().ok()
     }
 }
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(node.container(), "sddc-pve-pve4");
         assert_eq!(node.address(LINKS[0]), "10.88.0.14");
         assert_eq!(node.address(LINKS[1]), "10.89.0.14");
-        assert_eq!(Node::of_container("sddc-pve-pve4"), Some(node));
+        assert_eq!(Node::from_container("sddc-pve-pve4"), Some(node));
     }
 
     #[test]
@@ -196,6 +196,6 @@ mod tests {
             assert!(text.parse::<Node>().is_err(), "{text}");
         }
         assert!("2".parse::<Link>().is_err());
-        assert_eq!(Node::of_container("sddc-pve-net0"), None);
+        assert_eq!(Node::from_container("sddc-pve-net0"), None);
     }
 }

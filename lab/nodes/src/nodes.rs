@@ -45,16 +45,17 @@ const CONTAINER_OPTIONS: &[&str] = &[
     "--stop-signal=SIGRTMIN+3",
 ];
 
-/// A node that reboots exits with a special status, which makes Docker restart it under this policy.
+/// The restart policy of the containers. A node that reboots exits with a non-zero status, so Docker starts it again.
 const RESTART_POLICY: &str = "--restart=on-failure";
 
-/// The first process of a node. With cgroup v2, the engine mounts the node's cgroup read-only, which would make systemd
-/// exit. A file that the engine has copied in is owned by the user who requested the copy, so sshd would not trust it.
+/// The first process of a node, which fixes two things before it starts systemd. With cgroup v2, the engine mounts the
+/// node's cgroup read-only, which would make systemd exit. The `authorized_keys` file that the engine copied in is
+/// owned by the user who requested the copy, so sshd would not trust it.
 const INIT: &str = r#"[ "$(stat -fc %T /sys/fs/cgroup)" != cgroup2fs ] || mount -o remount,bind,rw /sys/fs/cgroup
     [ -L /root/.ssh/authorized_keys ] || chown -f root: /root/.ssh/authorized_keys
     exec /sbin/init"#;
 
-/// One of the labs on this host. `layout` determines which one.
+/// One of the labs on this host. The lab number is selected in `layout`.
 pub struct Lab<'a> {
     /// The directory that holds the lab's state on this host.
     pub(crate) dir: PathBuf,
@@ -91,8 +92,8 @@ impl<'a> Lab<'a> {
     /// Sets a different emulator binary for newly created nodes.
     pub fn use_emulator(&mut self, path: PathBuf) -> Result<()> {
         self.recipe.emulator = Box::new(move || Ok(path.clone()));
-        let chosen = Kind::ALL.map(|kind| self.image_name_file(kind));
-        Ok(chosen.iter().filter(|file| file.exists()).try_for_each(fs::remove_file)?)
+        let name_files = Kind::ALL.map(|kind| self.image_name_file(kind));
+        Ok(name_files.iter().filter(|file| file.exists()).try_for_each(fs::remove_file)?)
     }
 
     /// Ensures that the engine has the base layer that all labs without disks share.
@@ -108,15 +109,15 @@ impl<'a> Lab<'a> {
     /// Returns all existing nodes, whether or not they are running.
     pub fn nodes() -> Result<Vec<Node>> {
         let mut nodes: Vec<Node> =
-            engine::containers()?.iter().filter_map(|found| Node::of_container(&found.name)).collect();
+            engine::containers()?.iter().filter_map(|container| Node::from_container(&container.name)).collect();
         nodes.sort();
         Ok(nodes)
     }
 
     /// Returns the nodes that are running.
     pub fn running() -> Result<Vec<Node>> {
-        let running = engine::containers()?.into_iter().filter(|found| found.state == "running");
-        Ok(running.filter_map(|found| Node::of_container(&found.name)).collect())
+        let running = engine::containers()?.into_iter().filter(|container| container.state == "running");
+        Ok(running.filter_map(|container| Node::from_container(&container.name)).collect())
     }
 
     /// Ensures that `count` nodes exist and are ready. Nodes that are already running are kept. Returns the nodes whose
@@ -129,13 +130,13 @@ impl<'a> Lab<'a> {
         LINKS.into_iter().try_for_each(|link| engine::allow_forwarding(link, true))?;
         let mut existing = engine::containers()?;
         // An interrupted run may have left these containers without their key or without a network.
-        let unfinished = existing.extract_if(.., |found| found.state == "created");
-        let unfinished: Vec<Node> = unfinished.filter_map(|found| Node::of_container(&found.name)).collect();
+        let unfinished = existing.extract_if(.., |container| container.state == "created");
+        let unfinished: Vec<Node> = unfinished.filter_map(|container| Node::from_container(&container.name)).collect();
         if !unfinished.is_empty() {
             self.remove(&unfinished)?;
         }
         let state =
-            |node: &Node| existing.iter().find(|found| found.name == node.container()).map(|f| &*f.state);
+            |node: &Node| existing.iter().find(|container| container.name == node.container()).map(|container| &*container.state);
         let nodes = Node::first(count);
         let missing: Vec<Node> = nodes.iter().copied().filter(|node| state(node).is_none()).collect();
         self.remove_stale_disks(&missing)?;
@@ -154,11 +155,11 @@ impl<'a> Lab<'a> {
             nodes.iter().copied().filter(|node| state(node) != Some("running")).collect();
         self.wait_until_booted(&booting)?;
         self.wait_until_reachable(&nodes)?;
-        let older = existing.iter().filter(|found| !images.contains(&found.image));
-        let older: Vec<Node> = older.filter_map(|found| Node::of_container(&found.name)).collect();
-        let has_other_disks =
-            |node: &Node| self.disks.is_some_and(|wanted| wanted != self.disks().count(*node));
-        Ok(nodes.into_iter().filter(|node| older.contains(node) || has_other_disks(node)).collect())
+        let outdated = existing.iter().filter(|container| !images.contains(&container.image));
+        let outdated: Vec<Node> = outdated.filter_map(|container| Node::from_container(&container.name)).collect();
+        let has_different_disk_count =
+            |node: &Node| self.disks.is_some_and(|requested| requested != self.disks().count(*node));
+        Ok(nodes.into_iter().filter(|node| outdated.contains(node) || has_different_disk_count(node)).collect())
     }
 
     /// Adds nodes to the existing ones.
@@ -225,7 +226,7 @@ impl<'a> Lab<'a> {
             }
         }
         let _ = fs::remove_file(self.delays_setting_file());
-        self.access.forget(&nodes)
+        self.access.clean_up(&nodes)
     }
 
     /// Powers a node on and waits until sshd and `pve-cluster` are running. Its other services may still be waiting for
@@ -255,8 +256,8 @@ impl<'a> Lab<'a> {
     }
 
     /// Sets whether a node stays powered off when it reboots, as if its disk or power supply had failed.
-    pub fn set_stays_off(&self, node: Node, is_broken: bool) -> Result<()> {
-        let policy = if is_broken { "--restart=no" } else { RESTART_POLICY };
+    pub fn set_stays_off(&self, node: Node, stays_off: bool) -> Result<()> {
+        let policy = if stays_off { "--restart=no" } else { RESTART_POLICY };
         client(["update", policy, &node.container()]).read().map(drop)
     }
 
@@ -287,13 +288,13 @@ impl<'a> Lab<'a> {
 
     /// Returns the nodes' disks.
     pub fn disks(&self) -> Disks {
-        Disks::of(&self.dir)
+        Disks::in_lab_dir(&self.dir)
     }
 
     /// Removes disks that a crash left behind for nodes that no longer exist. New nodes would otherwise mistake them
     /// for their own.
-    fn remove_stale_disks(&self, gone: &[Node]) -> Result<()> {
-        gone.iter().try_for_each(|node| self.disks().remove(*node))
+    fn remove_stale_disks(&self, missing_nodes: &[Node]) -> Result<()> {
+        missing_nodes.iter().try_for_each(|node| self.disks().remove(*node))
     }
 
     /// Returns the number of disks that a node gets when it is created.
@@ -341,7 +342,7 @@ impl<'a> Lab<'a> {
     pub fn check_ownership(&self) -> Result<()> {
         let key = self.access.authorized_keys().exists().then(|| self.access.public_key()).transpose()?;
         let is_foreign =
-            |found: &Container| Node::of_container(&found.name).is_some() && Some(&found.key) != key.as_ref();
+            |container: &Container| Node::from_container(&container.name).is_some() && Some(&container.key) != key.as_ref();
         match engine::containers()?.into_iter().find(is_foreign) {
             Some(Container { name, .. }) => bail!(
                 "{name} was started by another user or from another checkout: use a different lab number, or take \
@@ -448,7 +449,7 @@ impl<'a> Lab<'a> {
 }
 
 fn set_plugged(node: Node, link: Option<Link>, is_plugged: bool) -> Result<()> {
-    for link in LINKS.into_iter().filter(|one| link.is_none_or(|wanted| wanted == *one)) {
+    for link in LINKS.into_iter().filter(|candidate| link.is_none_or(|requested| requested == *candidate)) {
         if cable::set(node, link, is_plugged)? {
             let verb = if is_plugged { "plugged in" } else { "unplugged" };
             log_progress(&format!("{verb} link {} of {node}", link.0));
@@ -474,9 +475,9 @@ fn join_names(nodes: &[Node]) -> String {
 /// Runs `work` for all nodes concurrently. Waits for all of them and returns the first error.
 fn for_each_concurrently(nodes: &[Node], work: impl Fn(Node) -> Result<()> + Sync) -> Result<()> {
     std::thread::scope(|scope| {
-        let running: Vec<_> = nodes.iter().map(|node| scope.spawn(|| work(*node))).collect();
+        let threads: Vec<_> = nodes.iter().map(|node| scope.spawn(|| work(*node))).collect();
         let results: Vec<Result<()>> =
-            running.into_iter().map(|one| one.join().expect("worker threads do not panic")).collect();
+            threads.into_iter().map(|thread| thread.join().expect("worker threads do not panic")).collect();
         results.into_iter().collect()
     })
 }

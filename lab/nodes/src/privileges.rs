@@ -24,12 +24,12 @@ pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Cmd {
     }
 }
 
-/// Fails unless this process runs as root or can use sudo without a password. `what` names the feature that requires
-/// it.
-pub fn require_root(what: &str) -> Result<()> {
+/// Fails unless this process runs as root or can use sudo without a password. `feature` names what the privileges are
+/// required for.
+pub fn require_root(feature: &str) -> Result<()> {
     ensure!(
         as_root("true").succeeds(),
-        "root privileges are required to use {what}: run this as root, or allow passwordless sudo"
+        "root privileges are required to use {feature}: run this as root, or allow passwordless sudo"
     );
     Ok(())
 }

@@ -14,25 +14,25 @@ use super::layout::{LINKS, Node};
 pub const HANG_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Like [`wait`], for a condition that is bound to become true unless something hangs.
-pub fn until<T>(what: &str, poll: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {
-    wait(what, HANG_TIMEOUT, poll)
+pub fn until<T>(condition: &str, poll: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {
+    wait(condition, HANG_TIMEOUT, poll)
 }
 
 /// Calls `poll` repeatedly until it returns `Ok(Ok(_))`. An outer error ends the wait immediately. `Ok(Err(_))`
 /// describes the current state, and the last such state is included in the timeout error.
 pub fn wait<T>(
-    what: &str,
+    condition: &str,
     timeout: Duration,
     mut poll: impl FnMut() -> Result<Result<T, String>>,
 ) -> Result<T> {
     let start = Instant::now();
     loop {
         let last_state = match poll()? {
-            Ok(found) => return Ok(found),
+            Ok(value) => return Ok(value),
             Err(last_state) => last_state,
         };
         if start.elapsed() >= timeout {
-            bail!("timed out after {} s waiting for \"{what}\": {last_state}", timeout.as_secs());
+            bail!("timed out after {} s waiting for \"{condition}\": {last_state}", timeout.as_secs());
         }
         std::thread::sleep(Duration::from_millis(150));
     }

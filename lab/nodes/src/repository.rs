@@ -56,8 +56,8 @@ impl Lab<'_> {
     /// Downloads the packages that the node lacks, and returns the directory that contains them.
     fn fetch(&self, node: Node, suite: &str, packages: &[&str]) -> Result<PathBuf> {
         let dir = self.dir.join("apt").join(suite);
-        for part in ["state/lists/partial", "cache/archives/partial"] {
-            fs::create_dir_all(dir.join(part)).with_context(|| format!("can't create {}", dir.display()))?;
+        for subdir in ["state/lists/partial", "cache/archives/partial"] {
+            fs::create_dir_all(dir.join(subdir)).with_context(|| format!("can't create {}", dir.display()))?;
         }
         let status = dir.join("status");
         client(["cp", &format!("{}:/var/lib/dpkg/status", node.container())]).arg(&status).read()?;

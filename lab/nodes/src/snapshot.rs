@@ -29,8 +29,8 @@ pub fn take(node: Node) -> Result<String> {
     bail!("can't list the files on {node}: {last_error}")
 }
 
-fn merge(listed: &str) -> Result<String> {
-    let Some((entries, sums)) = listed.split_once("\n\n") else { bail!("the file listing is empty") };
+fn merge(listing: &str) -> Result<String> {
+    let Some((entries, sums)) = listing.split_once("\n\n") else { bail!("the file listing is empty") };
     let sums: BTreeMap<&str, &str> =
         sums.lines().filter_map(|line| line.split_once("  ").map(|(sum, path)| (path, sum))).collect();
     let mut lines = BTreeMap::new();
@@ -55,10 +55,10 @@ mod tests {
 
     #[test]
     fn entries_are_sorted_by_path_and_show_the_hash_or_link_target() {
-        let listed = "d 755 root:root\t/etc\t\nl 777 root:root\t/etc/b\t/tmp\nf 644 root:root\t/etc/a\t\n\n\
+        let listing = "d 755 root:root\t/etc\t\nl 777 root:root\t/etc/b\t/tmp\nf 644 root:root\t/etc/a\t\n\n\
                       00ff  /etc/a\n";
         assert_eq!(
-            merge(listed).unwrap(),
+            merge(listing).unwrap(),
             "/etc d 755 root:root\n/etc/a f 644 root:root 00ff\n/etc/b l 777 root:root -> /tmp\n"
         );
     }

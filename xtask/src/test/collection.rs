@@ -25,8 +25,8 @@ pub fn roles(project: &Project) -> Result<()> {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let role = Role {
-            specs: yaml(project, &path.join("meta/argument_specs.yml"))?,
-            defaults: yaml(project, &path.join("defaults/main.yml"))?,
+            specs: read_yaml(project, &path.join("meta/argument_specs.yml"))?,
+            defaults: read_yaml(project, &path.join("defaults/main.yml"))?,
         };
         findings.extend(check(&role).into_iter().map(|finding| format!("role {name}: {finding}")));
         count += 1;
@@ -41,9 +41,9 @@ pub fn roles(project: &Project) -> Result<()> {
 /// mypy.
 pub fn lint(project: &Project) -> Result<()> {
     prepare(project)?;
-    let python = ["collection", "lab", "modules", "playbooks", "xtask", "hatch_build.py"];
+    let python_paths = ["collection", "lab", "modules", "playbooks", "xtask", "hatch_build.py"];
     program(project, "yamllint").args(["--strict", "."]).run()?;
-    program(project, "ruff").args(["check", "--no-cache"]).args(python).run()?;
+    program(project, "ruff").args(["check", "--no-cache"]).args(python_paths).run()?;
     program(project, "ruff")
         .args(["format", "--no-cache", "--check", "collection", "hatch_build.py"])
         .run()?;
@@ -59,8 +59,8 @@ pub fn lint(project: &Project) -> Result<()> {
         .env("MYPYPATH", project.collections())
         .dir(project.collections())
         .run()?;
-    // ansible-lint asks git which files to check, but our repository ignores the staged tree, so the repository is
-    // hidden from it.
+    // ansible-lint asks git which files to check, and our repository ignores the staged tree. `GIT_CEILING_DIRECTORIES`
+    // therefore hides the repository from git.
     let ansible_lint = || {
         let lint = program(project, "ansible-lint").args(["--offline", "--strict", "--config-file"]);
         lint.arg(project.path(".ansible-lint"))
@@ -97,27 +97,27 @@ fn pytest(project: &Project, args: impl IntoIterator<Item = String>) -> Result<(
 pub fn manual(project: &Project) -> Result<()> {
     prepare(project)?;
     let modules = modules(project)?;
-    let listed: Value = json(program(project, "ansible-doc").args(["--list", "--json", NAME]))?;
+    let listing: Value = read_json(program(project, "ansible-doc").args(["--list", "--json", NAME]))?;
     for module in &modules {
-        ensure!(listed[module].is_string(), "ansible-doc --list does not include {module}");
+        ensure!(listing[module].is_string(), "ansible-doc --list does not include {module}");
     }
-    let shown = json(program(project, "ansible-doc").arg("--json").args(&modules))?;
+    let docs = read_json(program(project, "ansible-doc").arg("--json").args(&modules))?;
     for module in &modules {
-        let doc = &shown[module]["doc"];
+        let doc = &docs[module]["doc"];
         ensure!(doc["short_description"].is_string(), "ansible-doc does not show {module}");
-        ensure!(shown[module]["return"].is_object(), "{module} does not document its return values");
-        ensure!(shown[module]["examples"].is_string(), "{module} has no example");
+        ensure!(docs[module]["return"].is_object(), "{module} does not document its return values");
+        ensure!(docs[module]["examples"].is_string(), "{module} has no example");
     }
-    let by_role = || program(project, "ansible-doc").args(["--type", "role", "--json"]);
-    let roles = json(by_role().args(["--list", NAME]))?;
+    let role_doc_command = || program(project, "ansible-doc").args(["--type", "role", "--json"]);
+    let roles = read_json(role_doc_command().args(["--list", NAME]))?;
     let roles: Vec<&String> = roles.as_object().into_iter().flatten().map(|(name, _)| name).collect();
     ensure!(
         roles.len() == fs::read_dir(project.path("collection/roles"))?.count(),
         "ansible-doc lists an unexpected set of roles: {roles:?}"
     );
-    let shown = json(by_role().args(&roles))?;
+    let docs = read_json(role_doc_command().args(&roles))?;
     for role in roles {
-        let main = &shown[role]["entry_points"]["main"];
+        let main = &docs[role]["entry_points"]["main"];
         ensure!(main["short_description"].is_string(), "ansible-doc does not show the role {role}");
     }
     program(project, "antsibull-docs")
@@ -134,7 +134,7 @@ pub fn galaxy(project: &Project) -> Result<()> {
     let work_dir = project.target().join("galaxy");
     tree::remove(&work_dir)?;
     fs::create_dir_all(&work_dir)?;
-    import(project, &work_dir, &tarball)?;
+    run_galaxy_importer(project, &work_dir, &tarball)?;
     let galaxy = |command: &str| program(project, "ansible-galaxy").args(["collection", command]);
     let size = fs::metadata(&tarball)?.len();
     galaxy("install")
@@ -169,7 +169,7 @@ pub fn galaxy(project: &Project) -> Result<()> {
 
 /// Runs Galaxy's importer and requires a clean log. The importer's ansible-lint run is disabled, because it times out
 /// after three minutes on a busy host. The `lint` layer runs the same version with more rules.
-fn import(project: &Project, work_dir: &Path, tarball: &Path) -> Result<()> {
+fn run_galaxy_importer(project: &Project, work_dir: &Path, tarball: &Path) -> Result<()> {
     let output = venv::program(project, "python")
         .args(["-m", "galaxy_importer.main"])
         .arg(tarball)
@@ -247,12 +247,12 @@ fn modules(project: &Project) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn yaml(project: &Project, path: &Path) -> Result<Value> {
+fn read_yaml(project: &Project, path: &Path) -> Result<Value> {
     let script = "import json, sys, yaml; json.dump(yaml.safe_load(open(sys.argv[1])) or {}, sys.stdout)";
-    json(venv::program(project, "python").args(["-c", script]).arg(path))
+    read_json(venv::program(project, "python").args(["-c", script]).arg(path))
 }
 
-fn json(cmd: Cmd) -> Result<Value> {
-    let shown = cmd.to_string();
-    serde_json::from_str(&cmd.read()?).with_context(|| format!("{shown}: the output is not valid JSON"))
+fn read_json(cmd: Cmd) -> Result<Value> {
+    let command_line = cmd.to_string();
+    serde_json::from_str(&cmd.read()?).with_context(|| format!("{command_line}: the output is not valid JSON"))
 }

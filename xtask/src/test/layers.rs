@@ -30,51 +30,51 @@ pub struct Layer {
     /// A short description of what the layer verifies.
     pub description: &'static str,
     /// The layers that must pass first.
-    pub needs: &'static [&'static str],
+    pub prerequisites: &'static [&'static str],
     /// Whether `cargo xtask test` runs the layer when given no arguments. Every other layer is listed in `.ci/run` or
     /// is a long test.
     pub is_default: bool,
     /// The queue that the layer runs in.
     pub lane: Lane,
     /// The function that runs the test.
-    pub run: Body,
+    pub run: LayerFn,
 }
 
-type Body = fn(&Project) -> Result<()>;
+type LayerFn = fn(&Project) -> Result<()>;
 
 /// The layers that a test on nodes requires.
-pub const ON_NODES: &[&str] = &["build", "venv", "image"];
+pub const NODE_PREREQUISITES: &[&str] = &["build", "venv", "image"];
 
 impl Layer {
     /// Looks up a layer by name.
-    pub fn named(name: &str) -> Option<&'static Layer> {
+    pub fn find(name: &str) -> Option<&'static Layer> {
         LAYERS.iter().find(|layer| layer.name == name)
     }
 
-    /// Includes the layer in the test command that the README gives.
+    /// Marks the layer as one that `cargo xtask test` runs when given no arguments.
     const fn by_default(self) -> Layer {
         Layer { is_default: true, ..self }
     }
 }
 
 /// Defines a layer that compiles code.
-const fn cargo(name: &'static str, description: &'static str, run: Body) -> Layer {
-    Layer { name, description, needs: &[], is_default: false, lane: Lane::Cargo, run }
+const fn cargo(name: &'static str, description: &'static str, run: LayerFn) -> Layer {
+    Layer { name, description, prerequisites: &[], is_default: false, lane: Lane::Cargo, run }
 }
 
 /// Defines a layer that runs other tools and requires no other layer.
-const fn tool(name: &'static str, description: &'static str, run: Body) -> Layer {
+const fn tool(name: &'static str, description: &'static str, run: LayerFn) -> Layer {
     Layer { lane: Lane::Tools, ..cargo(name, description, run) }
 }
 
 /// Defines a layer that checks the staged collection.
-const fn staged(name: &'static str, description: &'static str, run: Body) -> Layer {
-    Layer { needs: &["build", "venv"], ..tool(name, description, run) }
+const fn staged(name: &'static str, description: &'static str, run: LayerFn) -> Layer {
+    Layer { prerequisites: &["build", "venv"], ..tool(name, description, run) }
 }
 
 /// Defines a layer that runs on lab nodes.
-const fn on_nodes(name: &'static str, description: &'static str, run: Body) -> Layer {
-    Layer { needs: ON_NODES, lane: Lane::Lab, ..cargo(name, description, run) }
+const fn on_nodes(name: &'static str, description: &'static str, run: LayerFn) -> Layer {
+    Layer { prerequisites: NODE_PREREQUISITES, lane: Lane::Lab, ..cargo(name, description, run) }
 }
 
 /// All layers, in the order in which they run within their lane.
@@ -109,7 +109,7 @@ pub const LAYERS: &[Layer] = &[
     cargo("contract", "the emulator matches recordings of real nodes", |project| contract(project)?.run()),
     cargo("parsers", "parsers with many more cases and much larger input", parsers),
     Layer {
-        needs: &["venv"],
+        prerequisites: &["venv"],
         ..cargo("differential", "argument validation matches ansible-core", differential)
     },
     tool("workflow", "actionlint accepts the GitHub workflow", workflow),
@@ -157,9 +157,9 @@ fn workflow(project: &Project) -> Result<()> {
     let prefix = project.target().join("actionlint");
     let program = tool::find("actionlint").unwrap_or(prefix.join("bin/actionlint"));
     if !program.exists() {
-        let remedy =
+        let missing_tool_error =
             || CannotRun("actionlint is missing: install it, or install micromamba so that it can be downloaded".to_owned());
-        Cmd::new(tool::find("micromamba").ok_or_else(remedy)?)
+        Cmd::new(tool::find("micromamba").ok_or_else(missing_tool_error)?)
             .args(["create", "--yes", "--quiet", "--channel", "conda-forge", "actionlint", "--prefix"])
             .arg(&prefix)
             .run()?;
@@ -215,9 +215,9 @@ fn parsers(project: &Project) -> Result<()> {
 /// the test time on a disk that is shared with labs.
 pub fn fast_temp_dir() -> PathBuf {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
-    let memory = mounts.lines().rfind(|line| line.contains(" /dev/shm tmpfs "));
+    let shm_mount = mounts.lines().rfind(|line| line.contains(" /dev/shm tmpfs "));
     // Some tests execute programs from this directory.
-    if memory.is_some_and(|line| !line.contains("noexec")) { "/dev/shm".into() } else { env::temp_dir() }
+    if shm_mount.is_some_and(|line| !line.contains("noexec")) { "/dev/shm".into() } else { env::temp_dir() }
 }
 
 /// Stages the optimised programs in place of the development build, for the rest of the run.

@@ -41,8 +41,8 @@ pub fn packages(project: &Project) -> Result<()> {
         user.run("rm sddc?pve-*")?;
         check_installation(project, &mut user).with_context(|| format!("after installing from the {name}"))?;
         readme_commands(project, uninstall)?.iter().try_for_each(|line| user.run(line).map(drop))?;
-        let left = user.leftover_files()?;
-        ensure!(left.is_empty(), "{uninstall:?} left these files behind: {left:?}");
+        let leftovers = user.leftover_files()?;
+        ensure!(leftovers.is_empty(), "{uninstall:?} left these files behind: {leftovers:?}");
         println!("{name}: installed, used and removed");
     }
     Ok(())
@@ -50,33 +50,33 @@ pub fn packages(project: &Project) -> Result<()> {
 
 /// Checks that the installed collection is listed and documented, generates an inventory, and runs on a node.
 fn check_installation(project: &Project, user: &mut Newcomer) -> Result<()> {
-    let listed = user.run("ansible-galaxy collection list sddc.pve")?;
+    let listing = user.run("ansible-galaxy collection list sddc.pve")?;
     ensure!(
-        listed.contains(&format!("sddc.pve   {}", env!("CARGO_PKG_VERSION"))),
-        "unexpected collection list: {listed}"
+        listing.contains(&format!("sddc.pve   {}", env!("CARGO_PKG_VERSION"))),
+        "unexpected collection list: {listing}"
     );
-    let shown = user.run("ansible-doc sddc.pve.pve_cluster_join")?;
-    ensure!(shown.contains("OPTIONS"), "unexpected output from ansible-doc: {shown}");
+    let doc_output = user.run("ansible-doc sddc.pve.pve_cluster_join")?;
+    ensure!(doc_output.contains("OPTIONS"), "unexpected output from ansible-doc: {doc_output}");
     for line in readme_commands(project, "ansible-playbook sddc.pve.inventory")? {
         user.run(&line)?;
     }
     let hosts = user.run("ansible -i hosts.ini proxmox_nodes --list-hosts")?;
     ensure!(hosts.contains("hosts (3)"), "unexpected hosts in hosts.ini: {hosts}");
     user.run("ansible-playbook -i hosts.ini sddc.pve.site --syntax-check")?;
-    let node = user.home().join("node");
-    user.set_env("ANSIBLE_REMOTE_TMP", node.display().to_string());
-    user.set_env("ANSIBLE_ASYNC_DIR", node.display().to_string());
+    let node_dir = user.home().join("node");
+    user.set_env("ANSIBLE_REMOTE_TMP", node_dir.display().to_string());
+    user.set_env("ANSIBLE_ASYNC_DIR", node_dir.display().to_string());
     let library = readme_commands(project, "ansible-playbook sddc.pve.library")?.join("; ");
     user.run(&library)?;
     ensure!(user.run(&library)?.contains("changed=0"), "{library} reported changes on its second run");
     check_direct_calls(project, user)?;
     for task in TASKS {
-        let printed = user.run(task)?;
-        ensure!(printed.contains("\"state\": "), "unexpected output from {task}: {printed}");
+        let output = user.run(task)?;
+        ensure!(output.contains("\"state\": "), "unexpected output from {task}: {output}");
     }
     check_unsupported_hosts(user)?;
-    let former = user.run("ansible localhost -m sddc.pve.pve_inventory -a 'cluster_name=a'; true")?;
-    ensure!(former.contains("missing required arguments: hosts"), "unexpected output for a former module name: {former}");
+    let former_name_output = user.run("ansible localhost -m sddc.pve.pve_inventory -a 'cluster_name=a'; true")?;
+    ensure!(former_name_output.contains("missing required arguments: hosts"), "unexpected output for a former module name: {former_name_output}");
     let licences = user.run("find . -name THIRD-PARTY-LICENSES.txt -exec grep -h '^serde ' {} +")?;
     ensure!(licences.contains("MIT"), "the package does not include the licences of the crates");
     user.run("rm -r node roles")?;
@@ -90,20 +90,20 @@ fn check_direct_calls(project: &Project, user: &Newcomer) -> Result<()> {
         format!("ansible-playbook sddc.pve.library -e pve_modules={names} -e pve_library=roles/mine/library")
     };
     user.run(&library("pve_cluster_info,pve_preflight_info,pve_inventory"))?;
-    let refused = user.run(&format!("! {}", library("pve_preflight,pve_preflite")))?;
-    ensure!(refused.contains("there is no module pve_preflite."), "unexpected output for an unknown module name: {refused}");
+    let error_output = user.run(&format!("! {}", library("pve_preflight,pve_preflite")))?;
+    ensure!(error_output.contains("there is no module pve_preflite."), "unexpected output for an unknown module name: {error_output}");
     let page = std::fs::read_to_string(project.path("docs/modules.md")).context("docs/modules.md")?;
-    let (_, part) = page.split_once("## Call a module by hand").context("docs/modules.md has no section on calling a module directly")?;
-    let blocks: Vec<&str> = part.split("```").skip(1).step_by(2).collect();
-    let [typed, shown, ..] = blocks[..] else { bail!("docs/modules.md does not show a call and its result") };
-    let shown: Value = serde_json::from_str(shown.trim_start_matches("json")).context("can't parse the result shown in docs/modules.md")?;
+    let (_, section) = page.split_once("## Call a module by hand").context("docs/modules.md has no section on calling a module directly")?;
+    let blocks: Vec<&str> = section.split("```").skip(1).step_by(2).collect();
+    let [documented_call, expected, ..] = blocks[..] else { bail!("docs/modules.md does not show a call and its result") };
+    let expected: Value = serde_json::from_str(expected.trim_start_matches("json")).context("can't parse the result shown in docs/modules.md")?;
     for name in ["pve_preflight", "pve_preflight_info"] {
-        let printed =
-            user.run(&format!("cd roles/mine/library{}", typed.replace("pve_preflight", name)))?;
-        let answer: Value =
-            serde_json::from_str(&printed).with_context(|| format!("unexpected output from {name}: {printed}"))?;
+        let output =
+            user.run(&format!("cd roles/mine/library{}", documented_call.replace("pve_preflight", name)))?;
+        let result: Value =
+            serde_json::from_str(&output).with_context(|| format!("unexpected output from {name}: {output}"))?;
         for field in ["changed", "ok", "is_member", "checks"] {
-            ensure!(answer[field] == shown[field], "{name} returned {printed}, but docs/modules.md shows {shown}");
+            ensure!(result[field] == expected[field], "{name} returned {output}, but docs/modules.md shows {expected}");
         }
     }
     let help = user.run("roles/mine/library/pve_inventory --help")?;
@@ -120,8 +120,8 @@ fn check_unsupported_hosts(user: &Newcomer) -> Result<()> {
             "needs Proxmox VE 7 to 9",
         ),
     ] {
-        let printed = user.run(&format!("! {task}"))?;
-        ensure!(printed.contains(reason), "unexpected output from {task}: {printed}");
+        let output = user.run(&format!("! {task}"))?;
+        ensure!(output.contains(reason), "unexpected output from {task}: {output}");
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::tally;
+use super::counts;
 use crate::duration::format_duration;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
@@ -25,14 +25,14 @@ pub struct ProgressGuard<'a>(&'a Progress, &'a str);
 impl Progress {
     /// Prints the progress periodically while `work` runs.
     pub fn show_during<T>(&self, start: Instant, work: impl FnOnce() -> T) -> T {
-        let (working, done) = mpsc::channel::<()>();
-        thread::scope(|threads| {
-            threads.spawn(move || {
-                while done.recv_timeout(REPORT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        let (sender, receiver) = mpsc::channel::<()>();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                while receiver.recv_timeout(REPORT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     eprintln!("  after {}: {}", format_duration(start.elapsed()), self.line());
                 }
             });
-            let _working = working;
+            let _sender = sender;
             work()
         })
     }
@@ -49,10 +49,10 @@ impl Progress {
 
     fn line(&self) -> String {
         let describe = |(name, log): (&String, &PathBuf)| {
-            let printed = String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned();
-            match tally::last_line(&printed).chars().take(WIDTH).collect::<String>() {
-                last if last.is_empty() => name.clone(),
-                last => format!("{name} ({last})"),
+            let log_text = String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned();
+            match counts::last_line(&log_text).chars().take(WIDTH).collect::<String>() {
+                last_line if last_line.is_empty() => name.clone(),
+                last_line => format!("{name} ({last_line})"),
             }
         };
         Vec::from_iter(self.running().iter().map(describe)).join(", ")

@@ -70,37 +70,37 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn role(options: Value, defaults: Value) -> Vec<String> {
+    fn findings_for(options: Value, defaults: Value) -> Vec<String> {
         check(&Role { specs: json!({"argument_specs": {"main": {"options": options}}}), defaults })
     }
 
     #[test]
     fn consistent_documents_have_no_findings() {
         let options = json!({"pve_a": {"description": "A.", "default": [1]}, "pve_b": {"description": "B."}});
-        assert!(role(options, json!({"pve_a": [1], "__pve_c": 1})).is_empty());
+        assert!(findings_for(options, json!({"pve_a": [1], "__pve_c": 1})).is_empty());
     }
 
     #[test]
     fn each_inconsistency_is_reported() {
-        let described = |default: Value| json!({"description": "A.", "default": default});
+        let option_with_default = |default: Value| json!({"description": "A.", "default": default});
         assert_eq!(
-            role(json!({}), json!({"pve_a": 1})),
+            findings_for(json!({}), json!({"pve_a": 1})),
             ["pve_a has a default but is not in argument_specs.yml"]
         );
         assert_eq!(
-            role(json!({"pve_a": described(json!(2))}), json!({"pve_a": 1})),
+            findings_for(json!({"pve_a": option_with_default(json!(2))}), json!({"pve_a": 1})),
             ["pve_a is 1 in defaults but 2 in argument_specs.yml"]
         );
         assert_eq!(
-            role(json!({"pve_a": described(json!(2))}), json!({})),
+            findings_for(json!({"pve_a": option_with_default(json!(2))}), json!({})),
             ["pve_a is declared with a default that defaults/main.yml does not set"]
         );
         assert_eq!(
-            role(json!({"links": described(json!(2))}), json!({"links": 2})),
+            findings_for(json!({"links": option_with_default(json!(2))}), json!({"links": 2})),
             ["links does not have the prefix pve_"]
         );
-        assert_eq!(role(json!({"pve_a": {}}), json!({})), ["pve_a is declared without a description"]);
-        let evaluated = json!({"pve_a": {"description": ["As in V({{ pve_b }}/24)."]}});
-        assert_eq!(role(evaluated, json!({})).len(), 1);
+        assert_eq!(findings_for(json!({"pve_a": {}}), json!({})), ["pve_a is declared without a description"]);
+        let templated_options = json!({"pve_a": {"description": ["As in V({{ pve_b }}/24)."]}});
+        assert_eq!(findings_for(templated_options, json!({})).len(), 1);
     }
 }

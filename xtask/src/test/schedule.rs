@@ -23,7 +23,7 @@ pub const LABS: [Lab; 2] = [Lab::First, Lab::Second];
 
 /// Where a test runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Placement {
     /// On this machine, without nodes.
     Local,
     /// In a lab whose nodes are removed first.
@@ -37,43 +37,43 @@ pub enum Place {
 /// Runs individual tests on behalf of the scheduler.
 pub trait Runner: Sync {
     /// Runs a test once.
-    fn run(&self, job: &Job, place: Place) -> Verdict;
-    /// Receives the final verdict of a test. `missing` is the prerequisite that did not pass, if any.
-    fn finish(&self, job: &Job, verdict: Verdict, missing: Option<&str>);
+    fn run(&self, job: &Job, placement: Placement) -> Verdict;
+    /// Receives the final verdict of a test. `failed_prerequisite` is the prerequisite that did not pass, if any.
+    fn finish(&self, job: &Job, verdict: Verdict, failed_prerequisite: Option<&str>);
 }
 
 /// Runs all jobs, and returns their verdicts in order of completion.
 pub fn run(jobs: &[Job], runner: &impl Runner) -> Verdicts {
-    let board = &Board::default();
+    let store = &VerdictStore::default();
     let in_lane = |lane| jobs.iter().filter(move |job| job.lane == lane);
-    thread::scope(|threads| {
+    thread::scope(|scope| {
         for lane in [Lane::Cargo, Lane::Tools] {
-            threads.spawn(move || {
+            scope.spawn(move || {
                 for job in in_lane(lane) {
-                    board.decide(job, runner, || runner.run(job, Place::Local));
+                    store.run_when_ready(job, runner, || runner.run(job, Placement::Local));
                 }
             });
         }
     });
     let queue = &Mutex::new(chains(in_lane(Lane::Lab)));
-    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-    thread::scope(|threads| {
+    let next_chain = || queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+    thread::scope(|scope| {
         for lab in LABS {
-            threads.spawn(move || {
-                while let Some(chain) = next() {
-                    run_chain(&chain, lab, board, runner);
+            scope.spawn(move || {
+                while let Some(chain) = next_chain() {
+                    run_chain(&chain, lab, store, runner);
                 }
             });
         }
     });
-    board.verdicts().clone()
+    store.verdicts().clone()
 }
 
 /// Groups the jobs that reuse each other's nodes.
 fn chains<'a>(jobs: impl Iterator<Item = &'a Job>) -> VecDeque<Vec<&'a Job>> {
     let mut chains: VecDeque<Vec<&Job>> = VecDeque::new();
     for job in jobs {
-        match chains.iter_mut().find(|chain| chain.last().map(|last| &last.name) == job.follows.as_ref()) {
+        match chains.iter_mut().find(|chain| chain.last().map(|last| &last.name) == job.predecessor.as_ref()) {
             Some(chain) => chain.push(job),
             None => chains.push_back(vec![job]),
         }
@@ -82,33 +82,33 @@ fn chains<'a>(jobs: impl Iterator<Item = &'a Job>) -> VecDeque<Vec<&'a Job>> {
 }
 
 /// Runs jobs sequentially in one lab. A job that fails is retried once on new nodes.
-fn run_chain(chain: &[&Job], lab: Lab, board: &Board, runner: &impl Runner) {
-    let mut place = Place::NewNodes(lab);
+fn run_chain(chain: &[&Job], lab: Lab, store: &VerdictStore, runner: &impl Runner) {
+    let mut placement = Placement::NewNodes(lab);
     for job in chain {
-        let verdict = board.decide(job, runner, || match runner.run(job, place) {
-            Verdict::Failed => match runner.run(job, Place::Retry(lab)) {
+        let verdict = store.run_when_ready(job, runner, || match runner.run(job, placement) {
+            Verdict::Failed => match runner.run(job, Placement::Retry(lab)) {
                 Verdict::Passed(_) => Verdict::Flaky,
                 _ => Verdict::Failed,
             },
             verdict => verdict,
         });
-        place = if verdict.is_pass() { Place::SameNodes(lab) } else { Place::NewNodes(lab) };
+        placement = if verdict.is_pass() { Placement::SameNodes(lab) } else { Placement::NewNodes(lab) };
     }
 }
 
 /// The verdicts so far, shared by all lanes.
 #[derive(Default)]
-struct Board {
+struct VerdictStore {
     verdicts: Mutex<Verdicts>,
     changed: Condvar,
 }
 
-impl Board {
+impl VerdictStore {
     /// Waits for the job's prerequisites, runs the job if they passed, and publishes the verdict.
-    fn decide(&self, job: &Job, runner: &impl Runner, run: impl FnOnce() -> Verdict) -> Verdict {
-        let missing = job.needs.iter().copied().find(|need| !self.wait_for(need).is_pass());
-        let verdict = if missing.is_some() { Verdict::NotRun } else { run() };
-        runner.finish(job, verdict, missing);
+    fn run_when_ready(&self, job: &Job, runner: &impl Runner, run: impl FnOnce() -> Verdict) -> Verdict {
+        let failed_prerequisite = job.prerequisites.iter().copied().find(|prerequisite| !self.wait_for(prerequisite).is_pass());
+        let verdict = if failed_prerequisite.is_some() { Verdict::NotRun } else { run() };
+        runner.finish(job, verdict, failed_prerequisite);
         self.verdicts().push((job.name.clone(), verdict));
         self.changed.notify_all();
         verdict
@@ -118,7 +118,7 @@ impl Board {
     fn wait_for(&self, name: &str) -> Verdict {
         let mut verdicts = self.verdicts();
         loop {
-            if let Some((_, verdict)) = verdicts.iter().find(|(ended, _)| ended == name) {
+            if let Some((_, verdict)) = verdicts.iter().find(|(finished_name, _)| finished_name == name) {
                 return *verdict;
             }
             verdicts = self.changed.wait(verdicts).unwrap_or_else(PoisonError::into_inner);
@@ -139,19 +139,19 @@ mod tests {
 
     const PASSED: Verdict = Verdict::Passed(Duration::ZERO);
 
-    impl<F: Fn(&str, Place) -> Verdict + Sync> Runner for F {
-        fn run(&self, job: &Job, place: Place) -> Verdict {
-            self(&job.name, place)
+    impl<F: Fn(&str, Placement) -> Verdict + Sync> Runner for F {
+        fn run(&self, job: &Job, placement: Placement) -> Verdict {
+            self(&job.name, placement)
         }
 
         fn finish(&self, _: &Job, _: Verdict, _: Option<&str>) {}
     }
 
     fn job(name: &str, lane: Lane) -> Job {
-        Job { lane, needs: &[], ..Job::on_nodes(name) }
+        Job { lane, prerequisites: &[], ..Job::on_nodes(name) }
     }
 
-    fn named(verdicts: &Verdicts) -> Vec<(&str, Verdict)> {
+    fn as_pairs(verdicts: &Verdicts) -> Vec<(&str, Verdict)> {
         verdicts.iter().map(|(name, verdict)| (name.as_str(), *verdict)).collect()
     }
 
@@ -160,20 +160,20 @@ mod tests {
         let mut jobs = vec![job("scenario", Lane::Lab)];
         jobs.extend((0..200).map(|n| job(&n.to_string(), [Lane::Cargo, Lane::Tools][n % 2])));
         let verdicts = run(&jobs, &|_: &str, _| PASSED);
-        assert_eq!(named(&verdicts)[200..], [("scenario", PASSED)]);
+        assert_eq!(as_pairs(&verdicts)[200..], [("scenario", PASSED)]);
     }
 
     #[test]
     fn two_labs_run_concurrently() {
-        let (started, has_started) = mpsc::channel();
-        let has_started = Mutex::new(has_started);
-        let verdicts = run(&[job("a", Lane::Lab), job("b", Lane::Lab)], &|name: &str, place| {
+        let (sender, receiver) = mpsc::channel();
+        let receiver = Mutex::new(receiver);
+        let verdicts = run(&[job("a", Lane::Lab), job("b", Lane::Lab)], &|name: &str, placement| {
             if name == "b" {
-                started.send(place).unwrap();
+                sender.send(placement).unwrap();
             } else {
                 assert_ne!(
-                    has_started.lock().unwrap().recv_timeout(Duration::from_secs(600)).unwrap(),
-                    place
+                    receiver.lock().unwrap().recv_timeout(Duration::from_secs(600)).unwrap(),
+                    placement
                 );
             }
             PASSED
@@ -183,14 +183,14 @@ mod tests {
 
     #[test]
     fn a_test_is_not_run_when_a_prerequisite_has_failed() {
-        let dependent = |name, lane| Job { needs: &["build"], ..job(name, lane) };
+        let dependent = |name, lane| Job { prerequisites: &["build"], ..job(name, lane) };
         let jobs = [job("build", Lane::Cargo), dependent("lint", Lane::Tools), dependent("scenario", Lane::Lab)];
-        let verdicts = run(&jobs, &|name: &str, place| {
-            assert_eq!((name, place), ("build", Place::Local));
+        let verdicts = run(&jobs, &|name: &str, placement| {
+            assert_eq!((name, placement), ("build", Placement::Local));
             Verdict::Failed
         });
         assert_eq!(
-            named(&verdicts),
+            as_pairs(&verdicts),
             [("build", Verdict::Failed), ("lint", Verdict::NotRun), ("scenario", Verdict::NotRun)]
         );
     }
@@ -200,16 +200,16 @@ mod tests {
         let names = ["good", "flaky", "broken", "last"];
         let mut jobs = names.map(|name| job(name, Lane::Lab));
         for index in 1..jobs.len() {
-            jobs[index].follows = Some(names[index - 1].to_owned());
+            jobs[index].predecessor = Some(names[index - 1].to_owned());
         }
         let attempts = Mutex::new(Vec::new());
-        let verdicts = run(&jobs, &|name: &str, place| {
+        let verdicts = run(&jobs, &|name: &str, placement| {
             attempts
                 .lock()
                 .unwrap()
-                .push(format!("{name} {}", format!("{place:?}").split('(').next().unwrap()));
-            match (name, place) {
-                ("broken", _) | ("flaky", Place::SameNodes(_)) => Verdict::Failed,
+                .push(format!("{name} {}", format!("{placement:?}").split('(').next().unwrap()));
+            match (name, placement) {
+                ("broken", _) | ("flaky", Placement::SameNodes(_)) => Verdict::Failed,
                 _ => PASSED,
             }
         });
@@ -218,7 +218,7 @@ mod tests {
             "good NewNodes, flaky SameNodes, flaky Retry, broken NewNodes, broken Retry, last NewNodes"
         );
         assert_eq!(
-            named(&verdicts),
+            as_pairs(&verdicts),
             [("good", PASSED), ("flaky", Verdict::Flaky), ("broken", Verdict::Failed), ("last", PASSED)]
         );
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use xtask::long_tests::{self, LongTest};
 
-use super::layers::{LAYERS, Lane, Layer, ON_NODES};
+use super::layers::{LAYERS, Lane, Layer, NODE_PREREQUISITES};
 
 const USAGE: &str = "usage: cargo xtask test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]";
 /// The minimum timeout of a test. It exists only to end a hang, so that no test fails for being slow.
@@ -22,13 +22,13 @@ pub struct Job {
     /// What a layer verifies. Empty for other tests, which print their own description.
     pub description: &'static str,
     /// The layers that must pass first.
-    pub needs: &'static [&'static str],
+    pub prerequisites: &'static [&'static str],
     /// The queue that the test runs in.
     pub lane: Lane,
     /// The time after which the test is terminated.
     pub timeout: Duration,
     /// The test whose nodes this test may reuse.
-    pub follows: Option<String>,
+    pub predecessor: Option<String>,
     /// Whether the result is recorded in the list of long tests.
     pub is_long: bool,
 }
@@ -46,23 +46,23 @@ pub struct Selection {
 
 impl Selection {
     /// Parses the command line. `version` is the project version, which determines which passes are stale.
-    pub fn from_args(args: &[String], long: &[LongTest], version: &str) -> Result<Selection> {
+    pub fn from_args(args: &[String], all_long_tests: &[LongTest], version: &str) -> Result<Selection> {
         let mut selection = Selection::default();
         match Vec::from_iter(args.iter().map(String::as_str))[..] {
             [] => selection.jobs.extend(LAYERS.iter().filter(|layer| layer.is_default).map(Job::from_layer)),
             ["--full"] => {
-                let short = LAYERS.iter().filter(|layer| long.iter().all(|test| test.name != layer.name));
-                selection.jobs.extend(short.map(Job::from_layer));
-                selection.jobs.extend(long.iter().filter(|test| !test.is_current(version)).map(Job::from_long_test));
+                let short_layers = LAYERS.iter().filter(|layer| all_long_tests.iter().all(|test| test.name != layer.name));
+                selection.jobs.extend(short_layers.map(Job::from_layer));
+                selection.jobs.extend(all_long_tests.iter().filter(|test| !test.is_current(version)).map(Job::from_long_test));
             }
             ["--stale", minutes] => {
                 let minutes = minutes.parse::<u32>().ok().filter(|minutes| *minutes > 0);
                 let minutes =
                     minutes.with_context(|| format!("--stale requires a number of minutes\n{USAGE}"))?;
-                selection.add_stalest(long, version, u64::from(minutes) * 60)?;
+                selection.add_stalest(all_long_tests, version, u64::from(minutes) * 60)?;
             }
-            ["--area", ref areas @ ..] => selection.add_areas(long, areas)?,
-            ref names => selection.add_named(long, names)?,
+            ["--area", ref areas @ ..] => selection.add_areas(all_long_tests, areas)?,
+            ref names => selection.add_named(all_long_tests, names)?,
         }
         selection.add_prerequisites();
         Ok(selection)
@@ -70,8 +70,8 @@ impl Selection {
 
     /// Selects the stalest tests that fit on two labs within `limit` seconds. Tests without nodes run before the labs
     /// start, so their time counts against both.
-    fn add_stalest(&mut self, long: &[LongTest], version: &str, limit: u64) -> Result<()> {
-        let mut stalest_first: Vec<&LongTest> = long.iter().collect();
+    fn add_stalest(&mut self, all_long_tests: &[LongTest], version: &str, limit: u64) -> Result<()> {
+        let mut stalest_first: Vec<&LongTest> = all_long_tests.iter().collect();
         stalest_first.sort_by_key(|test| test.freshness(version));
         let mut loads = [0, 0];
         for test in stalest_first {
@@ -85,7 +85,7 @@ impl Selection {
             }
         }
         ensure!(!self.jobs.is_empty(), "no long test fits into that time: increase the minutes for --stale");
-        let too_long = long.iter().filter(|test| test.seconds > limit && !test.is_current(version));
+        let too_long = all_long_tests.iter().filter(|test| test.seconds > limit && !test.is_current(version));
         if let Some(longest) = too_long.clone().map(|test| test.seconds).max() {
             let (count, minutes) = (too_long.count(), longest.div_ceil(60));
             self.notes.push(format!("stale tests that need more time (up to {minutes} minutes): {count}"));
@@ -94,20 +94,20 @@ impl Selection {
         Ok(())
     }
 
-    fn add_areas(&mut self, long: &[LongTest], areas: &[&str]) -> Result<()> {
-        let mut known: Vec<&str> = long.iter().map(|test| test.area.as_str()).collect();
-        known.dedup();
-        ensure!(!areas.is_empty(), "specify an area: {}", known.join(", "));
-        if let Some(unknown) = areas.iter().find(|area| !known.contains(area)) {
-            bail!("there is no area {unknown:?}; the areas are {}", known.join(", "));
+    fn add_areas(&mut self, all_long_tests: &[LongTest], areas: &[&str]) -> Result<()> {
+        let mut known_areas: Vec<&str> = all_long_tests.iter().map(|test| test.area.as_str()).collect();
+        known_areas.dedup();
+        ensure!(!areas.is_empty(), "specify an area: {}", known_areas.join(", "));
+        if let Some(unknown) = areas.iter().find(|area| !known_areas.contains(area)) {
+            bail!("there is no area {unknown:?}; the areas are {}", known_areas.join(", "));
         }
-        self.jobs.extend(long.iter().filter(|test| areas.contains(&test.area.as_str())).map(Job::from_long_test));
+        self.jobs.extend(all_long_tests.iter().filter(|test| areas.contains(&test.area.as_str())).map(Job::from_long_test));
         Ok(())
     }
 
-    fn add_named(&mut self, long: &[LongTest], names: &[&str]) -> Result<()> {
+    fn add_named(&mut self, all_long_tests: &[LongTest], names: &[&str]) -> Result<()> {
         for name in names {
-            let job = match (long.iter().find(|test| test.name == *name), Layer::named(name)) {
+            let job = match (all_long_tests.iter().find(|test| test.name == *name), Layer::find(name)) {
                 (Some(test), _) => Job::from_long_test(test),
                 (None, Some(layer)) => Job::from_layer(layer),
                 (None, None) => {
@@ -125,10 +125,10 @@ impl Selection {
         Ok(())
     }
 
-    /// Moves or adds the layers that other tests require to the front.
+    /// Puts the layers that the selected tests require at the front of the list, adding any that are missing.
     fn add_prerequisites(&mut self) {
         for layer in LAYERS.iter().rev() {
-            if self.jobs.iter().any(|job| job.needs.contains(&layer.name)) {
+            if self.jobs.iter().any(|job| job.prerequisites.contains(&layer.name)) {
                 self.jobs.retain(|job| job.name != layer.name);
                 self.jobs.insert(0, Job::from_layer(layer));
             }
@@ -142,25 +142,25 @@ impl Job {
         Job {
             name: name.to_owned(),
             description: "",
-            needs: ON_NODES,
+            prerequisites: NODE_PREREQUISITES,
             lane: Lane::Lab,
             timeout: MINIMUM_TIMEOUT,
-            follows: None,
+            predecessor: None,
             is_long: false,
         }
     }
 
     fn from_layer(layer: &Layer) -> Job {
-        let &Layer { name, description, needs, lane, .. } = layer;
-        Job { description, needs, lane, ..Job::on_nodes(name) }
+        let &Layer { name, description, prerequisites: needs, lane, .. } = layer;
+        Job { description, prerequisites: needs, lane, ..Job::on_nodes(name) }
     }
 
     fn from_long_test(test: &LongTest) -> Job {
         Job {
             timeout: MINIMUM_TIMEOUT.max(Duration::from_secs(test.seconds.saturating_mul(TIMEOUT_FACTOR))),
-            follows: test.follows.clone(),
+            predecessor: test.predecessor.clone(),
             is_long: true,
-            ..Layer::named(&test.name).map_or_else(|| Job::on_nodes(&test.name), Job::from_layer)
+            ..Layer::find(&test.name).map_or_else(|| Job::on_nodes(&test.name), Job::from_layer)
         }
     }
 }
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
     use crate::project::Project;
 
-    const LONG: &str = "\
+    const LONG_TESTS_FILE: &str = "\
 [a]
 current 100 2.0.0 2030-01-05
 older 200 1.0.0 2030-01-02
@@ -183,7 +183,7 @@ workflow 100 1.0.0 2030-01-03
 
     fn select(line: &str) -> Result<Selection> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Selection::from_args(&args, &long_tests::parse(LONG)?, "2.0.0")
+        Selection::from_args(&args, &long_tests::parse(LONG_TESTS_FILE)?, "2.0.0")
     }
 
     fn long_names(line: &str) -> Vec<String> {
@@ -231,19 +231,19 @@ workflow 100 1.0.0 2030-01-03
 
     #[test]
     fn every_layer_runs_either_in_ci_or_as_a_long_test() {
-        let long = long_tests::read(&Project::locate().unwrap()).unwrap();
+        let all_long_tests = long_tests::read(&Project::locate().unwrap()).unwrap();
         let commands =
             include_str!("../../../.ci/run").lines().filter_map(|line| line.strip_prefix("cargo xtask test"));
         let mut in_ci = Vec::new();
         for command in commands {
             let names: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
-            assert!(names.iter().all(|name| Layer::named(name).is_some()), "CI must run a fixed list of layers: {command}");
+            assert!(names.iter().all(|name| Layer::find(name).is_some()), "CI must run a fixed list of layers: {command}");
             in_ci.extend(
-                Selection::from_args(&names, &long, "").unwrap().jobs.into_iter().map(|job| job.name),
+                Selection::from_args(&names, &all_long_tests, "").unwrap().jobs.into_iter().map(|job| job.name),
             );
         }
         for layer in LAYERS {
-            let is_long = long.iter().any(|test| test.name == layer.name);
+            let is_long = all_long_tests.iter().any(|test| test.name == layer.name);
             assert_ne!(in_ci.iter().any(|name| name == layer.name), is_long, "{}", layer.name);
         }
     }
@@ -251,10 +251,10 @@ workflow 100 1.0.0 2030-01-03
     #[test]
     fn a_layer_requires_only_earlier_layers_without_nodes() {
         for (index, layer) in LAYERS.iter().enumerate() {
-            for need in layer.needs {
+            for prerequisite in layer.prerequisites {
                 let is_earlier =
-                    LAYERS[..index].iter().any(|earlier| earlier.name == *need && earlier.lane != Lane::Lab);
-                assert!(is_earlier, "{} needs {need}", layer.name);
+                    LAYERS[..index].iter().any(|earlier| earlier.name == *prerequisite && earlier.lane != Lane::Lab);
+                assert!(is_earlier, "{} needs {prerequisite}", layer.name);
             }
         }
     }

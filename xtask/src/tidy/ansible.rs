@@ -22,7 +22,7 @@ pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
             let is_prose =
                 ["#", "- name:", "name:", "fail_msg:", "msg:", "description:", "short_description:", "- "]
                     .iter()
-                    .any(|start| task.starts_with(start));
+                    .any(|prefix| task.starts_with(prefix));
             let pattern = patterns.iter().find(|pattern| task.contains(**pattern))?;
             let is_call = pattern.ends_with(':')
                 || (!is_prose
@@ -40,7 +40,7 @@ pub fn roles_orchestrate(sources: &[Source]) -> Vec<Finding> {
 /// other hosts and `any_errors_fatal` has no effect.
 pub fn plays_are_linear(sources: &[Source]) -> Vec<Finding> {
     let playbooks = sources.iter().filter(|source| source.has_extension("yml") && source.path.starts_with("playbooks/"));
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for source in playbooks {
         let lines: Vec<(usize, &str)> = source.lines().collect();
         for (index, (line, text)) in
@@ -50,42 +50,42 @@ pub fn plays_are_linear(sources: &[Source]) -> Vec<Finding> {
             if next != Some("strategy: ansible.builtin.linear") {
                 let message =
                     format!("{:?} is not followed by \"strategy: ansible.builtin.linear\"", text.trim());
-                found.push(Finding { path: source.path.clone(), line: *line, message });
+                findings.push(Finding { path: source.path.clone(), line: *line, message });
             }
         }
     }
-    found
+    findings
 }
 
-/// Limits the number of values that are template programs, because their logic cannot be tested. If the limit is
-/// exceeded, all of them are reported.
+/// Limits the number of YAML values that contain Jinja statements ("template programs"), because their logic cannot be
+/// tested. If the limit is exceeded, all such values are reported.
 pub fn few_template_programs(sources: &[Source]) -> Vec<Finding> {
     let is_role_or_playbook = |source: &&Source| {
         let is_in_role = source.path.starts_with(ROLES) && !source.path.contains("/files/");
         source.has_extension("yml") && (is_in_role || source.path.starts_with("playbooks/"))
     };
-    let all = sources
+    let locations = sources
         .iter()
         .filter(is_role_or_playbook)
-        .flat_map(|source| programs(source).into_iter().map(move |at| (source, at)));
-    let all: Vec<(&Source, usize)> = all.collect();
+        .flat_map(|source| template_program_lines(source).into_iter().map(move |first_line| (source, first_line)));
+    let locations: Vec<(&Source, usize)> = locations.collect();
     let message = format!(
         "is one of {} template programs, but at most {MAX_TEMPLATE_PROGRAMS} are allowed: move the logic to a module, and \
          select values with sddc.pve.collect",
-        all.len()
+        locations.len()
     );
-    let found = all.iter().map(|(source, line)| Finding {
+    let findings = locations.iter().map(|(source, line)| Finding {
         path: source.path.clone(),
         line: *line,
         message: message.clone(),
     });
-    found.filter(|_| all.len() > MAX_TEMPLATE_PROGRAMS).collect()
+    findings.filter(|_| locations.len() > MAX_TEMPLATE_PROGRAMS).collect()
 }
 
 /// Returns the first line of each value that contains a Jinja statement. The lines of a block scalar are indented below
 /// its key.
-fn programs(source: &Source) -> BTreeSet<usize> {
-    let mut found = BTreeSet::new();
+fn template_program_lines(source: &Source) -> BTreeSet<usize> {
+    let mut first_lines = BTreeSet::new();
     let mut block: Option<(usize, usize)> = None;
     for (line, text) in source.lines().filter(|(_, text)| !text.trim().is_empty()) {
         let indent = text.len() - text.trim_start().len();
@@ -94,13 +94,13 @@ fn programs(source: &Source) -> BTreeSet<usize> {
             continue;
         }
         if text.contains("{%") {
-            found.insert(block.map_or(line, |(first, _)| first));
+            first_lines.insert(block.map_or(line, |(first, _)| first));
         }
         if block.is_none() && text.trim_end_matches('-').ends_with(['>', '|']) {
             block = Some((line, indent));
         }
     }
-    found
+    first_lines
 }
 
 /// Reports `pve_…` variables that a role reads but that are not declared in any role's argument_specs.yml.
@@ -110,15 +110,15 @@ pub fn role_variables_declared(sources: &[Source]) -> Vec<Finding> {
         .filter(|source| source.path.starts_with(ROLES) && source.path.ends_with("meta/argument_specs.yml"))
         .flat_map(|source| source.lines().filter_map(|(_, line)| line.trim().strip_suffix(':')))
         .collect();
-    let used = sources.iter().filter(|source| {
+    let role_files = sources.iter().filter(|source| {
         let directory = source.path.strip_prefix(ROLES).and_then(|path| path.split('/').nth(1));
         matches!(directory, Some("tasks" | "templates" | "defaults" | "vars" | "handlers"))
     });
-    let mut found = Vec::new();
-    for source in used {
+    let mut findings = Vec::new();
+    for source in role_files {
         for (line, text) in source.lines() {
             for name in variables(text).into_iter().filter(|name| !declared.contains(name)) {
-                found.push(Finding {
+                findings.push(Finding {
                     path: source.path.clone(),
                     line,
                     message: format!("{name} is not declared in any argument_specs.yml"),
@@ -126,25 +126,25 @@ pub fn role_variables_declared(sources: &[Source]) -> Vec<Finding> {
             }
         }
     }
-    found
+    findings
 }
 
 /// Returns the public `pve_…` variables in a line. This excludes `sddc.pve.pve_…`, `__pve_…` and keys of a
 /// result.
 fn variables(line: &str) -> Vec<&str> {
     let line = if line.trim_start().starts_with('#') { "" } else { line };
-    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let mut found = Vec::new();
-    let mut at = 0;
-    while let Some(start) = line[at..].find("pve_").map(|offset| at + offset) {
-        let end = line[start..].find(|c| !is_word(c)).map_or(line.len(), |offset| start + offset);
-        let before = line[..start].chars().next_back();
-        if !before.is_some_and(|c| is_word(c) || ".'\"/-".contains(c)) {
-            found.push(&line[start..end]);
+    let is_identifier_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let mut names = Vec::new();
+    let mut position = 0;
+    while let Some(start) = line[position..].find("pve_").map(|offset| position + offset) {
+        let end = line[start..].find(|c| !is_identifier_char(c)).map_or(line.len(), |offset| start + offset);
+        let previous_char = line[..start].chars().next_back();
+        if !previous_char.is_some_and(|c| is_identifier_char(c) || ".'\"/-".contains(c)) {
+            names.push(&line[start..end]);
         }
-        at = end;
+        position = end;
     }
-    found
+    names
 }
 
 #[cfg(test)]
@@ -157,27 +157,27 @@ mod tests {
 
     #[test]
     fn a_shell_task_or_a_pve_tool_in_a_role_is_reported() {
-        let role =
+        let count_findings =
             |text: &str| roles_orchestrate(&[source("collection/roles/cluster/tasks/main.yml", text)]).len();
-        assert_eq!(role("  ansible.builtin.shell: |\n"), 1);
-        assert_eq!(role("    cmd: pvecm status\n"), 1);
-        assert_eq!(role("- name: Join as pvecm add does\n"), 0);
+        assert_eq!(count_findings("  ansible.builtin.shell: |\n"), 1);
+        assert_eq!(count_findings("    cmd: pvecm status\n"), 1);
+        assert_eq!(count_findings("- name: Join as pvecm add does\n"), 0);
     }
 
     #[test]
     fn a_play_without_a_strategy_is_reported() {
-        let play = |text: &str| plays_are_linear(&[source("playbooks/a.yml", text)]).len();
-        assert_eq!(play("- name: A\n  hosts: all\n  strategy: ansible.builtin.linear\n"), 0);
-        assert_eq!(play("- name: A\n  hosts: all\n  tasks: []\n"), 1);
+        let count_findings = |text: &str| plays_are_linear(&[source("playbooks/a.yml", text)]).len();
+        assert_eq!(count_findings("- name: A\n  hosts: all\n  strategy: ansible.builtin.linear\n"), 0);
+        assert_eq!(count_findings("- name: A\n  hosts: all\n  tasks: []\n"), 1);
     }
 
     #[test]
     fn template_programs_are_counted_per_value_and_reported_above_the_limit() {
-        let two = "# {% no %}\na: >-\n  {% for x in y %}\n\n  {% endfor %}\nb: >-\n  {{ c }}\nd: \"{% if e %}{% endif %}\"\n";
-        let lines = |last: &str| -> Vec<usize> {
-            let mut sources: Vec<Source> = (0..5).map(|_| source("playbooks/vars/a.yml", two)).collect();
-            sources.push(source(last, "a: \"{% if b %}{% endif %}\"\n"));
-            few_template_programs(&sources).iter().map(|found| found.line).collect()
+        let two_programs = "# {% no %}\na: >-\n  {% for x in y %}\n\n  {% endfor %}\nb: >-\n  {{ c }}\nd: \"{% if e %}{% endif %}\"\n";
+        let lines = |last_path: &str| -> Vec<usize> {
+            let mut sources: Vec<Source> = (0..5).map(|_| source("playbooks/vars/a.yml", two_programs)).collect();
+            sources.push(source(last_path, "a: \"{% if b %}{% endif %}\"\n"));
+            few_template_programs(&sources).iter().map(|finding| finding.line).collect()
         };
         assert_eq!(lines("collection/roles/a/tasks/main.yml"), [2, 8, 2, 8, 2, 8, 2, 8, 2, 8, 1]);
         assert!(lines("collection/roles/a/files/rules.yml").is_empty());
@@ -187,9 +187,9 @@ mod tests {
     fn an_undeclared_variable_is_reported() {
         let specs = source("collection/roles/a/meta/argument_specs.yml", "    options:\n      pve_links:\n");
         let tasks = source("collection/roles/a/tasks/main.yml", "  when: pve_links and not pve_link\n");
-        let found = role_variables_declared(&[specs, tasks]);
-        assert_eq!(found.len(), 1);
-        assert_eq!(found[0].message, "pve_link is not declared in any argument_specs.yml");
+        let findings = role_variables_declared(&[specs, tasks]);
+        assert_eq!(findings.len(), 1);
+        assert_eq!(findings[0].message, "pve_link is not declared in any argument_specs.yml");
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Rules for the two architectural boundaries that neither the crate structure nor clippy can enforce, because they run
-//! through a crate or depend on an argument.
+//! Rules for the two architectural boundaries that neither the crate structure nor clippy can enforce: one lies inside
+//! a crate, and the other depends on the value of an argument.
 
 use super::Finding;
 use super::sources::Source;
@@ -14,7 +14,7 @@ pub fn only_modules_use_ansible(sources: &[Source]) -> Vec<Finding> {
 
 /// Reports absolute paths that are opened directly. They must be joined onto the root of the `host` crate, so that a
 /// test can substitute its own root.
-pub fn files_through_host_seam(sources: &[Source]) -> Vec<Finding> {
+pub fn files_opened_through_host_crate(sources: &[Source]) -> Vec<Finding> {
     let openers = ["fs::", "Path::new(", "PathBuf::from(", "File::"];
     check_lines_outside(sources, &["/base/host/", "/ansible-module/"], |text| {
         let opener = openers.iter().find(|opener| text.contains(**opener))?;
@@ -55,9 +55,9 @@ mod tests {
         for text in
             ["fs::read_to_string(\"/etc/hosts\")", "Path::new(\"/etc\")", "fs::remove_dir_all(\"/etc\")"]
         {
-            assert_eq!(count_findings(files_through_host_seam, "modules/ceph/src/a.rs", text), 1, "{text}");
-            assert_eq!(count_findings(files_through_host_seam, "modules/base/host/src/a.rs", text), 0, "{text}");
+            assert_eq!(count_findings(files_opened_through_host_crate, "modules/ceph/src/a.rs", text), 1, "{text}");
+            assert_eq!(count_findings(files_opened_through_host_crate, "modules/base/host/src/a.rs", text), 0, "{text}");
         }
-        assert_eq!(count_findings(files_through_host_seam, "modules/ceph/src/a.rs", "node.read(\"/etc/hosts\")"), 0);
+        assert_eq!(count_findings(files_opened_through_host_crate, "modules/ceph/src/a.rs", "node.read(\"/etc/hosts\")"), 0);
     }
 }

@@ -39,22 +39,22 @@ const NOT_USER_COMMANDS: &[&str] = &[
 
 /// Checks that every node command appears in a lab script, and that a scenario runs every mentioned playbook with the
 /// mentioned variables.
-pub fn commands_are_typed(sources: &[Source]) -> Vec<Finding> {
-    let below = |directory: &'static str| sources.iter().filter(move |source| source.path.starts_with(directory));
-    let typed: BTreeSet<&str> =
-        below(SCRIPTS).flat_map(|script| script.text.lines().filter_map(typed_in)).collect();
+pub fn commands_are_tested(sources: &[Source]) -> Vec<Finding> {
+    let sources_in = |directory: &'static str| sources.iter().filter(move |source| source.path.starts_with(directory));
+    let tested_commands: BTreeSet<&str> =
+        sources_in(SCRIPTS).flat_map(|script| script.text.lines().filter_map(tested_command)).collect();
     findings(sources, messages, |_, text| {
         let text = texts::fill_placeholders(text, "{}");
-        let untyped = node_commands(&text).into_iter().filter(|command| !typed.contains(command.as_str()));
-        let untyped = untyped.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
-        let untested = playbook_settings(&text).into_iter().filter(|(playbook, setting)| {
+        let command_problems = node_commands(&text).into_iter().filter(|command| !tested_commands.contains(command.as_str()));
+        let command_problems = command_problems.map(|command| format!("no script in {SCRIPTS} runs {command:?}"));
+        let playbook_problems = playbook_settings(&text).into_iter().filter(|(playbook, setting)| {
             let names = [format!("{playbook}.yml\""), format!(" sddc.pve.{playbook}")];
-            !below(SCENARIOS).any(|scenario| {
+            !sources_in(SCENARIOS).any(|scenario| {
                 names.iter().any(|name| scenario.text.contains(name)) && scenario.text.contains(setting)
             })
         });
-        let untested = untested.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
-        untyped.chain(untested).collect()
+        let playbook_problems = playbook_problems.map(|(playbook, setting)| format!("no scenario runs {playbook} with -e {setting}"));
+        command_problems.chain(playbook_problems).collect()
     })
 }
 
@@ -63,9 +63,9 @@ pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
     let calls = sources.iter().filter(|source| source.path.starts_with(SCENARIOS));
     let calls = calls.flat_map(|scenario| scenario.text.lines());
     let calls = calls.filter(|line| line.contains("typed(") || line.contains("typed_by("));
-    let run: BTreeSet<&str> = calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
+    let scripts_run: BTreeSet<&str> = calls.flat_map(|line| texts::quoted(line, '"')).chain(["typed"]).collect();
     let untested = sources.iter().filter(|source| {
-        source.path.strip_prefix(SCRIPTS).is_some_and(|file| !run.contains(file.trim_end_matches(".sh")))
+        source.path.strip_prefix(SCRIPTS).is_some_and(|file| !scripts_run.contains(file.trim_end_matches(".sh")))
     });
     untested
         .map(|script| Finding { path: script.path.clone(), line: 1, message: "no scenario runs this script".into() })
@@ -74,7 +74,7 @@ pub fn scripts_are_run(sources: &[Source]) -> Vec<Finding> {
 
 /// Returns the product's messages, excluding its documentation and the text that it runs or writes itself.
 fn messages(source: &Source) -> Vec<(usize, String)> {
-    let is_page = source.path.ends_with("/spec.rs") || source.path.contains("/meta/");
+    let is_documentation = source.path.ends_with("/spec.rs") || source.path.contains("/meta/");
     let is_message = |text: &str| match text.split_once(": ") {
         _ if source.has_extension("rs") => !text.starts_with("# ") && !is_markdown(text),
         Some((key, _)) if source.has_extension("yml") => {
@@ -83,7 +83,7 @@ fn messages(source: &Source) -> Vec<(usize, String)> {
         }
         _ => source.path.starts_with("playbooks/templates/"),
     };
-    texts::user_facing(source).into_iter().filter(|(_, text)| !is_page && is_message(text)).collect()
+    texts::user_facing(source).into_iter().filter(|(_, text)| !is_documentation && is_message(text)).collect()
 }
 
 /// Returns whether a Rust literal is text for `docs/checks.md`, such as a general remedy. A message does not end with a
@@ -92,84 +92,84 @@ fn is_markdown(text: &str) -> bool {
     text.contains('`') && text.ends_with('.')
 }
 
-fn typed_in(line: &str) -> Option<&str> {
+fn tested_command(line: &str) -> Option<&str> {
     let (_, rest) = line.split_once("typed ").filter(|_| !line.starts_with('#'))?;
     texts::quoted(rest, rest.chars().next()?).next()
 }
 
 /// Returns the commands in a text that are meant for a shell on a node.
 fn node_commands(text: &str) -> Vec<String> {
-    let mut found = Vec::new();
-    for (index, part) in text.split(['"', '`']).enumerate() {
+    let mut commands = Vec::new();
+    for (index, segment) in text.split(['"', '`']).enumerate() {
         if index % 2 == 0 {
-            found.extend(part.lines().flat_map(unquoted));
+            commands.extend(segment.lines().flat_map(unquoted_commands));
         } else {
-            let words: Vec<&str> = part.split(' ').collect();
-            let has_path = is_name(words[0]) && words.iter().any(|word| word.starts_with('/'));
+            let words: Vec<&str> = segment.split(' ').collect();
+            let has_path = is_program_name(words[0]) && words.iter().any(|word| word.starts_with('/'));
             let is_command = begins_command(words[0], &words[1..]) || has_path || words.contains(&"&&");
-            found.extend(is_command.then(|| part.to_owned()));
+            commands.extend(is_command.then(|| segment.to_owned()));
         }
     }
-    found.retain(|command| {
+    commands.retain(|command| {
         !NOT_USER_COMMANDS.contains(&command.as_str()) && !command.starts_with("ansible-playbook")
     });
-    found
+    commands
 }
 
 /// Returns the unquoted commands in a sentence. A command extends to the next punctuation mark or English word outside
 /// its own quotes and brackets.
-fn unquoted(line: &str) -> Vec<String> {
+fn unquoted_commands(line: &str) -> Vec<String> {
     let words: Vec<&str> = line.split(' ').collect();
-    let (mut found, mut rest) = (Vec::new(), words.as_slice());
-    while let [first, others @ ..] = rest {
+    let (mut commands, mut rest) = (Vec::new(), words.as_slice());
+    while let [first, following @ ..] = rest {
         let mut command = first.trim_start_matches('(').to_owned();
-        rest = others;
-        if !begins_command(&command, others) {
+        rest = following;
+        if !begins_command(&command, following) {
             continue;
         }
-        while let [word, others @ ..] = rest {
+        while let [word, following @ ..] = rest {
             let bare = word.trim_end_matches([',', ';', ':', '.']);
-            let is_open = command.matches('\'').count() % 2 == 1 || is_in_brackets(&command);
-            if !is_open && is_among(STATEMENT_WORDS, bare) {
+            let is_nested = command.matches('\'').count() % 2 == 1 || is_in_brackets(&command);
+            if !is_nested && is_in_word_list(STATEMENT_WORDS, bare) {
                 command.clear();
             }
             let has_ended = command.is_empty() || command.ends_with([',', ';', ':', '.', ')']);
-            if !is_open && (has_ended || bare.is_empty() || word.starts_with('(') || is_among(TERMINATORS, bare)) {
+            if !is_nested && (has_ended || bare.is_empty() || word.starts_with('(') || is_in_word_list(TERMINATORS, bare)) {
                 break;
             }
             command = format!("{command} {word}");
-            rest = others;
+            rest = following;
         }
         let mut command = command.trim_end_matches([',', ';', ':', '.']);
         if !command.contains('(') {
             command = command.trim_end_matches(')');
         }
-        found.extend(command.contains(' ').then(|| command.to_owned()));
+        commands.extend(command.contains(' ').then(|| command.to_owned()));
     }
-    found
+    commands
 }
 
 fn is_in_brackets(text: &str) -> bool {
     text.matches('(').count() > text.matches(')').count()
 }
 
-fn begins_command(first: &str, others: &[&str]) -> bool {
+fn begins_command(first: &str, following: &[&str]) -> bool {
     let is_option = |word: &&str| {
         let name = word.trim_start_matches('-');
         *word != "-e" && name != *word && name.starts_with(char::is_alphabetic)
     };
-    is_among(PROGRAMS, first) || is_name(first) && others.first().is_some_and(is_option)
+    is_in_word_list(PROGRAMS, first) || is_program_name(first) && following.first().is_some_and(is_option)
 }
 
 /// Returns whether a word could be the name of a program.
-fn is_name(word: &str) -> bool {
-    word.starts_with(|letter: char| letter.is_ascii_lowercase())
-        && word.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-')
-        && !is_among(TERMINATORS, word)
+fn is_program_name(word: &str) -> bool {
+    word.starts_with(|c: char| c.is_ascii_lowercase())
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+        && !is_in_word_list(TERMINATORS, word)
 }
 
-fn is_among(words: &str, word: &str) -> bool {
-    words.split_whitespace().any(|known| known == word)
+fn is_in_word_list(words: &str, word: &str) -> bool {
+    words.split_whitespace().any(|entry| entry == word)
 }
 
 /// Returns each variable that follows `-e`, together with the most recently mentioned playbook, if any. Placeholder
@@ -177,17 +177,17 @@ fn is_among(words: &str, word: &str) -> bool {
 fn playbook_settings(text: &str) -> Vec<(String, String)> {
     let words: Vec<&str> =
         text.split_whitespace().map(|word| word.trim_matches(['"', '(', ')', ',', ';', ':', '.'])).collect();
-    let (mut found, mut playbook) = (Vec::new(), "");
+    let (mut settings, mut playbook) = (Vec::new(), "");
     for pair in words.windows(2) {
         playbook = pair[0].strip_prefix("sddc.pve.").unwrap_or(playbook);
         if let ("-e", Some((name, value))) = (pair[0], pair[1].split_once('='))
             && name.starts_with("pve_")
         {
-            let fixed = value.split(|letter: char| letter == '{' || letter.is_uppercase()).next();
-            found.push((playbook.to_owned(), format!("{name}={}", fixed.unwrap_or_default())));
+            let literal_prefix = value.split(|c: char| c == '{' || c.is_uppercase()).next();
+            settings.push((playbook.to_owned(), format!("{name}={}", literal_prefix.unwrap_or_default())));
         }
     }
-    found
+    settings
 }
 
 #[cfg(test)]
@@ -224,7 +224,7 @@ f("run sddc.pve.site with -e pve_remove=NAME");"#;
             ("lab/proof/src/acceptance/a.rs", "play(\"remove.yml\").args([\"-e\", \"pve_remove=pve2\"])"),
         ];
         let sources = sources.map(|(path, text)| Source { path: path.into(), text: text.into() });
-        let lines: Vec<usize> = commands_are_typed(&sources).iter().map(|found| found.line).collect();
+        let lines: Vec<usize> = commands_are_tested(&sources).iter().map(|finding| finding.line).collect();
         assert_eq!(lines, [2, 3, 4, 2]);
     }
 
@@ -232,7 +232,7 @@ f("run sddc.pve.site with -e pve_remove=NAME");"#;
     fn only_commands_in_messages_need_a_script() {
         let text = "f(\"Read `ceph health detail`.\");\nf(\"read `ceph health detail`\");";
         let sources = [Source { path: "modules/ceph/src/x.rs".into(), text: text.into() }];
-        let lines: Vec<usize> = commands_are_typed(&sources).iter().map(|found| found.line).collect();
+        let lines: Vec<usize> = commands_are_tested(&sources).iter().map(|finding| finding.line).collect();
         assert_eq!(lines, [2]);
     }
 
@@ -245,7 +245,7 @@ f("run sddc.pve.site with -e pve_remove=NAME");"#;
             ("lab/proof/src/acceptance/a.rs", "play(\"ceph\");\ntyped(scene, node, &[\"ha\"])?;"),
         ];
         let sources = sources.map(|(path, text)| Source { path: path.into(), text: text.into() });
-        let paths: Vec<String> = scripts_are_run(&sources).into_iter().map(|found| found.path).collect();
+        let paths: Vec<String> = scripts_are_run(&sources).into_iter().map(|finding| finding.path).collect();
         assert_eq!(paths, ["lab/proof/commands/ceph.sh"]);
     }
 }

@@ -19,8 +19,8 @@ pub fn file_header(sources: &[Source]) -> Vec<Finding> {
 /// Checks that no file or directory has a vague name.
 pub fn descriptive_names(sources: &[Source]) -> Vec<Finding> {
     let vague = sources.iter().filter_map(|source| {
-        let name = source.path.split('/').map(|part| part.split('.').next().unwrap_or(part));
-        let name = name.into_iter().find(|part| VAGUE_NAMES.contains(part))?;
+        let name = source.path.split('/').map(|component| component.split('.').next().unwrap_or(component));
+        let name = name.into_iter().find(|component| VAGUE_NAMES.contains(component))?;
         Some(finding(source, 1, format!("{name:?} is too vague: choose a name that describes what it does")))
     });
     vague.collect()
@@ -34,8 +34,8 @@ pub fn no_silenced_lints(sources: &[Source]) -> Vec<Finding> {
     let sources = sources.iter().filter(|source| source.has_extension("rs"));
     let lines = sources.flat_map(|source| source.program_lines().map(move |line| (source, line)));
     let silenced = lines.filter_map(|(source, (number, line))| {
-        let inside = line.split_once("allow(")?.1;
-        let lint = lints.iter().find(|lint| line.starts_with("#") && inside.contains(**lint))?;
+        let allowed_lints = line.split_once("allow(")?.1;
+        let lint = lints.iter().find(|lint| line.starts_with("#") && allowed_lints.contains(**lint))?;
         let is_shared_option = *lint == "missing_docs" && source.path.ends_with("/spec.rs");
         (!is_shared_option).then(|| finding(source, number, format!("silences {lint}")))
     });
@@ -57,7 +57,7 @@ pub fn no_registry_hosts(sources: &[Source]) -> Vec<Finding> {
         concat!("registry-1.", "docker.io"),
     ];
     let lines = sources.iter().flat_map(|source| source.lines().map(move |line| (source, line)));
-    let named = lines.filter_map(|(source, (number, line))| {
+    let findings = lines.filter_map(|(source, (number, line))| {
         let host = hosts.iter().find(|host| line.contains(**host))?;
         Some(finding(
             source,
@@ -65,7 +65,7 @@ pub fn no_registry_hosts(sources: &[Source]) -> Vec<Finding> {
             format!("hard-codes the registry {host}: read it from the host's settings instead"),
         ))
     });
-    named.collect()
+    findings.collect()
 }
 
 fn finding(source: &Source, line: usize, message: String) -> Finding {
@@ -95,8 +95,8 @@ mod tests {
 
     #[test]
     fn a_silenced_lint_is_reported() {
-        let in_file = |path| count_findings(no_silenced_lints, path, "#![allow(missing_docs)]\n");
-        assert_eq!(["modules/ha/src/plan.rs", "modules/ha/src/modules/pve_ha/spec.rs"].map(in_file), [1, 0]);
+        let count_in_file = |path| count_findings(no_silenced_lints, path, "#![allow(missing_docs)]\n");
+        assert_eq!(["modules/ha/src/plan.rs", "modules/ha/src/modules/pve_ha/spec.rs"].map(count_in_file), [1, 0]);
         assert_eq!(count_findings(no_silenced_lints, "modules/ceph/src/a.rs", "#![allow(clippy::unwrap_used)]\n"), 1);
         assert_eq!(
             count_findings(no_silenced_lints, "modules/ceph/tests/a.rs", "#![allow(clippy::unwrap_used)]\n"),

@@ -17,11 +17,11 @@ pub fn links_resolve(sources: &[Source]) -> Vec<Finding> {
     let broken = links.filter_map(|(page, line, target)| {
         let (file, heading) = target.split_once('#').unwrap_or((target, ""));
         let path = if file.is_empty() { page.path.clone() } else { resolve(&page.path, file) };
-        let is_directory = || files.keys().any(|known| known.starts_with(&format!("{path}/")));
+        let is_directory = || files.keys().any(|candidate| candidate.starts_with(&format!("{path}/")));
         let message = match files.get(path.as_str()) {
             None if is_directory() => return None,
             None => format!("links to {path:?}, which does not exist"),
-            Some(found) if !heading.is_empty() && !headings(found).any(|known| known == heading) => {
+            Some(target_page) if !heading.is_empty() && !headings(target_page).any(|candidate| candidate == heading) => {
                 format!("links to the heading {heading:?}, which does not exist in {path:?}")
             }
             Some(_) => return None,
@@ -39,24 +39,24 @@ fn targets(line: &str) -> impl Iterator<Item = &str> {
 
 /// Resolves a path relative to a page.
 fn resolve(page: &str, file: &str) -> String {
-    let mut parts: Vec<&str> = page.split('/').collect();
-    parts.pop();
-    for part in file.trim_end_matches('/').split('/') {
-        match part {
+    let mut components: Vec<&str> = page.split('/').collect();
+    components.pop();
+    for component in file.trim_end_matches('/').split('/') {
+        match component {
             "." => {}
-            ".." => drop(parts.pop()),
-            part => parts.push(part),
+            ".." => drop(components.pop()),
+            component => components.push(component),
         }
     }
-    parts.join("/")
+    components.join("/")
 }
 
 /// Returns the headings of a page as link anchors.
 fn headings(page: &Source) -> impl Iterator<Item = String> {
     page.lines().filter(|(_, line)| line.starts_with('#')).map(|(_, line)| {
         let title = line.trim_start_matches('#').trim().to_lowercase();
-        let kept = title.chars().filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter));
-        kept.map(|letter| if letter == ' ' { '-' } else { letter }).collect()
+        let anchor_chars = title.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+        anchor_chars.map(|c| if c == ' ' { '-' } else { c }).collect()
     })
 }
 
@@ -71,10 +71,10 @@ mod tests {
                     [d](c.md)\n[e](b.md#else) [f](#here) [g](../docs/)\n## Here\n";
         let sources =
             [page("docs/a.md", text), page("docs/b.md", "# B\n"), page("README.md", "## Who is \"it\"?\n")];
-        let found: Vec<(usize, String)> =
-            links_resolve(&sources).into_iter().map(|found| (found.line, found.message)).collect();
+        let actual: Vec<(usize, String)> =
+            links_resolve(&sources).into_iter().map(|finding| (finding.line, finding.message)).collect();
         assert_eq!(
-            found,
+            actual,
             [
                 (2, "links to \"docs/c.md\", which does not exist".to_owned()),
                 (3, "links to the heading \"else\", which does not exist in \"docs/b.md\"".to_owned())

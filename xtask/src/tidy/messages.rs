@@ -12,15 +12,16 @@ const MAX_SIZE: (usize, usize) = (3, 100);
 pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
     findings(sources, texts::user_facing, |source, text| {
         let message = if source.has_extension("rs") {
-            // Exclude ansible-doc pages, and also files and scripts, which are recognised by their unindented lines.
-            let is_page = source.path.ends_with("/spec.rs");
-            let is_file = text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
-            Some(text).filter(|_| !is_page && !is_file)
+            // ansible-doc pages are not messages. Neither are the contents of files and scripts, which are recognised
+            // by their unindented lines.
+            let is_documentation = source.path.ends_with("/spec.rs");
+            let is_file_content = text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
+            Some(text).filter(|_| !is_documentation && !is_file_content)
         } else {
             ["msg: ", "fail_msg: ", "summary: "].iter().find_map(|key| text.strip_prefix(key))
         };
-        let shown = texts::fill_placeholders(message.unwrap_or_default(), "pve1");
-        let lines: usize = shown.lines().map(|line| line.chars().count().div_ceil(MAX_SIZE.1)).sum();
+        let rendered = texts::fill_placeholders(message.unwrap_or_default(), "pve1");
+        let lines: usize = rendered.lines().map(|line| line.chars().count().div_ceil(MAX_SIZE.1)).sum();
         let problem = format!("a message needs {lines} lines of {} columns, but at most {} are allowed", MAX_SIZE.1, MAX_SIZE.0);
         (lines > MAX_SIZE.0).then_some(problem).into_iter().collect()
     })
@@ -29,17 +30,17 @@ pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
 /// Checks that every playbook, role, module and variable mentioned in a product text exists. A playbook must be
 /// referred to by its name in the installed collection, not by its file name.
 pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
-    let known: BTreeSet<String> = sources.iter().flat_map(defined).collect();
+    let defined_names: BTreeSet<String> = sources.iter().flat_map(public_names).collect();
     findings(sources, texts::user_facing, |source, text| {
         // In YAML, check only sentences, because other values contain the names of task files.
         let is_sentence = !source.has_extension("yml") || texts::fill_placeholders(text, "").split_whitespace().count() > 4;
         let text = texts::fill_placeholders(text, "*");
-        let names = text.split(|letter: char| !letter.is_alphanumeric() && !"_./*".contains(letter));
+        let names = text.split(|c: char| !c.is_alphanumeric() && !"_./*".contains(c));
         names
             .map(|name| name.trim_end_matches('.').trim_start_matches("playbooks/"))
             .filter(|name| is_sentence && !name.contains(['/', '*']))
             .filter(|name| name.starts_with("pve_") || name.starts_with("sddc.pve.") || is_playbook(name))
-            .filter(|name| !known.contains(*name))
+            .filter(|name| !defined_names.contains(*name))
             .map(|name| match is_playbook(name) {
                 true => format!("refers to the file {name:?}: refer to a playbook as sddc.pve.NAME"),
                 false => format!("refers to {name:?}, which is not a playbook, role, module or variable"),
@@ -49,7 +50,7 @@ pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
 }
 
 /// Returns the public names that a file defines.
-fn defined(source: &Source) -> Vec<String> {
+fn public_names(source: &Source) -> Vec<String> {
     match source.path.split('/').collect::<Vec<_>>()[..] {
         ["modules", _, "src", "modules", module, "spec.rs"] => {
             vec![module.to_owned(), format!("sddc.pve.{module}")]
@@ -79,14 +80,14 @@ pub fn findings(
     texts: impl Fn(&Source) -> Vec<(usize, String)>,
     check: impl Fn(&Source, &str) -> Vec<String>,
 ) -> Vec<Finding> {
-    let mut found = Vec::new();
+    let mut violations = Vec::new();
     for source in sources {
         for (line, text) in texts(source) {
             let finding = |message| Finding { path: source.path.clone(), line, message };
-            found.extend(check(source, &text).into_iter().map(finding));
+            violations.extend(check(source, &text).into_iter().map(finding));
         }
     }
-    found
+    violations
 }
 
 #[cfg(test)]
@@ -98,7 +99,7 @@ mod tests {
     fn reported_lines(rule: fn(&[Source]) -> Vec<Finding>, path: &str, text: &str) -> Vec<usize> {
         let sources = [(path, text), ("playbooks/remove.yml", "a: \"{{ pve_remove | default([]) }}\"")]
             .map(|(path, text)| Source { path: path.into(), text: text.into() });
-        rule(&sources).into_iter().map(|found| found.line).collect()
+        rule(&sources).into_iter().map(|finding| finding.line).collect()
     }
 
     #[test]

@@ -8,33 +8,33 @@ use super::sources::Source;
 /// calls one of the templates' macros.
 pub fn values_escaped(sources: &[Source]) -> Vec<Finding> {
     let templates = sources.iter().filter(|source| source.path.ends_with(".html.j2"));
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for source in templates {
-        for (at, _) in source.text.match_indices("{{") {
-            let Some((inner, _)) = source.text[at + 2..].split_once("}}") else { continue };
-            if !is_escaped(inner) && !is_macro(inner, &source.text) {
-                let line = source.text[..at].lines().count();
-                let message = format!("prints {:?} without applying | e to the whole expression", inner.trim());
-                found.push(Finding { path: source.path.clone(), line, message });
+        for (offset, _) in source.text.match_indices("{{") {
+            let Some((expression, _)) = source.text[offset + 2..].split_once("}}") else { continue };
+            if !is_escaped(expression) && !is_macro(expression, &source.text) {
+                let line = source.text[..offset].lines().count();
+                let message = format!("prints {:?} without applying | e to the whole expression", expression.trim());
+                findings.push(Finding { path: source.path.clone(), line, message });
             }
         }
     }
-    found
+    findings
 }
 
 /// Returns whether an expression has the form `a.b | filter(…) | e`. It must have no operator outside parentheses,
 /// because filters bind more tightly than operators.
-fn is_escaped(inner: &str) -> bool {
-    let outside = outside_brackets(inner);
-    let parts: Vec<&str> = outside.split('|').map(str::trim).collect();
+fn is_escaped(expression: &str) -> bool {
+    let top_level = outside_brackets(expression);
+    let parts: Vec<&str> = top_level.split('|').map(str::trim).collect();
     let is_one_word = |part: &&str| !part.is_empty() && !part.contains(char::is_whitespace);
     matches!(parts.as_slice(), [values @ .., "e"] if !values.is_empty() && values.iter().all(is_one_word))
 }
 
 /// Returns whether an expression calls a macro of this file as `name(…)`, or a shared one as `parts.name(…)`.
-fn is_macro(inner: &str, template: &str) -> bool {
-    let outside = outside_brackets(inner);
-    let Some(name) = outside.trim().strip_suffix("()") else { return false };
+fn is_macro(expression: &str, template: &str) -> bool {
+    let top_level = outside_brackets(expression);
+    let Some(name) = top_level.trim().strip_suffix("()") else { return false };
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c == '_');
     match name.strip_prefix("parts.") {
         Some(name) => is_name(name),
@@ -43,35 +43,35 @@ fn is_macro(inner: &str, template: &str) -> bool {
 }
 
 /// Returns the expression with the contents of its strings and brackets removed.
-fn outside_brackets(inner: &str) -> String {
-    let (mut outside, mut depth, mut quote) = (String::new(), 0_usize, None);
-    for c in inner.chars() {
+fn outside_brackets(expression: &str) -> String {
+    let (mut top_level, mut depth, mut quote) = (String::new(), 0_usize, None);
+    for c in expression.chars() {
         match (quote, c) {
-            (Some(open), _) if c == open => quote = None,
+            (Some(opening_quote), _) if c == opening_quote => quote = None,
             (Some(_), _) => {}
             (None, '\'' | '"') => {
                 quote = Some(c);
                 if depth == 0 {
-                    outside.push('s');
+                    top_level.push('s');
                 }
             }
             (None, '(' | '[' | '{') => {
                 if depth == 0 {
-                    outside.push(c);
+                    top_level.push(c);
                 }
                 depth += 1;
             }
             (None, ')' | ']' | '}') => {
                 depth = depth.saturating_sub(1);
                 if depth == 0 {
-                    outside.push(c);
+                    top_level.push(c);
                 }
             }
-            (None, _) if depth == 0 => outside.push(c),
+            (None, _) if depth == 0 => top_level.push(c),
             (None, _) => {}
         }
     }
-    outside
+    top_level
 }
 
 #[cfg(test)]

@@ -29,15 +29,15 @@ pub fn user_facing(source: &Source) -> Vec<(usize, String)> {
 /// Returns the text with each Rust or Jinja placeholder replaced by `value`.
 pub fn fill_placeholders(text: &str, value: &str) -> String {
     let (mut filled, mut depth) = (String::new(), 0_usize);
-    for letter in text.chars() {
-        match (letter, depth) {
+    for c in text.chars() {
+        match (c, depth) {
             ('{', _) => depth += 1,
             ('}', 1) => {
                 depth = 0;
                 filled.push_str(value);
             }
             ('}', 2..) => depth -= 1,
-            (_, 0) => filled.push(letter),
+            (_, 0) => filled.push(c),
             _ => {}
         }
     }
@@ -46,22 +46,22 @@ pub fn fill_placeholders(text: &str, value: &str) -> String {
 
 /// Returns the keys and list items of a YAML file, each joined with its value into one line.
 fn entries(source: &Source) -> Vec<(usize, String)> {
-    let mut found: Vec<(usize, String)> = Vec::new();
+    let mut texts: Vec<(usize, String)> = Vec::new();
     // The indentation of the key whose value may continue on the next line.
-    let mut open = None;
+    let mut key_indentation = None;
     for (number, line) in source.lines().filter(|(_, line)| !line.trim_start().starts_with('#')) {
         let text = line.trim_start_matches([' ', '-']);
         let indentation = line.len() - text.len();
-        match found.last_mut() {
-            Some((_, last)) if open.is_some_and(|key| indentation > key) => last.extend([" ", line.trim()]),
+        match texts.last_mut() {
+            Some((_, last)) if key_indentation.is_some_and(|key| indentation > key) => last.extend([" ", line.trim()]),
             _ => {
-                open =
+                key_indentation =
                     (!text.is_empty() && !text.ends_with(':') || is_condition(text)).then_some(indentation);
-                found.push((number, text.trim_end_matches(" >-").to_owned()));
+                texts.push((number, text.trim_end_matches(" >-").to_owned()));
             }
         }
     }
-    found
+    texts
 }
 
 /// Returns whether an entry is a condition, which is a Jinja expression without braces.
@@ -76,33 +76,33 @@ pub fn quoted(text: &str, quote: char) -> impl Iterator<Item = &str> {
 
 /// Returns the string literals of a Rust file. A literal that spans several lines is returned as one.
 fn literals(source: &Source) -> Vec<(usize, String)> {
-    let mut found = Vec::new();
+    let mut texts = Vec::new();
     // The literal being read: its first line, its text so far, and whether it is a raw literal (r#"…"#).
-    let mut open: Option<(usize, String, bool)> = None;
+    let mut current_literal: Option<(usize, String, bool)> = None;
     for (number, line) in source.program_lines() {
-        let mut before = ' ';
-        let mut rest = line.chars().peekable();
-        while let Some(letter) = rest.next() {
-            match &mut open {
-                None if letter == '"' && before != '\'' => {
-                    open = Some((number, String::new(), before == '#'));
+        let mut previous_char = ' ';
+        let mut chars = line.chars().peekable();
+        while let Some(c) = chars.next() {
+            match &mut current_literal {
+                None if c == '"' && previous_char != '\'' => {
+                    current_literal = Some((number, String::new(), previous_char == '#'));
                 }
                 None => {}
                 // A backslash at the end of a line joins the next line. Elsewhere, the character after it is text, even
                 // if it is a quote.
-                Some((_, text, false)) if letter == '\\' => {
-                    text.extend(rest.next().map(|next| if next == 'n' { '\n' } else { next }));
+                Some((_, text, false)) if c == '\\' => {
+                    text.extend(chars.next().map(|next| if next == 'n' { '\n' } else { next }));
                 }
-                Some((_, _, is_raw)) if letter == '"' && (!*is_raw || rest.peek() == Some(&'#')) => {
-                    found.extend(open.take().map(|(number, text, _)| (number, text)));
+                Some((_, _, is_raw)) if c == '"' && (!*is_raw || chars.peek() == Some(&'#')) => {
+                    texts.extend(current_literal.take().map(|(number, text, _)| (number, text)));
                 }
-                Some((_, text, _)) => text.push(letter),
+                Some((_, text, _)) => text.push(c),
             }
-            before = letter;
+            previous_char = c;
         }
-        if let Some((_, text, true)) = &mut open {
+        if let Some((_, text, true)) = &mut current_literal {
             text.push('\n');
         }
     }
-    found
+    texts
 }

@@ -25,11 +25,11 @@ pub static MODULE: Module =
 fn run(args: &Args, is_check: bool) -> Result<Outcome> {
     let directory = selection::select(args.number, &args.engine, args.directory.as_deref())?;
     let inventory = args.inventory.as_deref().map(absolute).transpose()?;
-    let written = inventory.as_deref().map(read_lab_inventory).transpose()?.flatten();
+    let existing_inventory = inventory.as_deref().map(read_lab_inventory).transpose()?.flatten();
     let _lock = (!is_check).then(|| lock::acquire(&directory)).transpose()?;
     match args.state.as_str() {
-        "present" => start(is_check, args, &directory, inventory.as_deref(), written),
-        _ => remove(is_check, args.force, &directory, inventory.as_deref().filter(|_| written.is_some())),
+        "present" => start(is_check, args, &directory, inventory.as_deref(), existing_inventory),
+        _ => remove(is_check, args.force, &directory, inventory.as_deref().filter(|_| existing_inventory.is_some())),
     }
 }
 
@@ -38,7 +38,7 @@ fn start(
     args: &Args,
     directory: &Path,
     inventory: Option<&Path>,
-    written: Option<String>,
+    existing_inventory: Option<String>,
 ) -> Result<Outcome> {
     let Args { nodes: count, disks, .. } = *args;
     let recipe = Recipe {
@@ -63,22 +63,22 @@ fn start(
             format!("delays {}", if args.delays { "on" } else { "off" }),
         ));
     }
-    let mut stale = Vec::new();
+    let mut outdated_nodes = Vec::new();
     if !is_check {
         access::Access::prepare(directory)?;
-        stale = lab.up(count)?;
+        outdated_nodes = lab.up(count)?;
         if args.cluster {
             lab.form_cluster(&nodes)?;
         }
         lab.set_delays(args.delays)?;
     }
-    let text = fs::read_to_string(lab.inventory()).ok();
-    if let Some(path) = inventory.filter(|_| text.is_none() || text != written) {
+    let lab_inventory = fs::read_to_string(lab.inventory()).ok();
+    if let Some(path) = inventory.filter(|_| lab_inventory.is_none() || lab_inventory != existing_inventory) {
         changes.push(Change(["write", "wrote"], path.display().to_string()));
         if !is_check {
             fs::create_dir_all(path.parent().unwrap_or(path))
                 .with_context(|| format!("can't write {}", path.display()))?;
-            access::replace(path, &text.context("the lab has no inventory")?)?;
+            access::replace(path, &lab_inventory.context("the lab has no inventory")?)?;
         }
     }
     let outcome = outcome(is_check, &changes, "the lab is running")
@@ -87,17 +87,17 @@ fn start(
         format!("{node} has different packages or was built from another release: take the lab down and start it again \
              to rebuild the node")
     };
-    Ok(stale.into_iter().map(warning).fold(outcome, Outcome::warn))
+    Ok(outdated_nodes.into_iter().map(warning).fold(outcome, Outcome::warn))
 }
 
 fn gather(lab: &Lab<'_>) -> Result<Vec<ExistingNode>> {
     let running = Lab::running()?;
     let standalone = lab.standalone(&running)?;
-    let found = |node: Node| {
-        let is_up = running.contains(&node) && lab.fault_state_is(node, &Fault::CableOut(None), false)?;
+    let inspect_node = |node: Node| {
+        let is_up = running.contains(&node) && lab.fault_state_is(node, &Fault::CableUnplugged(None), false)?;
         Ok(ExistingNode { node, disks: lab.disks().count(node), is_up, is_standalone: standalone.contains(&node) })
     };
-    Lab::nodes()?.into_iter().map(found).collect()
+    Lab::nodes()?.into_iter().map(inspect_node).collect()
 }
 
 fn remove(is_check: bool, is_forced: bool, directory: &Path, inventory: Option<&Path>) -> Result<Outcome> {

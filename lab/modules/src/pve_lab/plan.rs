@@ -18,35 +18,35 @@ pub(super) struct Change(pub(super) [&'static str; 2], pub(super) String);
 
 /// Describes the changes that were made, or that would be made in check mode.
 pub(super) fn describe(changes: &[Change], is_check: bool) -> String {
-    let part = |Change([planned, done], what): &Change| match is_check {
-        true => format!("would {planned} {what}"),
-        false => format!("{done} {what}"),
+    let describe_change = |Change([infinitive, past_tense], objects): &Change| match is_check {
+        true => format!("would {infinitive} {objects}"),
+        false => format!("{past_tense} {objects}"),
     };
-    changes.iter().map(part).collect::<Vec<_>>().join("; ")
+    changes.iter().map(describe_change).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns the required changes, one entry per kind. Fails if a node would have to be removed or recreated.
-pub(super) fn plan(found: &[ExistingNode], nodes: &[Node], disks: u8, is_cluster: bool) -> Result<Vec<Change>> {
+pub(super) fn plan(current: &[ExistingNode], nodes: &[Node], disks: u8, is_cluster: bool) -> Result<Vec<Change>> {
     const REMEDY: &str = "take the lab down first, or use a different lab number";
-    if let Some(surplus) = found.iter().find(|existing| !nodes.contains(&existing.node)) {
+    if let Some(surplus) = current.iter().find(|existing| !nodes.contains(&existing.node)) {
         bail!("the lab contains {}, but only {} nodes were requested: {REMEDY}", surplus.node, nodes.len());
     }
-    if let Some(other) = found.iter().find(|existing| existing.disks != disks) {
-        bail!("{} has {} disks, but the requested number is {disks}: {REMEDY}", other.node, other.disks);
+    if let Some(mismatched) = current.iter().find(|existing| existing.disks != disks) {
+        bail!("{} has {} disks, but the requested number is {disks}: {REMEDY}", mismatched.node, mismatched.disks);
     }
-    let line = |verb: [&'static str; 2], applies: &dyn Fn(Option<&ExistingNode>) -> bool| {
-        let affected = nodes.iter().filter(|node| applies(found.iter().find(|existing| existing.node == **node)));
+    let change_for = |verb: [&'static str; 2], applies: &dyn Fn(Option<&ExistingNode>) -> bool| {
+        let affected = nodes.iter().filter(|node| applies(current.iter().find(|existing| existing.node == **node)));
         let names: Vec<String> = affected.map(|node| node.name()).collect();
         (!names.is_empty()).then(|| Change(verb, names.join(", ")))
     };
-    let lines = [
-        line(["create", "created"], &|found| found.is_none()),
-        line(["restore power and network on", "restored power and network on"], &|found| {
-            found.is_some_and(|existing| !existing.is_up)
+    let changes = [
+        change_for(["create", "created"], &|current| current.is_none()),
+        change_for(["restore power and network on", "restored power and network on"], &|current| {
+            current.is_some_and(|existing| !existing.is_up)
         }),
-        line(["set up clustering on"; 2], &|found| is_cluster && found.is_none_or(|existing| existing.is_standalone)),
+        change_for(["set up clustering on"; 2], &|current| is_cluster && current.is_none_or(|existing| existing.is_standalone)),
     ];
-    Ok(lines.into_iter().flatten().collect())
+    Ok(changes.into_iter().flatten().collect())
 }
 
 #[cfg(test)]
@@ -63,25 +63,25 @@ mod tests {
     #[test]
     fn only_missing_changes_are_planned() {
         assert!(plan(&members(3), &Node::first(3), 0, true).unwrap().is_empty());
-        let fresh = plan(&[], &Node::first(2), 0, false).unwrap();
+        let initial_plan = plan(&[], &Node::first(2), 0, false).unwrap();
         assert_eq!(
-            [describe(&fresh, true), describe(&fresh, false)],
+            [describe(&initial_plan, true), describe(&initial_plan, false)],
             ["would create pve1, pve2", "created pve1, pve2"]
         );
-        let mut found = members(2);
-        found[0].is_up = false;
-        found[1].is_standalone = true;
+        let mut existing_nodes = members(2);
+        existing_nodes[0].is_up = false;
+        existing_nodes[1].is_standalone = true;
         assert_eq!(
-            describe(&plan(&found, &Node::first(3), 0, true).unwrap(), false),
+            describe(&plan(&existing_nodes, &Node::first(3), 0, true).unwrap(), false),
             "created pve3; restored power and network on pve1; set up clustering on pve2, pve3"
         );
     }
 
     #[test]
     fn a_plan_that_would_remove_or_recreate_a_node_is_refused() {
-        let refusal =
+        let error_for =
             |count, disks| plan(&members(3), &Node::first(count), disks, true).unwrap_err().to_string();
-        assert!(refusal(2, 0).starts_with("the lab contains pve3, but only 2 nodes were requested: take the lab down"));
-        assert!(refusal(3, 1).starts_with("pve1 has 0 disks, but the requested number is 1"));
+        assert!(error_for(2, 0).starts_with("the lab contains pve3, but only 2 nodes were requested: take the lab down"));
+        assert!(error_for(3, 1).starts_with("pve1 has 0 disks, but the requested number is 1"));
     }
 }

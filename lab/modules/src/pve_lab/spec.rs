@@ -17,7 +17,7 @@ pub struct Args {
     /// The number of nodes. They are named pve1, pve2 and so on.
     #[option(default = 3, range = 1..=99)]
     pub nodes: u8,
-    /// Whether to form a cluster with two links from the nodes. Otherwise, new nodes are standalone.
+    /// Whether the nodes are joined into a cluster with two links. Otherwise, new nodes are standalone.
     #[option(default = true)]
     pub cluster: bool,
     /// The number of empty 8 GiB disks per node. Nodes with disks also have the Ceph packages installed.
@@ -35,8 +35,9 @@ pub struct Args {
     /// A directory in which to cache the base layer of the image, which is slow to build. Use it on hosts whose
     /// container engine starts without any images.
     pub cache: Option<String>,
-    /// The Debian 13 image in which the node image is built, using the apt mirror configured in it. Defaults to
-    /// C(debian:trixie). If the module runs as root on a Debian host with mmdebstrap, no image is used by default.
+    /// The Debian 13 container image in which the node image is built. The build uses that container's apt mirror.
+    /// Defaults to C(debian:trixie). If the module runs as root on a Debian host that has mmdebstrap, the default is to
+    /// build directly on the host.
     pub debian_image: Option<String>,
     /// Whether V(absent) also removes a lab that was started by another user or with a different O(directory).
     #[option(default = false)]

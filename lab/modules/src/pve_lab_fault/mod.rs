@@ -41,18 +41,18 @@ fn run(args: &Args, is_check: bool) -> Result<Outcome> {
 }
 
 fn fault_from_args(args: &Args) -> Result<Fault> {
-    let given = [
+    let fault_options = [
         ("link", args.link.is_some(), "cable_out"),
         ("path", args.path.is_some(), "disk_full"),
         ("disk", args.disk.is_some(), "disk_broken"),
         ("vmid", args.vmid.is_some(), "guest_stuck"),
     ];
-    for (option, is_given, fault_name) in given {
+    for (option, is_given, fault_name) in fault_options {
         ensure!(!is_given || args.fault == fault_name, "option {option:?} applies only to the fault {fault_name}: remove it");
     }
     Ok(match args.fault.as_str() {
         "power_off" => Fault::PowerOff,
-        "cable_out" => Fault::CableOut(args.link.map(Link)),
+        "cable_out" => Fault::CableUnplugged(args.link.map(Link)),
         "disk_full" => {
             let path = args.path.as_deref().unwrap_or("/");
             ensure!(path.starts_with('/'), "option \"path\" is {path:?}: specify an absolute path");

@@ -17,7 +17,7 @@ pub struct Args {
     /// of O(vmid) away from the node.
     #[option(choices = ["power_off", "cable_out", "disk_full", "disk_broken", "guest_stuck"])]
     pub fault: String,
-    /// V(absent) clears the fault. For V(power_off), it also waits until root can log in.
+    /// V(absent) clears the fault. For V(power_off), the module then waits until root can log in.
     #[option(choices = ["present", "absent"], default = "present")]
     pub state: String,
     /// The link to unplug for V(cable_out): link 0, which also carries SSH and the API, or link 1. Defaults to both.

@@ -25,8 +25,8 @@ impl Lab<'_> {
     }
 
     /// Copies a program from the lab host to a node.
-    pub fn install(&self, node: Node, program: &std::path::Path, to: &str) -> Result<()> {
-        self.copy_in(node, program.to_owned(), to)
+    pub fn install(&self, node: Node, program: &std::path::Path, destination: &str) -> Result<()> {
+        self.copy_in(node, program.to_owned(), destination)
     }
 
     /// Returns an `ssh` command that connects to a node as root with the lab's key. Append the remote command as the
@@ -45,9 +45,9 @@ impl Lab<'_> {
     pub fn exec_checked(&self, node: Node, argv: &[&str]) -> Result<String> {
         let output = self.exec(node, argv)?;
         if !output.status.success() {
-            let printed = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
-            let printed = String::from_utf8_lossy(&printed);
-            bail!("{} on {node}: {}: {}", argv.join(" "), output.status, printed.trim());
+            let combined = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
+            let combined = String::from_utf8_lossy(&combined);
+            bail!("{} on {node}: {}: {}", argv.join(" "), output.status, combined.trim());
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
@@ -91,7 +91,7 @@ impl Lab<'_> {
         command.status().context("can't start ssh")
     }
 
-    pub(crate) fn copy_in(&self, node: Node, file: PathBuf, to: &str) -> Result<()> {
-        client(["cp"]).arg(file).arg(format!("{}:{to}", node.container())).read().map(drop)
+    pub(crate) fn copy_in(&self, node: Node, file: PathBuf, destination: &str) -> Result<()> {
+        client(["cp"]).arg(file).arg(format!("{}:{destination}", node.container())).read().map(drop)
     }
 }

@@ -17,22 +17,22 @@ impl Lab<'_> {
     /// Verifies that root can log in to each node over a new SSH connection. `when` describes the point in time for
     /// error messages.
     pub fn verify_root_login(&self, nodes: &[Node], when: &str) -> Result<()> {
-        std::thread::scope(|threads| {
+        std::thread::scope(|scope| {
             let logins: Vec<_> =
-                nodes.iter().map(|node| threads.spawn(|| self.verify_new_connection(*node, when))).collect();
-            logins.into_iter().try_for_each(|one| one.join().unwrap_or_else(|_| bail!("a login thread panicked")))
+                nodes.iter().map(|node| scope.spawn(|| self.verify_new_connection(*node, when))).collect();
+            logins.into_iter().try_for_each(|login| login.join().unwrap_or_else(|_| bail!("a login thread panicked")))
         })
     }
 
     fn verify_new_connection(&self, node: Node, when: &str) -> Result<()> {
         ready::wait(&format!("root can log in to {node} over SSH {when}"), SSHD_TIMEOUT, || {
             let output = self.ssh(node).arg("true").stdin(Stdio::null()).output()?;
-            let text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             ensure!(
-                !text.contains("Permission denied"),
-                "{node} rejects root's key on a new SSH connection {when}: {text}"
+                !stderr.contains("Permission denied"),
+                "{node} rejects root's key on a new SSH connection {when}: {stderr}"
             );
-            Ok(if output.status.success() { Ok(()) } else { Err(text) })
+            Ok(if output.status.success() { Ok(()) } else { Err(stderr) })
         })
     }
 }

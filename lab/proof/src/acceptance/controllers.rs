@@ -19,7 +19,7 @@ use xtask::venv;
 /// All other scenarios use the version in `target/venv`, which is the newest for Python 3.11 and the oldest that is
 /// still maintained. Newer versions need a newer Python, which the Debian release of the node image provides.
 pub fn newer_cores(scene: &Scene<'_>) -> Result<()> {
-    for version in &venv::TESTED[1..] {
+    for version in &venv::TESTED_VERSIONS[1..] {
         let in_container = scene.in_container(Container::with_core(scene.project, version)?)?;
         let nodes = in_container.fresh(3)?;
         delivery::with_pipelining(&in_container).with_context(|| format!("ansible-core {version}"))?;

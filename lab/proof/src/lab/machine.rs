@@ -117,7 +117,7 @@ impl Drop for Machine {
 
 /// Creates the VM's system disk, kernel and initramfs from the node image.
 fn make_system(project: &Project, access: &Access, node: Node, dir: &Path) -> Result<()> {
-    let root = unpack(project, Kind::Machine, dir)?;
+    let root = unpack(project, Kind::VirtualMachine, dir)?;
     adapt_for_vm(&root, access, node)?;
     for name in ["vmlinuz", "initrd.img"] {
         let found = fs::read_dir(root.join("boot"))?

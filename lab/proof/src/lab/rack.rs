@@ -40,7 +40,7 @@ impl Rack {
         tool::require("qemu-system-x86_64", "qemu-system-x86")?;
         fs::create_dir_all(&dir)?;
         let access = Access::prepare(&project.lab())?;
-        let root = unpack(project, Kind::DebianMachine, &dir)?;
+        let root = unpack(project, Kind::DebianVirtualMachine, &dir)?;
         install(&root, &dir)?;
         fs::copy(access.authorized_keys(), root.join("root/.ssh/authorized_keys"))?;
         let mut rack = Rack { network: VmNetwork { dir, key: access.key() }, processes: Vec::new() };

@@ -134,7 +134,7 @@ impl Server {
 
     fn make_disks(&self, project: &Project, access: &Access) -> Result<()> {
         let (dir, node) = (&self.network.dir, Server::node());
-        unpack(project, Kind::DebianMachine, dir)?;
+        unpack(project, Kind::DebianVirtualMachine, dir)?;
         log_progress("building the server's disks");
         fs::write(dir.join("apt.conf"), base::apt_options()?)?;
         fs::copy(VARIABLES, dir.join("variables.img"))?;

@@ -23,7 +23,7 @@ pub fn print() -> Result<()> {
         "node", "link 0", "link 1", "power", "system", "quorate", "delays"
     );
     for container in &containers {
-        let Some(node) = Node::of_container(&container.name) else { continue };
+        let Some(node) = Node::from_container(&container.name) else { continue };
         println!("{}", line(node, container)?);
     }
     Ok(())

@@ -7,36 +7,36 @@ const EXCERPT_LINES: usize = 80;
 
 /// Tests counted in a log.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct TestCounts {
     passed: usize,
     failed: usize,
     ignored: usize,
 }
 
-impl Tally {
+impl TestCounts {
     /// Adds up the summary lines of cargo, pytest and our own tools (`N passed, N failed`).
-    pub fn read(log: &str) -> Tally {
-        let mut tally = Tally::default();
+    pub fn from_log(log: &str) -> TestCounts {
+        let mut counts = TestCounts::default();
         for line in log.lines().filter(|line| is_summary_line(line)) {
-            tally.passed += number_before(line, " passed");
-            tally.failed += number_before(line, " failed") + number_before(line, " error");
-            tally.ignored += number_before(line, " ignored") + number_before(line, " skipped");
+            counts.passed += number_before(line, " passed");
+            counts.failed += number_before(line, " failed") + number_before(line, " error");
+            counts.ignored += number_before(line, " ignored") + number_before(line, " skipped");
         }
         // Our own scenarios print one line each, with the verdict before or after the name. Ansible's retry messages
         // also begin with "FAILED", but they are not verdicts.
         for line in log.lines().filter(|line| !line.starts_with("FAILED - RETRYING")) {
             let mut words = line.split_whitespace().take(2);
             if words.clone().any(|word| word == "ok") {
-                tally.passed += 1;
+                counts.passed += 1;
             } else if words.any(|word| word == "FAIL" || word == "FAILED") {
-                tally.failed += 1;
+                counts.failed += 1;
             }
         }
-        tally
+        counts
     }
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for TestCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.passed + self.failed == 0 {
             return Ok(());
@@ -54,9 +54,9 @@ impl fmt::Display for Tally {
 
 /// Summarises a layer that passed: its test counts, or its last line of output if it has none.
 pub fn summary(log: &str) -> String {
-    let tally = Tally::read(log);
-    if tally != Tally::default() {
-        return tally.to_string();
+    let counts = TestCounts::from_log(log);
+    if counts != TestCounts::default() {
+        return counts.to_string();
     }
     last_line(log).to_owned()
 }
@@ -74,15 +74,15 @@ pub fn excerpt(log: &str) -> String {
 }
 
 fn is_summary_line(line: &str) -> bool {
-    let bare = line.trim_matches(['=', ' ']);
+    let trimmed = line.trim_matches(['=', ' ']);
     line.starts_with("test result: ")
-        || (bare.starts_with(|c: char| c.is_ascii_digit())
-            && (bare.contains(" passed") || bare.contains(" failed"))
-            && (bare.contains(" in ") || bare.contains(" passed, ")))
+        || (trimmed.starts_with(|c: char| c.is_ascii_digit())
+            && (trimmed.contains(" passed") || trimmed.contains(" failed"))
+            && (trimmed.contains(" in ") || trimmed.contains(" passed, ")))
 }
 
-fn number_before(line: &str, word: &str) -> usize {
-    let Some(end) = line.find(word) else { return 0 };
+fn number_before(line: &str, label: &str) -> usize {
+    let Some(end) = line.find(label) else { return 0 };
     let digits = line[..end].rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
     digits.parse().unwrap_or(0)
 }
@@ -97,19 +97,19 @@ mod tests {
                    3 passed, nothing of a closing line\n\
                    ===== 1 failed, 4 passed in 0.12s =====\n\
                    5 passed in 0.50s\n";
-        assert_eq!(Tally::read(log), Tally { passed: 22, failed: 1, ignored: 2 });
+        assert_eq!(TestCounts::from_log(log), TestCounts { passed: 22, failed: 1, ignored: 2 });
     }
 
     #[test]
     fn scenarios_are_counted_by_their_lines() {
         let log = "fresh    ok    41.0 s  fresh nodes become one\nfourth   FAILED  2.0 s  a node is added\nok, done\n";
-        assert_eq!(Tally::read(log), Tally { passed: 1, failed: 1, ignored: 0 });
+        assert_eq!(TestCounts::from_log(log), TestCounts { passed: 1, failed: 1, ignored: 0 });
     }
 
     #[test]
     fn an_ansible_retry_is_not_counted_as_a_failed_test() {
         let log = "FAILED - RETRYING: [localhost]: Wait until corosync has noticed (30 retries left).\nok: [pve1]\n";
-        assert_eq!(Tally::read(log), Tally::default());
+        assert_eq!(TestCounts::from_log(log), TestCounts::default());
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_without_tests_has_an_empty_tally() {
-        assert_eq!(Tally::read("$ cargo fmt --check\n").to_string(), "");
+    fn a_log_without_tests_has_no_counts() {
+        assert_eq!(TestCounts::from_log("$ cargo fmt --check\n").to_string(), "");
     }
 }
