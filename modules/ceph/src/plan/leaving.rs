@@ -169,16 +169,16 @@ fn replace(
     requested: &str,
     removals: &mut Removals,
 ) {
-    let find_host = |name: &String| desired.hosts.iter().find(|find_host| find_host.name == *name);
+    let find_host = |name: &String| desired.hosts.iter().find(|host| host.name == *name);
     let osd_id = parse_osd_id(requested);
     if osd_id.is_some_and(|id| status.kept.contains(&id)) {
         return;
     }
-    let by_disk = |find_host: &Host| {
-        let disks = find_host.facts.iter().flat_map(|facts| &facts.disks);
+    let by_disk = |host: &Host| {
+        let disks = host.facts.iter().flat_map(|facts| &facts.disks);
         let mut matching =
             disks.filter(|disk| disk.device == *requested || disk.names.iter().any(|name| name == requested));
-        matching.find(|disk| !disk.osds.is_empty()).map(|disk| (find_host.name.clone(), disk.osds.clone()))
+        matching.find(|disk| !disk.osds.is_empty()).map(|disk| (host.name.clone(), disk.osds.clone()))
     };
     let candidates: Vec<(String, Vec<u32>)> = match osd_id {
         Some(id) => node_of(status, id).map(|name| (name.clone(), vec![id])).into_iter().collect(),
@@ -197,7 +197,7 @@ fn replace(
             ));
         }
     };
-    if let Some(neighbours) = find_host(&name).and_then(|find_host| unspecified_neighbours(find_host, &osds, &desired.replace)) {
+    if let Some(neighbours) = find_host(&name).and_then(|host| unspecified_neighbours(host, &osds, &desired.replace)) {
         return removals.problems.push(format!(
             "the disk of OSD {requested} also holds {neighbours}: to replace the disk, list all of its OSDs in \
              pve_ceph_replace"
@@ -212,7 +212,7 @@ fn replace(
         }
         Some(_) => Successor::Now,
     };
-    let device = find_host(&name).and_then(|find_host| specified_device(find_host, &osds));
+    let device = find_host(&name).and_then(|host| specified_device(host, &osds));
     if let Some(device) =
         device.filter(|_| successor == Successor::Later && osds.iter().all(|id| status.working.contains(id)))
     {
