@@ -230,7 +230,7 @@ impl<'a> Plan<'a> {
             }
         };
         if section_config::find(&present, id).is_none_or(|now| now.text.trim() != section.text.trim()) {
-            self.put(STORAGES.to_owned(), &encode(&section_config::put(&present, section.text)))?;
+            self.put(STORAGES.to_owned(), &encode(&section_config::upsert(&present, section.text)))?;
         }
         Ok(())
     }

@@ -31,17 +31,17 @@ pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
     let (internal_pools, pools): (Vec<_>, Vec<_>) = pools.into_iter().partition(|pool| pool.name.starts_with('.'));
     let replicas_across_nodes = |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
-        own_copies: internal_pools.into_iter().map(replicas_across_nodes).collect(),
-        default_copies: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
+        internal_replicas: internal_pools.into_iter().map(replicas_across_nodes).collect(),
+        default_replicas: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
-        copies: pools
+        replicas: pools
             .into_iter()
             .filter(|pool| pool.domain == "host")
             .map(|pool| (pool.name, pool.size))
             .collect(),
         version,
-        missing,
+        missing_packages: missing,
         daemons: ceph::local_daemons(node)?,
         addresses: network::possible_addresses(node, timeout)?,
         clock_offset: time_sync::query(node, timeout)?
@@ -49,8 +49,8 @@ pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
             .map(|sync| sync.offset.unwrap_or(0.0)),
         memory: memory(node)?,
         disks,
-        unlisted,
-        let_in: firewall::allowed_sources(node)?,
+        unlisted_osds: unlisted,
+        firewall_networks: firewall::allowed_sources(node)?,
         conf,
         status,
         node: own_name,
@@ -118,12 +118,12 @@ pub fn status(node: &Node) -> anyhow::Result<Status> {
         reserved_by_host.entry(node_name(&osd.host).to_owned()).or_default().push(osd.id);
     }
     Ok(Status {
-        kept_by_host: reserved_by_host,
-        working: ids(|osd| osd.is_up && osd.is_in),
-        kept: ids(|osd| osd.is_destroyed),
-        idle: ids(|osd| osd.is_up && !osd.is_in),
-        succeeded: records.replaced,
-        gone: records.removed,
+        destroyed_by_host: reserved_by_host,
+        up_in: ids(|osd| osd.is_up && osd.is_in),
+        destroyed: ids(|osd| osd.is_destroyed),
+        up_out: ids(|osd| osd.is_up && !osd.is_in),
+        replaced: records.replaced,
+        removed: records.removed,
         encrypted: records.encrypted,
         // This value increases once every monitor runs the next release (MonMap.cc, `dump`).
         release: quorum["monmap"]["min_mon_release"].as_u64().and_then(|release| release.try_into().ok()),
@@ -146,7 +146,7 @@ mod tests {
             let (status, map) = (status(&fake.node()).unwrap(), osds::Map::query(&fake.node()).unwrap());
             let all_nodes = ["pve1", "pve2", "pve3"].map(String::from).to_vec();
             assert_eq!((status.release, &status.quorum, &status.managers), (Some(release), &all_nodes, &all_nodes));
-            assert_eq!((status.working.len(), status.metadata_servers.len()), (3, 2));
+            assert_eq!((status.up_in.len(), status.metadata_servers.len()), (3, 2));
             assert!(map.osds.iter().all(|osd| status.osds[&osd.host] == [osd.id] && osd.weight > 0.0));
             let pools = map.pools.iter().filter(|pool| pool.size == 3 && pool.domain == "host");
             assert_eq!((pools.count(), map.placement_problems(&[0]).len(), map.capacity_shortage(&[0])), (4, 4, None));

@@ -349,7 +349,7 @@ pub(super) fn wipe_disk(node: &Node, request: &Request, path: &str) -> anyhow::R
         return Ok("the disk is no longer present".to_owned());
     };
     ensure!(disk.osds.is_empty(), "{path} still holds osd.{}", disk.osds[0]);
-    match &disk.fault {
+    match &disk.problem {
         None => return Ok("the disk is already empty".to_owned()),
         Some(_) if disk.databases == 0 && disks::has_leftover_data(disk) => disks::clear(node, disk)?,
         // For example, the disk has other partitions besides the one for the database.

@@ -30,7 +30,7 @@ pub fn name(number: u32) -> Option<&'static str> {
 pub(super) fn in_use<'f>(nodes: impl Iterator<Item = &'f CephFacts>) -> Option<u32> {
     // A node with daemons counts even if it lacks a package that was introduced later, such as `ceph-volume`. A node
     // with missing packages and no daemons does not count, because its installed packages may come from Debian.
-    let ceph_nodes = nodes.filter(|facts| facts.missing.is_empty() || !facts.daemons.is_empty());
+    let ceph_nodes = nodes.filter(|facts| facts.missing_packages.is_empty() || !facts.daemons.is_empty());
     ceph_nodes.filter_map(|facts| major(facts.version.as_deref()?)).min()
 }
 
@@ -60,7 +60,7 @@ mod tests {
 
     fn node(version: &str, missing: &[&str]) -> CephFacts {
         let missing = missing.iter().map(|name| (*name).to_owned()).collect();
-        CephFacts { version: Some(version.to_owned()), missing, ..CephFacts::default() }
+        CephFacts { version: Some(version.to_owned()), missing_packages: missing, ..CephFacts::default() }
     }
 
     #[test]

@@ -375,7 +375,7 @@ mod tests {
         });
         for nodeid in 2..=count {
             let links = (0..2).map(|link| (link, address(link, nodeid))).collect();
-            conf.put_node(&ConfNode { name: format!("pve{nodeid}"), nodeid, votes: 1, links });
+            conf.upsert_node(&ConfNode { name: format!("pve{nodeid}"), nodeid, votes: 1, links });
         }
         conf.render()
     }

@@ -177,7 +177,7 @@ impl NodeCapabilities {
         let missing =
             guest.config.id_maps.iter().find(|map| is_within(map, own) && !is_within(map, other))?;
         let file = if missing.kind == 'g' { "/etc/subgid" } else { "/etc/subuid" };
-        Some(format!("root:{}:{} in {file}", missing.first, missing.count))
+        Some(format!("root:{}:{} in {file}", missing.first_id, missing.count))
     }
 }
 
@@ -190,7 +190,7 @@ fn is_within(map: &IdMap, ranges: &[String]) -> bool {
             Some(first..first.saturating_add(count.parse().ok()?))
         })
     };
-    let (mut next, end) = (map.first, map.first.saturating_add(map.count));
+    let (mut next, end) = (map.first_id, map.first_id.saturating_add(map.count));
     while next < end {
         let Some(range) = ranges().find(|range| range.contains(&next)) else { return false };
         next = range.end;

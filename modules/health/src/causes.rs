@@ -166,7 +166,7 @@ fn add_finding(found: &mut Vec<Problem>, node: &str, check: &Finding) {
             hint: check.hint.clone(),
             seen_by: vec![node.to_owned()],
             follows: Vec::new(),
-            about: check.about.iter().cloned().collect(),
+            about: check.caused_by.iter().cloned().collect(),
         }),
     }
 }
@@ -177,7 +177,7 @@ fn advise_reinstating(problem: &mut Problem, observed: &[NodeObservation]) {
     let facts = || observed.iter().filter_map(|node| node.facts.as_ref());
     let is_fresh = |name: &str| {
         facts().any(|own| {
-            own.node == name && own.cluster.is_none() && own.remnants.is_empty() && own.problems.is_empty()
+            own.node == name && own.cluster.is_none() && own.leftovers.is_empty() && own.problems.is_empty()
         })
     };
     let was_member = |name: &str| {

@@ -244,7 +244,7 @@ fn unshare_cloud_init_blocks(run: &mut Run<'_>) -> anyhow::Result<()> {
     let own = run.node.read(sshd::OWN_KEYS)?.unwrap_or_default();
     let shared = run.node.read(root_keys::SHARED)?.unwrap_or_default();
     let mut blocks = root_keys::effective_lines(&shared);
-    blocks.retain(|line| line.is_cloud_init_refusal() && own.lines().any(|kept| kept.trim() == line.text));
+    blocks.retain(|line| line.is_cloud_init_disable_root() && own.lines().any(|kept| kept.trim() == line.text));
     if blocks.is_empty() {
         return Ok(());
     }

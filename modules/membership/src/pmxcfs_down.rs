@@ -15,8 +15,8 @@ pub(crate) const DATABASE_REMEDY: &str = "if \"journalctl -u pve-cluster\" shows
 
 /// Returns the problem that prevents pmxcfs from starting and its remedy, if the facts show one.
 pub(crate) fn start_problem(facts: &NodeFacts) -> Option<(String, &'static str)> {
-    if !facts.pmxcfs.in_the_way.is_empty() {
-        let files = facts.pmxcfs.in_the_way.join(", ");
+    if !facts.pmxcfs.blocking_files.is_empty() {
+        let files = facts.pmxcfs.blocking_files.join(", ");
         return Some((
             format!("it cannot start while /etc/pve contains {files}"),
             "move those files out of /etc/pve",

@@ -23,7 +23,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// Writes /etc/pve/corosync.conf with the next config version. Fails if the file would have a problem that is not in
 /// `known`. The caller must hold the Proxmox VE lock on the file.
 pub(crate) fn write_next_version(node: &Node, mut conf: CorosyncConf, known: &[String]) -> anyhow::Result<()> {
-    conf.increase_version();
+    conf.increment_version();
     let new: Vec<String> = conf.problems().into_iter().filter(|found| !known.contains(found)).collect();
     ensure!(new.is_empty(), "corosync.conf was not changed, because the result would be invalid: {}", new.join("; "));
     node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)

@@ -139,7 +139,7 @@ impl Caller for Host {
 /// Returns a passed finding for every preflight check, so that the result is as large as on a real node.
 fn passed_checks() -> Vec<Finding> {
     let passed = |check: &Check<_>| {
-        Finding::of_check(check.id, check.severity, Finding::passed("as it should be on a node"))
+        Finding::from_check(check.id, check.severity, Finding::passed("as it should be on a node"))
     };
     membership::preflight::checks().iter().map(passed).collect()
 }
@@ -177,9 +177,9 @@ impl Host {
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         for name in &names {
             let links = [(0, address(name)?)].into();
-            conf.put_node(&ConfNode { name: (*name).to_owned(), nodeid: number(name)?, votes: 1, links });
+            conf.upsert_node(&ConfNode { name: (*name).to_owned(), nodeid: number(name)?, votes: 1, links });
         }
-        conf.increase_version();
+        conf.increment_version();
         self.write("corosync.conf", &conf.render())?;
         let material = base64::encode(conf.render().as_bytes());
         let material: Value = names.into_iter().map(|name| (name, material.clone())).collect();

@@ -31,7 +31,7 @@ const PARSERS: &[Parser] = &[
         use formats::interfaces::{Interfaces, edit};
         let Ok(file) = Interfaces::parse(text) else { return };
         let mut bare = file.clone();
-        bare.all.values_mut().for_each(|one| *one = Default::default());
+        bare.by_name.values_mut().for_each(|one| *one = Default::default());
         _ = (file.body(), edit(text, &bare, &file.differing(&bare)));
     }),
     ("corosync-quorumtool -s", |text| _ = quorumtool::parse(text)),

@@ -83,7 +83,7 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
             problems.extend(reinstate::join_problems(facts, &reinstate::links(&updated), major));
             notes.extend(reinstate::outdated_warning(facts, &archive.manifest.pve_manager));
         }
-        conf.put_node(&updated);
+        conf.upsert_node(&updated);
     }
     if problems.is_empty() {
         problems.extend(conf.problems());

@@ -36,13 +36,13 @@ pub fn fresh_node(name: &str, address: &str) -> Fake {
 pub fn conf_with_second_node() -> String {
     let mut conf = CorosyncConf::parse(&golden::file_in("05-single-node/files/corosync-conf-pve"))
         .expect("the recorded corosync.conf should be valid");
-    conf.put_node(&ConfNode {
+    conf.upsert_node(&ConfNode {
         name: "pve2".into(),
         nodeid: 2,
         votes: 1,
         links: BTreeMap::from([(0, "10.88.0.12".to_owned())]),
     });
-    conf.increase_version();
+    conf.increment_version();
     conf.render()
 }
 

@@ -24,7 +24,7 @@ impl Fake {
                 ["ip", "-json", "-details", "address"] => links(&loaded()).to_string(),
                 ["ip", "-json", "route", "get", _] => {
                     let file = loaded();
-                    let default_route = file.all.iter().find(|(_, interface)| interface.gateways[0].is_some());
+                    let default_route = file.by_name.iter().find(|(_, interface)| interface.gateways[0].is_some());
                     Value::from_iter(default_route.map(|(name, interface)| json!({"dev": name, "gateway": interface.gateways[0]})))
                         .to_string()
                 }
@@ -60,9 +60,9 @@ fn load(machine: &Machine) -> String {
 }
 
 fn links(file: &Interfaces) -> Value {
-    let mut all = file.all.clone();
+    let mut all = file.by_name.clone();
     all.remove("lo");
-    let members = file.all.values().flat_map(Interface::members);
+    let members = file.by_name.values().flat_map(Interface::members);
     members.chain(NICS).for_each(|name| _ = all.entry(name.to_owned()).or_default());
     let link = |(index, (name, interface)): (usize, (&String, &Interface))| {
         let kind = [(Kind::Bond, "bond"), (Kind::Bridge, "bridge"), (Kind::Vlan, "vlan")];
@@ -83,10 +83,10 @@ fn routes(file: &Interfaces, family: usize) -> Value {
         let default = interface.gateways[family]
             .map(|via| json!({"dst": "default", "protocol": "kernel", "gateway": via, "dev": name}));
         let additional = [interface.routes.concat(), interface.custom_routes(name)].concat().into_iter();
-        let additional = additional.filter(|route| interfaces::family(route.to.addr()) == family);
+        let additional = additional.filter(|route| interfaces::family(route.destination.addr()) == family);
         let additional =
-            additional.map(|route| json!({"dst": route.to.to_string(), "gateway": route.via, "dev": name}));
+            additional.map(|route| json!({"dst": route.destination.to_string(), "gateway": route.via, "dev": name}));
         default.into_iter().chain(additional).collect::<Vec<_>>()
     };
-    file.all.iter().flat_map(interface_routes).collect()
+    file.by_name.iter().flat_map(interface_routes).collect()
 }

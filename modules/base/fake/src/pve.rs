@@ -130,13 +130,13 @@ fn admit(machine: &mut Machine, path: &str, options: &[&str]) -> Option<String> 
     let listed = conf.nodes().into_iter().map(|node| node.name);
     // Nodes that were already configured stay online, but the new node is not up yet.
     machine.online = Some(machine.online.take().unwrap_or_else(|| listed.collect()));
-    conf.put_node(&ConfNode {
+    conf.upsert_node(&ConfNode {
         name: name.to_owned(),
         nodeid: numeric_option(options, "--nodeid").unwrap_or_else(|| conf.free_nodeid()),
         votes: numeric_option(options, "--votes").unwrap_or(1),
         links: links(options).into_iter().map(|link| (link.number, link.address)).collect(),
     });
-    conf.increase_version();
+    conf.increment_version();
     machine.write(SHARED, conf.render());
     machine.write(LOCAL, conf.render());
     fs::create_dir_all(machine.path(&format!("/etc/pve/nodes/{name}"))).ok()?;
@@ -216,7 +216,7 @@ fn delnode(machine: &mut Machine, name: &str) -> String {
             return "Killing node 1\n".to_owned();
         }
         conf.remove_node(name);
-        conf.increase_version();
+        conf.increment_version();
         machine.write(SHARED, conf.render());
         machine.write(LOCAL, conf.render());
         machine.expected_votes = None;

@@ -50,7 +50,7 @@ impl Source {
     pub fn provides(&self, release: &str, component: &str) -> bool {
         self.is_enabled
             && self.suites.iter().any(|suite| suite == release)
-            && self.components.iter().any(|own| own == component)
+            && self.components.iter().any(|candidate| candidate == component)
     }
 }
 
@@ -70,8 +70,8 @@ pub fn host_and_path(uri: &str) -> &str {
 
 /// Returns whether apt reads a file with this name in `sources.list.d`.
 pub fn is_source_file_name(name: &str) -> bool {
-    let is_plain = |character: char| character.is_ascii_alphanumeric() || "_-.".contains(character);
-    (name.ends_with(".list") || name.ends_with(".sources")) && name.chars().all(is_plain)
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "_-.".contains(character);
+    (name.ends_with(".list") || name.ends_with(".sources")) && name.chars().all(is_allowed)
 }
 
 /// Parses all entries of a file, including disabled ones. Malformed entries are skipped, because apt reports them
@@ -88,11 +88,11 @@ pub fn parse(path: &str, text: &str) -> Vec<Source> {
 pub fn disable_entry(text: &str, source: &Source) -> String {
     let mut edited = String::with_capacity(text.len() + 16);
     for (index, line) in text.split_inclusive('\n').enumerate() {
-        let end = if line.ends_with("\r\n") { "\r\n" } else { "\n" };
+        let line_ending = if line.ends_with("\r\n") { "\r\n" } else { "\n" };
         let is_first_field = source.enabled_line.is_none() && source.first_field_line == Some(index);
         if source.enabled_line == Some(index) || is_first_field {
             edited.push_str("Enabled: no");
-            edited.push_str(end);
+            edited.push_str(line_ending);
         }
         match source.first_field_line {
             None if source.lines.contains(&index) => edited.extend(["# ", line]),
@@ -114,12 +114,12 @@ pub fn replace_tokens(path: &str, text: &str, replacement: impl Fn(&str) -> Opti
         // The colon after a field name does not have to be followed by a space.
         let is_field =
             source.is_some_and(|source| source.first_field_line.is_some()) && !line.starts_with([' ', '\t']);
-        let begin = line[..end].find(':').filter(|_| is_field).map_or(0, |colon| colon + 1);
-        edited.push_str(&line[..begin]);
-        for part in line[begin..end].split_inclusive(char::is_whitespace) {
-            let word = part.trim_end();
-            edited.push_str(replacement(word).as_deref().unwrap_or(word));
-            edited.push_str(&part[word.len()..]);
+        let start = line[..end].find(':').filter(|_| is_field).map_or(0, |colon| colon + 1);
+        edited.push_str(&line[..start]);
+        for chunk in line[start..end].split_inclusive(char::is_whitespace) {
+            let token = chunk.trim_end();
+            edited.push_str(replacement(token).as_deref().unwrap_or(token));
+            edited.push_str(&chunk[token.len()..]);
         }
         edited.push_str(&line[end..]);
     }
@@ -127,15 +127,15 @@ pub fn replace_tokens(path: &str, text: &str, replacement: impl Fn(&str) -> Opti
 }
 
 fn stanza_ranges(lines: &[&str]) -> impl Iterator<Item = Range<usize>> {
-    let mut found = Vec::new();
-    let mut begin = 0;
+    let mut ranges = Vec::new();
+    let mut start = 0;
     for (index, line) in lines.iter().chain([&""]).enumerate() {
         if line.trim_end_matches('\r').is_empty() {
-            found.push(begin..index);
-            begin = index + 1;
+            ranges.push(start..index);
+            start = index + 1;
         }
     }
-    found.into_iter()
+    ranges.into_iter()
 }
 
 fn parse_stanza(lines: &[&str], range: Range<usize>) -> Option<Source> {
@@ -163,13 +163,13 @@ fn parse_stanza(lines: &[&str], range: Range<usize>) -> Option<Source> {
     }
     let field =
         |name: &str| fields.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
-    let words = |name: &str| field(name).unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+    let list_field = |name: &str| field(name).unwrap_or_default().split_whitespace().map(str::to_owned).collect();
     field("uris").or(field("types"))?;
     Some(Source {
-        is_enabled: !field("enabled").is_some_and(|word| DISABLED_VALUES.contains(&word.to_ascii_lowercase().as_str())),
-        uris: words("uris"),
-        suites: words("suites"),
-        components: words("components"),
+        is_enabled: !field("enabled").is_some_and(|setting| DISABLED_VALUES.contains(&setting.to_ascii_lowercase().as_str())),
+        uris: list_field("uris"),
+        suites: list_field("suites"),
+        components: list_field("components"),
         signed_by: field("signed-by").map(str::to_owned),
         lines: range,
         enabled_line,
@@ -188,13 +188,13 @@ fn parse_line(index: usize, line: &str) -> Option<Source> {
         Some(options) => options.split_once(']')?,
         None => ("", rest),
     };
-    let mut words = rest.split_whitespace().map(str::to_owned);
+    let mut tokens = rest.split_whitespace().map(str::to_owned);
     let signed_by = options.split_whitespace().find_map(|option| option.strip_prefix("signed-by="));
     Some(Source {
         is_enabled: true,
-        uris: vec![words.next()?],
-        suites: words.next().into_iter().collect(),
-        components: words.collect(),
+        uris: vec![tokens.next()?],
+        suites: tokens.next().into_iter().collect(),
+        components: tokens.collect(),
         signed_by: signed_by.map(str::to_owned),
         lines: index..index + 1,
         ..Source::default()
@@ -204,8 +204,8 @@ fn parse_line(index: usize, line: &str) -> Option<Source> {
 /// Formats an entry in the one-line format, which Proxmox VE 8 and earlier use.
 pub fn format_line(source: &Source) -> String {
     let options = source.signed_by.as_ref().map_or(String::new(), |key| format!("[signed-by={key}] "));
-    let words = source.uris.iter().chain(&source.suites).chain(&source.components);
-    format!("deb {options}{}\n", words.map(String::as_str).collect::<Vec<_>>().join(" "))
+    let tokens = source.uris.iter().chain(&source.suites).chain(&source.components);
+    format!("deb {options}{}\n", tokens.map(String::as_str).collect::<Vec<_>>().join(" "))
 }
 
 /// Formats an entry as a deb822 stanza.
@@ -232,17 +232,17 @@ mod tests {
 
     #[test]
     fn stanzas_are_parsed_the_way_apt_parses_them() {
-        let found = sources(MIXED);
-        assert_eq!(found.len(), 2);
-        assert!(found[0].uses_host("enterprise.proxmox.com") && found[0].provides("trixie", "pve-enterprise"));
-        assert!(!found[0].provides("bookworm", "pve-enterprise"));
-        assert_eq!(found[1].uris, ["http://mirror.example/pve"]);
-        assert!(!found[1].is_enabled);
+        let entries = sources(MIXED);
+        assert_eq!(entries.len(), 2);
+        assert!(entries[0].uses_host("enterprise.proxmox.com") && entries[0].provides("trixie", "pve-enterprise"));
+        assert!(!entries[0].provides("bookworm", "pve-enterprise"));
+        assert_eq!(entries[1].uris, ["http://mirror.example/pve"]);
+        assert!(!entries[1].is_enabled);
         // apt 2.6.1 treats both of the following entries as enabled.
-        let paragraph = "Types: deb\nURIs: http://a.example/x\nSuites: trixie\nComponents: main\n";
-        assert!(sources(&format!("{paragraph}Enabled: no # for now\n"))[0].is_enabled);
-        assert!(sources(&format!("{paragraph}Enabled: no\nEnabled: yes\n"))[0].is_enabled);
-        assert_eq!(sources(&format!("{paragraph} \t\n{paragraph}")).len(), 1);
+        let stanza = "Types: deb\nURIs: http://a.example/x\nSuites: trixie\nComponents: main\n";
+        assert!(sources(&format!("{stanza}Enabled: no # for now\n"))[0].is_enabled);
+        assert!(sources(&format!("{stanza}Enabled: no\nEnabled: yes\n"))[0].is_enabled);
+        assert_eq!(sources(&format!("{stanza} \t\n{stanza}")).len(), 1);
         assert_eq!(sources("# Types: deb\n# URIs: http://a.example/x\n"), []);
     }
 
@@ -250,23 +250,23 @@ mod tests {
     fn one_line_entries_may_have_options_and_comments() {
         let text = "deb [ arch=amd64 signed-by=/x ] http://u@a.example:81/x trixie main contrib # a remark\n\
                     #deb http://b.example/x trixie main\n\tdeb-src http://c.example ./\r\ndebris\ndeb cdrom:[x]/\n";
-        let found = parse("/etc/apt/sources.list", text);
-        let hosts: Vec<&str> = found.iter().map(|source| host_of(&source.uris[0])).collect();
+        let entries = parse("/etc/apt/sources.list", text);
+        let hosts: Vec<&str> = entries.iter().map(|source| host_of(&source.uris[0])).collect();
         assert_eq!(hosts, ["a.example", "c.example", "cdrom"]);
-        assert_eq!(found[0].components, ["main", "contrib"]);
-        assert_eq!(found[0].signed_by.as_deref(), Some("/x"));
+        assert_eq!(entries[0].components, ["main", "contrib"]);
+        assert_eq!(entries[0].signed_by.as_deref(), Some("/x"));
     }
 
     #[test]
     fn disabling_an_entry_preserves_the_rest_of_the_file() {
-        let off = disable_entry(MIXED, &sources(MIXED)[0]);
-        assert_eq!(off, MIXED.replacen("Types: deb\r\n", "Enabled: no\r\nTypes: deb\r\n", 1));
-        assert!(!sources(&off)[0].is_enabled);
+        let disabled = disable_entry(MIXED, &sources(MIXED)[0]);
+        assert_eq!(disabled, MIXED.replacen("Types: deb\r\n", "Enabled: no\r\nTypes: deb\r\n", 1));
+        assert!(!sources(&disabled)[0].is_enabled);
         let text = "Types: deb\nEnabled: yes\nURIs: http://a.example/x\nSuites: trixie\nComponents: main";
         assert_eq!(disable_entry(text, &sources(text)[0]), text.replace("yes", "no"));
         let list = "deb http://a.example/x trixie main\ndeb http://b.example/x trixie main\r\n";
-        let found = parse("a.list", list);
-        assert_eq!(disable_entry(list, &found[1]), list.replace("deb http://b", "# deb http://b"));
+        let entries = parse("a.list", list);
+        assert_eq!(disable_entry(list, &entries[1]), list.replace("deb http://b", "# deb http://b"));
     }
 
     #[test]
@@ -274,7 +274,7 @@ mod tests {
         let key = Some("/x.gpg".to_owned());
         let source = Source::new("http://a.example/x".to_owned(), "trixie", "main".to_owned(), key);
         let summary =
-            |found: &[Source]| format!("{:?}", (&found[0].uris, &found[0].suites, &found[0].signed_by));
+            |entries: &[Source]| format!("{:?}", (&entries[0].uris, &entries[0].suites, &entries[0].signed_by));
         assert_eq!(summary(&sources(&format_stanza(&source))), summary(std::slice::from_ref(&source)));
         assert_eq!(summary(&parse("a.list", &format_line(&source))), summary(&[source]));
     }

@@ -34,11 +34,11 @@ mod tests {
 
     #[test]
     fn matches_the_rfc_4648_test_vectors() {
-        for (plain, text) in
+        for (decoded, text) in
             [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")]
         {
-            assert_eq!(encode(plain.as_bytes()), text);
-            assert_eq!(decode(text).unwrap(), plain.as_bytes());
+            assert_eq!(encode(decoded.as_bytes()), text);
+            assert_eq!(decode(text).unwrap(), decoded.as_bytes());
         }
         assert_eq!(decode("Zm 9v\nYmFy\n").unwrap(), b"foobar");
     }

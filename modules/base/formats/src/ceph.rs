@@ -17,7 +17,7 @@ pub struct CephFacts {
     /// The version of the Ceph daemons, or `None` if they are not installed.
     pub version: Option<String>,
     /// The required packages that are not installed.
-    pub missing: Vec<String>,
+    #[serde(rename = "missing")] pub missing_packages: Vec<String>,
     /// The `[global]` section of the cluster's ceph.conf, or `None` before `pveceph init` has run.
     pub conf: Option<GlobalConf>,
     /// The daemons on this node, such as `osd.2`.
@@ -26,7 +26,7 @@ pub struct CephFacts {
     pub addresses: Vec<Address>,
     /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or `None` if it does not filter on this
     /// node.
-    pub let_in: Option<Vec<String>>,
+    #[serde(rename = "let_in")] pub firewall_networks: Option<Vec<String>>,
     /// The offset of the clock from its time source in seconds, or `None` if it has no time source.
     pub clock_offset: Option<f64>,
     /// The node's memory in MiB.
@@ -34,17 +34,17 @@ pub struct CephFacts {
     /// The node's disks, as listed by Proxmox VE.
     pub disks: Vec<Disk>,
     /// The node's OSDs on disks that Proxmox VE does not list, such as multipath and iSCSI disks.
-    pub unlisted: Vec<u32>,
+    #[serde(rename = "unlisted")] pub unlisted_osds: Vec<u32>,
     /// The status that Ceph reports, or `None` if it has no monitor or does not respond.
     pub status: Option<Status>,
     /// The pools, excluding Ceph's internal pools.
     pub pools: Vec<String>,
     /// For each pool, the number of replicas that must be on different nodes.
-    pub copies: BTreeMap<String, usize>,
-    /// Like `copies`, but for Ceph's internal pools. The value is 0 if the replicas may share a node.
-    pub own_copies: BTreeMap<String, usize>,
+    #[serde(rename = "copies")] pub replicas: BTreeMap<String, usize>,
+    /// Like `replicas`, but for Ceph's internal pools. The value is 0 if the replicas may share a node.
+    #[serde(rename = "own_copies")] pub internal_replicas: BTreeMap<String, usize>,
     /// The default number of replicas for a new pool, or `None` if ceph.conf does not set it.
-    pub default_copies: Option<usize>,
+    #[serde(rename = "default_copies")] pub default_replicas: Option<usize>,
     /// The clients that have a new key in addition to their old one.
     pub staged_keys: Vec<String>,
 }
@@ -86,7 +86,7 @@ pub struct Disk {
     /// The number of OSD write-ahead logs on the disk.
     pub logs: u32,
     /// The reason why the disk cannot be used, or `None` if it is empty.
-    pub fault: Option<String>,
+    #[serde(rename = "fault")] pub problem: Option<String>,
 }
 
 /// The cluster status as reported by Ceph.
@@ -105,18 +105,18 @@ pub struct Status {
     pub metadata_servers: Vec<String>,
     /// The OSDs of each host.
     pub osds: BTreeMap<String, Vec<u32>>,
-    /// The OSDs that are up and receive data.
-    pub working: Vec<u32>,
+    /// The OSDs that are up and marked "in", so that they receive data.
+    #[serde(rename = "working")] pub up_in: Vec<u32>,
     /// The OSDs that are up but marked "out". They receive no new data but may still hold some.
-    pub idle: Vec<u32>,
+    #[serde(rename = "idle")] pub up_out: Vec<u32>,
     /// The destroyed OSDs whose IDs are reserved for a replacement disk.
-    pub kept: Vec<u32>,
-    /// The OSDs of `kept`, grouped by host. Ceph omits them from its own list of daemons.
-    pub kept_by_host: BTreeMap<String, Vec<u32>>,
+    #[serde(rename = "kept")] pub destroyed: Vec<u32>,
+    /// The OSDs in `destroyed`, grouped by host. Ceph omits them from its own list of daemons.
+    #[serde(rename = "kept_by_host")] pub destroyed_by_host: BTreeMap<String, Vec<u32>>,
     /// The OSDs that are due for removal and whose replacements already exist.
-    pub succeeded: Vec<u32>,
+    #[serde(rename = "succeeded")] pub replaced: Vec<u32>,
     /// The nodes and OSDs that an earlier run removed permanently.
-    pub gone: Vec<String>,
+    #[serde(rename = "gone")] pub removed: Vec<String>,
     /// The number of encrypted OSDs.
     pub encrypted: usize,
 }
@@ -124,7 +124,7 @@ pub struct Status {
 impl Status {
     /// Returns whether an OSD is up, regardless of whether it receives data.
     pub fn is_up(&self, id: u32) -> bool {
-        self.working.contains(&id) || self.idle.contains(&id)
+        self.up_in.contains(&id) || self.up_out.contains(&id)
     }
 }
 
@@ -187,21 +187,23 @@ impl DesiredOsd {
             "{:?} is not a disk path: specify it as /dev/disk/by-id/NAME",
             osd.device
         );
-        let name = osd.db_device.as_deref().unwrap_or("/dev/");
+        let db_device = osd.db_device.as_deref().unwrap_or("/dev/");
         ensure!(
-            name.starts_with("/dev/"),
-            "db_device {name:?} is not a disk path: specify it as /dev/disk/by-id/NAME"
+            db_device.starts_with("/dev/"),
+            "db_device {db_device:?} is not a disk path: specify it as /dev/disk/by-id/NAME"
         );
         ensure!(osd.osds.is_none_or(|count| (1..=8).contains(&count)), "{}: the number of OSDs on a disk must be between 1 and 8", osd.device);
         // PVE/API2/Ceph/OSD.pm, `createosd`
         ensure!(
             osd.db_device.is_none() || osd.osds.unwrap_or(1) == 1,
-            "{}: a disk with several OSDs cannot use a separate database disk: remove either osds or db_device",
+            "{}: a disk with several OSDs cannot use a separate database disk: remove either the option \"osds\" or \
+             \"db_device\"",
             osd.device
         );
         ensure!(
             osd.db_device.is_some() || osd.db_size.is_none(),
-            "{}: db_size only applies to a database on a separate disk: specify that disk as db_device",
+            "{}: the option \"db_size\" applies only to a database on a separate disk: specify that disk with \
+             \"db_device\"",
             osd.device
         );
         Ok(osd)
@@ -234,12 +236,12 @@ impl DesiredPool {
         }
         let (size, min_size) = (self.initial_size(), self.initial_min_size());
         if !(1..=7).contains(&size) || min_size > size || min_size == 0 {
-            return Some(format!("pool {name}: min_size {min_size} with size {size} is invalid: size must be between 1 and 7, and \
-                 min_size between 1 and size"));
+            return Some(format!("pool {name}: min_size={min_size} with size={size} is invalid: \"size\" must be between 1 and 7, and \
+                 \"min_size\" must be between 1 and \"size\""));
         }
         // Data that was written to only one replica is lost if that disk fails (pveceph.adoc, "Pools").
         (min_size == 1 && size > 1).then(|| {
-            format!("pool {name}: min_size 1 risks data loss if disks fail one after another: use 2")
+            format!("pool {name}: min_size=1 risks data loss if disks fail one after another: use min_size=2")
         })
     }
 }
@@ -282,8 +284,8 @@ fn global_settings(text: &str) -> Vec<(String, &str)> {
         }
         let Some((key, value)) = line.split_once('=').filter(|_| section == "global") else { continue };
         // Ceph treats `mon host`, `mon-host` and `mon_host` as the same key (Ceph manual, "Configuring Ceph").
-        let words: Vec<&str> = key.split([' ', '\t', '-', '_']).filter(|word| !word.is_empty()).collect();
-        settings.push((words.join("_"), value.split([';', '#']).next().unwrap_or_default().trim()));
+        let key_parts: Vec<&str> = key.split([' ', '\t', '-', '_']).filter(|part| !part.is_empty()).collect();
+        settings.push((key_parts.join("_"), value.split([';', '#']).next().unwrap_or_default().trim()));
     }
     settings
 }
@@ -302,16 +304,16 @@ mod tests {
         assert_eq!(conf.monitors, ["10.88.0.11", "10.88.0.12"]);
         assert_eq!(parse_conf("[client]\n\tfsid = 1\n"), None);
         // A hand-written file for an external Ceph cluster.
-        let by_hand = parse_conf("[global]\nmon-host = 10.0.0.1\npublic  network = 10.0.0.0/24\n").unwrap();
-        assert_eq!((by_hand.monitors.len(), by_hand.public_network.as_str()), (1, "10.0.0.0/24"));
+        let handwritten = parse_conf("[global]\nmon-host = 10.0.0.1\npublic  network = 10.0.0.0/24\n").unwrap();
+        assert_eq!((handwritten.monitors.len(), handwritten.public_network.as_str()), (1, "10.0.0.0/24"));
     }
 
     #[test]
     fn osd_is_specified_as_a_path_or_a_mapping() {
-        let read = |text: &str| DesiredOsd::parse(&serde_json::from_str(text).unwrap());
-        assert_eq!(read(r#""/dev/disk/by-id/a""#).unwrap().device, "/dev/disk/by-id/a");
+        let parse_osd = |text: &str| DesiredOsd::parse(&serde_json::from_str(text).unwrap());
+        assert_eq!(parse_osd(r#""/dev/disk/by-id/a""#).unwrap().device, "/dev/disk/by-id/a");
         assert_eq!(
-            read(r#"{"device": "/dev/disk/by-id/a", "class": "ssd"}"#).unwrap().class.as_deref(),
+            parse_osd(r#"{"device": "/dev/disk/by-id/a", "class": "ssd"}"#).unwrap().class.as_deref(),
             Some("ssd")
         );
         for text in [
@@ -322,7 +324,7 @@ mod tests {
             r#"{"device": "/dev/a", "osds": 2, "db_device": "/dev/b"}"#,
             r#"{"device": "/dev/a", "db_size": 60}"#,
         ] {
-            assert!(read(text).is_err(), "{text}");
+            assert!(parse_osd(text).is_err(), "{text}");
         }
     }
 

@@ -42,10 +42,10 @@ pub fn lacks_key_usage(pem: &str) -> anyhow::Result<bool> {
 }
 
 /// Returns whether two PEM certificates have the same public key, as is the case before and after a renewal.
-pub fn have_same_key(one: &str, other: &str) -> anyhow::Result<bool> {
+pub fn have_same_key(first: &str, second: &str) -> anyhow::Result<bool> {
     let key = |der: &[u8]| Some(X509Certificate::from_der(der).ok()?.1.public_key().raw.to_vec());
-    let (one, other) = (first_der_in_pem(one)?, first_der_in_pem(other)?);
-    Ok(one == other || key(&one).is_some_and(|found| key(&other) == Some(found)))
+    let (first, second) = (first_der_in_pem(first)?, first_der_in_pem(second)?);
+    Ok(first == second || key(&first).is_some_and(|first_key| key(&second) == Some(first_key)))
 }
 
 /// Returns the SHA-256 digest of arbitrary bytes in hexadecimal.
@@ -85,8 +85,8 @@ mod tests {
 
     #[test]
     fn truncated_certificate_has_no_expiry_date() {
-        let whole = include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/cert.der"));
-        assert!((0..whole.len()).all(|length| expiry_of_der(&whole[..length]).is_none()));
+        let der = include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../fake/samples/tls/cert.der"));
+        assert!((0..der.len()).all(|length| expiry_of_der(&der[..length]).is_none()));
         assert_eq!(expiry_of_der(&[0x30, 0xff, 1, 2, 3]), None);
     }
 

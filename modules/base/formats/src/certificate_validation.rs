@@ -73,13 +73,13 @@ mod tests {
 
     #[test]
     fn doubtful_certificate_is_not_reported_as_valid() {
-        let (other, later) = (file!("other.key"), 4_000_000_000);
+        let (other_key, far_future) = (file!("other.key"), 4_000_000_000);
         let invalid = [
             ("wrong name", expiry_if_valid(NODE, KEY, CA, "pve2", NOW, NOW)),
-            ("wrong key", expiry_if_valid(NODE, other, CA, "pve1", NOW, NOW)),
+            ("wrong key", expiry_if_valid(NODE, other_key, CA, "pve1", NOW, NOW)),
             ("wrong CA", expiry_if_valid(NODE, KEY, file!("other-authority.pem"), "pve1", NOW, NOW)),
             ("issuer is not a CA", expiry_if_valid(NODE, KEY, NODE, "pve1", NOW, NOW)),
-            ("expires too soon", expiry_if_valid(NODE, KEY, CA, "pve1", NOW, later)),
+            ("expires too soon", expiry_if_valid(NODE, KEY, CA, "pve1", NOW, far_future)),
             ("not yet valid", expiry_if_valid(NODE, KEY, CA, "pve1", 1_000_000_000, NOW)),
             ("no certificate", expiry_if_valid("", KEY, CA, "pve1", NOW, NOW)),
             ("no key", expiry_if_valid(NODE, "", CA, "pve1", NOW, NOW)),

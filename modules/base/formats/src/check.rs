@@ -12,9 +12,10 @@ use super::finding::{Finding, Severity, Status};
 pub struct Check<CheckFn = ()> {
     /// The stable check ID, in kebab case.
     pub id: &'static str,
-    /// The condition that must hold, in Ansible's markup. Empty in the binary for the nodes.
+    /// The condition that must hold, in Ansible's markup. It is empty in the binary that runs on the nodes.
     pub doc: &'static str,
-    /// The usual remedy, in Markdown with links relative to `docs/checks.md`. Empty in the binary for the nodes.
+    /// The usual remedy, in Markdown with links relative to `docs/checks.md`. It is empty in the binary that runs on
+    /// the nodes.
     pub remedy: &'static str,
     /// The highest severity that a finding of this check can have.
     pub severity: Severity,
@@ -62,7 +63,7 @@ pub fn describe<CheckFn>(table: &[Check<CheckFn>]) -> Vec<Check> {
 /// The user's choice of checks to run, skip or ignore, by check ID.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Selection<'a> {
-    /// The only checks to report, or `None` for all checks.
+    /// The checks to which the report is restricted, or `None` for all checks.
     pub only: Option<&'a [String]>,
     /// The checks that do not run and are reported as skipped.
     pub skip: &'a [String],
@@ -78,11 +79,11 @@ impl<'a> Selection<'a> {
 
     /// Returns an error if the selection contains an unknown check ID, so that a typo does not go unnoticed.
     pub fn ensure_known<CheckFn>(&self, table: &[Check<CheckFn>]) -> anyhow::Result<()> {
-        let known: Vec<&str> = table.iter().map(|check| check.id).collect();
+        let known_ids: Vec<&str> = table.iter().map(|check| check.id).collect();
         let mut requested = self.ignore.iter().chain(self.skip).chain(self.only.into_iter().flatten());
-        match requested.find(|id| !known.contains(&id.as_str())) {
+        match requested.find(|id| !known_ids.contains(&id.as_str())) {
             Some(unknown) => {
-                anyhow::bail!("there is no check {unknown:?}: the checks are {}", known.join(", "))
+                anyhow::bail!("there is no check {unknown:?}: the checks are {}", known_ids.join(", "))
             }
             None => Ok(()),
         }
@@ -111,18 +112,18 @@ impl<'a> Selection<'a> {
         CheckFn: Fn(&Subject) -> anyhow::Result<Finding> + Sync,
     {
         thread::scope(|scope| {
-            let running: Vec<_> = self
+            let handles: Vec<_> = self
                 .selected(table)
                 .map(|check| (check, scope.spawn(move || self.run_one(check, subject))))
                 .collect();
             let panicked = |check: &Check<CheckFn>| {
-                Finding::of_check(
+                Finding::from_check(
                     check.id,
                     check.severity,
                     Err(anyhow::anyhow!("the check panicked: please report this as a bug")),
                 )
             };
-            running
+            handles
                 .into_iter()
                 .map(|(check, thread)| thread.join().unwrap_or_else(|_| panicked(check)))
                 .collect()
@@ -131,25 +132,25 @@ impl<'a> Selection<'a> {
 
     /// Converts the result of a check into a finding with the check's ID and severity. A failure is marked as ignored
     /// if the user requested that and the check is not mandatory.
-    pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, found: anyhow::Result<Finding>) -> Finding {
-        let mut found = Finding::of_check(check.id, check.severity, found);
-        if found.is_unmet() && contains_id(self.ignore, check.id) {
+    pub fn evaluate<CheckFn>(&self, check: &Check<CheckFn>, finding: anyhow::Result<Finding>) -> Finding {
+        let mut finding = Finding::from_check(check.id, check.severity, finding);
+        if finding.is_unmet() && contains_id(self.ignore, check.id) {
             if check.is_mandatory {
-                found.hint.push_str("; this check cannot be ignored");
+                finding.hint.push_str("; this check cannot be ignored");
             } else {
-                found.status = Status::Ignored;
+                finding.status = Status::Ignored;
             }
         }
-        found
+        finding
     }
 
     fn run_one<Subject: ?Sized, CheckFn>(&self, check: &Check<CheckFn>, subject: &Subject) -> Finding
     where
         CheckFn: Fn(&Subject) -> anyhow::Result<Finding>,
     {
-        let found =
+        let result =
             if self.skips(check) { Finding::skipped("skipped as requested") } else { (check.function)(subject) };
-        self.evaluate(check, found)
+        self.evaluate(check, result)
     }
 
     fn selected<'t, CheckFn>(&self, table: &'t [Check<CheckFn>]) -> impl Iterator<Item = &'t Check<CheckFn>> {
@@ -178,20 +179,20 @@ mod tests {
     ];
 
     fn statuses(selection: Selection<'_>) -> Vec<Status> {
-        let found = selection.run(TABLE, &7);
-        assert_eq!(selection.run_in_parallel(TABLE, &7), found);
-        found.iter().map(|found| found.status).collect()
+        let findings = selection.run(TABLE, &7);
+        assert_eq!(selection.run_in_parallel(TABLE, &7), findings);
+        findings.iter().map(|finding| finding.status).collect()
     }
 
     #[test]
-    fn only_a_mandatory_check_can_be_neither_skipped_nor_ignored() {
+    fn mandatory_check_can_be_neither_skipped_nor_ignored() {
         use Status::{CouldNotCheck, Failed, Ignored, Skipped};
-        let all = ["plain", "guard", "unread"].map(str::to_owned);
-        let skip = Selection { skip: &all, ..Selection::default() };
+        let all_ids = ["plain", "guard", "unread"].map(str::to_owned);
+        let skip = Selection { skip: &all_ids, ..Selection::default() };
         assert_eq!(statuses(Selection::default()), [Failed, Failed, CouldNotCheck]);
-        assert_eq!(statuses(Selection::ignoring(&all)), [Ignored, Failed, Ignored]);
+        assert_eq!(statuses(Selection::ignoring(&all_ids)), [Ignored, Failed, Ignored]);
         assert_eq!(statuses(skip), [Skipped, Failed, Skipped]);
-        assert_eq!(statuses(Selection { only: Some(&all[2..]), ..Selection::default() }), [CouldNotCheck]);
+        assert_eq!(statuses(Selection { only: Some(&all_ids[2..]), ..Selection::default() }), [CouldNotCheck]);
         assert!(skip.skips_all(&TABLE[..1]) && !skip.skips_all(TABLE));
     }
 

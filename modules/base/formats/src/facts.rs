@@ -92,10 +92,10 @@ pub struct NodeFacts {
     /// The systemd units that this collection depends on.
     pub services: BTreeMap<String, Service>,
     /// Leftovers from an earlier cluster or from an unfinished join.
-    pub remnants: Vec<Leftover>,
+    #[serde(rename = "remnants")] pub leftovers: Vec<Leftover>,
     /// An unfinished operation of this collection, which is either still running or was killed.
     pub operation: Option<UnfinishedOperation>,
-    /// One message for everything that could not be read, with the reason. Empty on a healthy node.
+    /// A message for each fact that could not be read, with the reason. Empty on a healthy node.
     pub problems: Vec<String>,
     /// The facts that a program failed to report, for example on a busy node, each with the reason. No conclusion may
     /// be drawn from their absence.
@@ -112,7 +112,7 @@ pub enum ClusterState {
     /// The node is not in a cluster and has no leftovers from one.
     Standalone,
     /// The node is not in a cluster but has leftovers from one.
-    Remnants,
+    #[serde(rename = "remnants")] Leftovers,
     /// The node is in a cluster and has quorum, and pmxcfs responds.
     Member,
     /// The node is in a cluster but has no quorum, or corosync or pmxcfs is down.
@@ -189,7 +189,8 @@ pub struct ClusterNode {
     /// Whether the cluster has a certificate for the node. If not, the node has not finished joining.
     #[serde(default)]
     pub has_certificate: bool,
-    /// The address of the node's name, as announced by its pmxcfs or, failing that, as listed in /etc/hosts.
+    /// The address that the node's name resolves to, as announced by its pmxcfs or, failing that, as listed in
+    /// /etc/hosts.
     #[serde(default)]
     pub address: Option<String>,
 }
@@ -249,7 +250,7 @@ pub struct Pmxcfs {
     pub address: Option<String>,
     /// The entries in /etc/pve while it is not mounted. They prevent pmxcfs from starting.
     #[serde(default)]
-    pub in_the_way: Vec<String>,
+    #[serde(rename = "in_the_way")] pub blocking_files: Vec<String>,
 }
 
 /// A summary of a certificate on the node.
@@ -260,7 +261,7 @@ pub struct Certificate {
     /// The SHA-256 fingerprint.
     pub fingerprint: String,
     /// The expiry date, such as `2028-11-22T15:00:00Z`, or `None` if it cannot be read.
-    pub ends: Option<String>,
+    #[serde(rename = "ends")] pub expires: Option<String>,
 }
 
 /// A virtual machine or container.
@@ -383,28 +384,28 @@ impl ClusterConfig {
 impl NodeFacts {
     /// Returns an error if any of the given facts is unknown.
     pub fn ensure_known(&self, facts: &[&str]) -> anyhow::Result<()> {
-        let why = facts.iter().find_map(|fact| self.unknown.get(*fact));
-        why.map_or(Ok(()), |why| Err(anyhow::anyhow!("{why}")))
+        let reason = facts.iter().find_map(|fact| self.unknown.get(*fact));
+        reason.map_or(Ok(()), |reason| Err(anyhow::anyhow!("{reason}")))
     }
 
     /// Returns this node's entry in the node list if the node has since been renamed. corosync identifies nodes by ID
     /// and address, so a renamed node is still a member.
     pub fn entry_under_former_name(&self) -> Option<&ClusterNode> {
         let nodes = &self.cluster.as_ref()?.nodes;
-        let is_own = |address: &String| self.addresses.iter().any(|own| addresses_equal(&own.address, address));
-        match nodes.iter().any(|listed| listed.name == self.node) {
+        let is_local_address = |address: &String| self.addresses.iter().any(|local| addresses_equal(&local.address, address));
+        match nodes.iter().any(|entry| entry.name == self.node) {
             true => None,
-            false => nodes.iter().find(|listed| listed.links.values().any(is_own)),
+            false => nodes.iter().find(|entry| entry.links.values().any(is_local_address)),
         }
     }
 
     /// Returns whether the node is in the process of becoming a member, so that its facts reflect neither its old nor
     /// its new state. The module that started the operation attaches to it, or rolls back what a crash left behind.
     pub fn is_in_transition(&self) -> bool {
-        let is_creating_or_joining = self
+        let is_local_address = self
             .operation
             .as_ref()
             .is_some_and(|operation| ["create", "join"].contains(&operation.kind.as_str()));
-        is_creating_or_joining && self.state != ClusterState::Member
+        is_local_address && self.state != ClusterState::Member
     }
 }

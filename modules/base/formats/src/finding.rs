@@ -21,7 +21,7 @@ pub struct Finding {
     pub hint: String,
     /// The other nodes that cause the problem, if they are its only cause.
     #[serde(default)]
-    pub about: Vec<String>,
+    #[serde(rename = "about")] pub caused_by: Vec<String>,
     /// The node on which to apply the remedy, or empty for the cluster as a whole.
     #[serde(skip)]
     pub node: String,
@@ -64,11 +64,11 @@ pub enum Status {
 pub enum Action {
     /// There is no automatic remedy, so the administrator must decide.
     #[default]
-    Person,
+    #[serde(rename = "person")] Manual,
     /// Resume or roll back the operation recorded in the node's journal.
-    Settle,
+    #[serde(rename = "settle")] RecoverOperation,
     /// Copy the cluster's corosync.conf to the node and restart corosync.
-    Adopt,
+    #[serde(rename = "adopt")] SyncConfig,
     /// Reload corosync.conf on all nodes.
     Reload,
     /// Start services on the node.
@@ -93,13 +93,13 @@ impl Finding {
         Self::failed_by(finding, hint, Vec::new())
     }
 
-    /// Returns a failed finding with a remedy, for a problem caused solely by the other nodes in `about`.
+    /// Returns a failed finding with a remedy, for a problem caused solely by the other nodes in `caused_by`.
     pub fn failed_by(
         finding: impl Into<String>,
         hint: impl Into<String>,
-        about: Vec<String>,
+        caused_by: Vec<String>,
     ) -> anyhow::Result<Self> {
-        Ok(Self { hint: hint.into(), about, ..Self::new(Status::Failed, finding) })
+        Ok(Self { hint: hint.into(), caused_by, ..Self::new(Status::Failed, finding) })
     }
 
     /// Returns a failed finding that lists all `problems`, or a passed finding if there are none.
@@ -107,7 +107,8 @@ impl Finding {
         if problems.is_empty() { Self::passed("") } else { Self::failed(problems.join("; "), hint) }
     }
 
-    /// Returns a failed finding with a remedy that is at most a warning, even if the check has a higher severity.
+    /// Returns a failed finding with a remedy. The finding is at most a warning, even if the check has a higher
+    /// severity.
     pub fn warned(finding: impl Into<String>, hint: impl Into<String>) -> anyhow::Result<Self> {
         Ok(Self { severity: Severity::Warning, hint: hint.into(), ..Self::new(Status::Failed, finding) })
     }
@@ -124,10 +125,10 @@ impl Finding {
 
     /// Converts the result of the check with this ID and severity into a finding. An error means that the check could
     /// not be performed.
-    pub fn of_check(id: &str, severity: Severity, found: anyhow::Result<Self>) -> Self {
-        let found = found
+    pub fn from_check(id: &str, severity: Severity, result: anyhow::Result<Self>) -> Self {
+        let result = result
             .unwrap_or_else(|error| Self::new(Status::CouldNotCheck, format!("could not check: {error:#}")));
-        Self { id: id.to_owned(), severity: severity.max(found.severity), ..found }
+        Self { id: id.to_owned(), severity: severity.max(result.severity), ..result }
     }
 
     fn new(status: Status, finding: impl Into<String>) -> Self {
@@ -137,9 +138,9 @@ impl Finding {
             status,
             finding: finding.into(),
             hint: String::new(),
-            about: Vec::new(),
+            caused_by: Vec::new(),
             node: String::new(),
-            action: Action::Person,
+            action: Action::Manual,
         }
     }
 
@@ -198,7 +199,7 @@ mod tests {
 
     #[test]
     fn check_that_could_not_be_performed_is_fatal() {
-        let report = |severity, found| Finding::of_check("some-check", severity, found);
+        let report = |severity, result| Finding::from_check("some-check", severity, result);
         let unknown = report(Severity::Error, Err(anyhow::anyhow!("no answer").context("asking")));
         assert!(unknown.is_fatal());
         assert_eq!(unknown.line(), "[ERROR some-check] could not check: asking: no answer");
@@ -211,17 +212,17 @@ mod tests {
 
     #[test]
     fn finding_serialises_exactly_the_documented_fields() {
-        let found = Finding { node: "pve1".into(), action: Action::Start, ..Finding::error("a-b", "c") };
+        let finding = Finding { node: "pve1".into(), action: Action::Start, ..Finding::error("a-b", "c") };
         assert_eq!(
-            serde_json::to_string(&found).unwrap(),
+            serde_json::to_string(&finding).unwrap(),
             r#"{"id":"a-b","severity":"error","status":"failed","finding":"c","hint":"","about":[]}"#
         );
-        assert_eq!(found.to_string(), "[a-b] c");
+        assert_eq!(finding.to_string(), "[a-b] c");
     }
 
     #[test]
     fn lines_include_the_remedy_and_ignored_failures_remain_visible() {
-        let mut check = Finding::of_check(
+        let mut check = Finding::from_check(
             "no-guests",
             Severity::Error,
             Finding::failed("guest 100 exists", "move it away"),
@@ -230,7 +231,7 @@ mod tests {
         check.status = Status::Ignored;
         assert!(fatal_lines(&[check.clone()]).is_empty());
         let warning =
-            Finding::of_check("subscription", Severity::Warning, Finding::failed("none", "buy one"));
+            Finding::from_check("subscription", Severity::Warning, Finding::failed("none", "buy one"));
         assert_eq!(warning_lines(&[warning]), ["[subscription] none (buy one)"]);
         assert_eq!(warning_lines(&[check]), ["ignored: [ERROR no-guests] guest 100 exists (move it away)"]);
     }

@@ -33,7 +33,7 @@ pub struct GuestConfig {
     /// The unused, pending and snapshot volumes. Proxmox VE checks these too before a migration.
     pub inactive_volumes: Vec<Volume>,
     /// The local disks and drives that a virtual machine has in a snapshot or as a pending change, as `key: value`.
-    pub inactive_paths: Vec<(Part, String)>,
+    pub inactive_paths: Vec<(ConfigSection, String)>,
     /// The volume IDs of the files from which the cloud-init drive is generated at each start.
     pub snippets: Vec<String>,
     /// The CPU type of a virtual machine, such as `host`. Empty if it is the default type or the CPU is emulated.
@@ -87,7 +87,7 @@ impl Startup {
 
     /// Returns the sort key. Guests start in ascending and stop in descending order (PVE/API2/Nodes.pm, `startall` and
     /// `stopall`).
-    pub fn rank(self, vmid: u32) -> (u64, u32) {
+    pub fn sort_key(self, vmid: u32) -> (u64, u32) {
         (self.order(), vmid)
     }
 }
@@ -98,7 +98,7 @@ pub struct IdMap {
     /// `u` for users, `g` for groups.
     pub kind: char,
     /// The first ID on the node.
-    pub first: u64,
+    pub first_id: u64,
     /// The number of IDs in the range.
     pub count: u64,
 }
@@ -114,8 +114,8 @@ pub struct Volume {
     pub name: String,
     /// The size in MiB, or 0 if the configuration does not specify it, as for an unused volume.
     pub size: u64,
-    /// The part of the configuration that refers to the volume.
-    pub part: Part,
+    /// The section of the configuration that refers to the volume.
+    pub section: ConfigSection,
     /// Whether the volume is recreated if it is missing, as the cloud-init drive is at each start.
     pub is_regenerated: bool,
     /// Whether the volume is a CD image.
@@ -128,9 +128,9 @@ pub struct Volume {
     pub is_replicated: bool,
 }
 
-/// The part of a guest configuration that refers to a volume.
+/// The section of a guest configuration that refers to a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Part {
+pub enum ConfigSection {
     /// The volume is in use.
     #[default]
     Current,
@@ -182,35 +182,35 @@ const LOCAL_QEMU_DEVICES: [&str; 4] = ["vfio-pci", "usb-host", "vhost-user", "iv
 /// Parses a guest configuration.
 pub fn parse(text: &str) -> GuestConfig {
     let mut config = GuestConfig { memory: DEFAULT_MEMORY, cpus: 1, ..GuestConfig::default() };
-    let (mut part, mut is_emulated) = (Some(Part::Current), false);
+    let (mut section, mut is_emulated) = (Some(ConfigSection::Current), false);
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         if line.starts_with('[') {
-            part = match line.trim() {
-                "[PENDING]" => Some(Part::Pending),
+            section = match line.trim() {
+                "[PENDING]" => Some(ConfigSection::Pending),
                 special if special.starts_with("[special:") => None,
-                _ => Some(Part::Snapshot),
+                _ => Some(ConfigSection::Snapshot),
             };
             continue;
         }
         if line.starts_with("lxc.") {
-            if part == Some(Part::Current) {
+            if section == Some(ConfigSection::Current) {
                 parse_lxc_line(&mut config, line);
             }
             continue;
         }
-        let (Some((key, value)), Some(part)) = (line.split_once(':'), part) else { continue };
+        let (Some((key, value)), Some(section)) = (line.split_once(':'), section) else { continue };
         // `cdrom` is an alias for `ide2` (PVE/QemuServer.pm, `parse_vm_config`).
         let key = if key.trim() == "cdrom" { "ide2" } else { key.trim() };
         let value = value.trim();
         let kind = key.trim_end_matches(|character: char| character.is_ascii_digit());
-        let part = if kind == "unused" && part == Part::Current { Part::Unused } else { part };
-        if part != Part::Current {
+        let section = if kind == "unused" && section == ConfigSection::Current { ConfigSection::Unused } else { section };
+        if section != ConfigSection::Current {
             if DISK_KEYS.contains(&kind) || kind == "vmstate" {
                 match parse_volume(key, value) {
-                    Some(volume) => config.inactive_volumes.push(Volume { part, ..volume }),
+                    Some(volume) => config.inactive_volumes.push(Volume { section, ..volume }),
                     // Proxmox VE does not check these for containers (PVE/LXC/Migrate.pm, `test_mp`).
                     None if !["mp", "rootfs"].contains(&kind) && is_local(value) => {
-                        config.inactive_paths.push((part, format!("{key}: {}", path(value))));
+                        config.inactive_paths.push((section, format!("{key}: {}", path(value))));
                     }
                     None => {}
                 }
@@ -254,7 +254,7 @@ pub fn parse(text: &str) -> GuestConfig {
                 config.devices.push(format!("{key}: {value}"))
             }
             "serial" if first.starts_with('/') => config.devices.push(format!("{key}: {value}")),
-            _ if NODE_INDEPENDENT_KEYS.iter().flat_map(|keys| keys.split(' ')).any(|known| known == kind) => {}
+            _ if NODE_INDEPENDENT_KEYS.iter().flat_map(|keys| keys.split(' ')).any(|candidate| candidate == kind) => {}
             _ => config.unknown_keys.push(key.to_owned()),
         }
     }
@@ -289,9 +289,9 @@ fn parse_lxc_line(config: &mut GuestConfig, line: &str) {
 /// Parses an ID map such as `u 1000 1000 1`: the kind, the first ID in the container, the first ID on the node, and the
 /// count.
 fn parse_id_map(value: &str) -> Option<IdMap> {
-    let words: Vec<&str> = value.split_whitespace().collect();
-    let [kind, _, first, count] = words[..] else { return None };
-    Some(IdMap { kind: kind.chars().next()?, first: first.parse().ok()?, count: count.parse().ok()? })
+    let fields: Vec<&str> = value.split_whitespace().collect();
+    let [kind, _, first_id, count] = fields[..] else { return None };
+    Some(IdMap { kind: kind.chars().next()?, first_id: first_id.parse().ok()?, count: count.parse().ok()? })
 }
 
 /// Extracts the MAC and IP addresses from a NIC definition such as `virtio=BC:24:11:00:00:01,bridge=vmbr0` or
@@ -308,11 +308,11 @@ fn nic_addresses(nic: &str) -> impl Iterator<Item = String> {
 
 /// Returns the local resources that custom QEMU arguments refer to: devices, and files that another node may not have.
 fn local_resources_in_args(args: &str) -> impl Iterator<Item = &str> {
-    args.split([' ', '\t', ',', '=', ':', '"', '\'']).filter(|word| {
-        let is_file = word.starts_with('/') && !word.starts_with("//") && word.len() > 1;
-        let is_regenerated = || RUNTIME_DIRS.iter().any(|prefix| Path::new(word).starts_with(prefix));
-        (is_file && !exists_on_every_node(word) && !is_regenerated())
-            || LOCAL_QEMU_DEVICES.iter().any(|device| word.starts_with(device))
+    args.split([' ', '\t', ',', '=', ':', '"', '\'']).filter(|token| {
+        let is_file = token.starts_with('/') && !token.starts_with("//") && token.len() > 1;
+        let is_regenerated = || RUNTIME_DIRS.iter().any(|prefix| Path::new(token).starts_with(prefix));
+        (is_file && !exists_on_every_node(token) && !is_regenerated())
+            || LOCAL_QEMU_DEVICES.iter().any(|device| token.starts_with(device))
     })
 }
 
@@ -355,8 +355,8 @@ fn parse_volume(key: &str, value: &str) -> Option<Volume> {
         key: key.to_owned(),
         storage: storage.to_owned(),
         name: volume_name(path).to_owned(),
-        size: option(value, "size").and_then(mebibytes).unwrap_or(0),
-        part: Part::Current,
+        size: option(value, "size").and_then(parse_size_mib).unwrap_or(0),
+        section: ConfigSection::Current,
         is_regenerated,
         is_image: is_cd && !is_regenerated,
         is_linked_clone: is_linked_clone(path),
@@ -382,7 +382,7 @@ fn is_cloud_init(path: &str) -> bool {
 }
 
 /// Converts a size such as `32G`, `1.5T` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
-fn mebibytes(size: &str) -> Option<u64> {
+fn parse_size_mib(size: &str) -> Option<u64> {
     let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(character, _)| size.ends_with(*character));
     let (number, power) = unit.map_or((size, 0), |(character, power)| (size.trim_end_matches(character), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
@@ -480,18 +480,18 @@ mod tests {
                     local:iso/debian.iso,media=cdrom\nscsi0: tank:vm-100-disk-0\nvmstate: far:vm-100-state-clean\n";
         let config = parse(text);
         assert!(config.image_storages.is_empty() && !config.volumes[0].is_replicated);
-        let others: Vec<_> = config
+        let inactive: Vec<_> = config
             .inactive_volumes
             .iter()
-            .map(|volume| (volume.storage.as_str(), volume.part, volume.is_image, volume.is_replicated))
+            .map(|volume| (volume.storage.as_str(), volume.section, volume.is_image, volume.is_replicated))
             .collect();
         assert_eq!(
-            others,
+            inactive,
             [
-                ("old", Part::Unused, false, true),
-                ("local", Part::Snapshot, true, false),
-                ("tank", Part::Snapshot, false, true),
-                ("far", Part::Snapshot, false, true)
+                ("old", ConfigSection::Unused, false, true),
+                ("local", ConfigSection::Snapshot, true, false),
+                ("tank", ConfigSection::Snapshot, false, true),
+                ("far", ConfigSection::Snapshot, false, true)
             ]
         );
         for storage in ["tank", "old", "local", "far"] {
@@ -531,8 +531,8 @@ mod tests {
             (true, Some("local:snippets/gpu.sh"))
         );
         assert_eq!(config.volumes.iter().map(|volume| volume.is_linked_clone).collect::<Vec<_>>(), [true, true, false]);
-        let pending: Vec<_> = config.inactive_volumes.iter().map(|volume| (volume.storage.as_str(), volume.part)).collect();
-        assert_eq!(pending, [("late", Part::Pending)]);
+        let pending: Vec<_> = config.inactive_volumes.iter().map(|volume| (volume.storage.as_str(), volume.section)).collect();
+        assert_eq!(pending, [("late", ConfigSection::Pending)]);
     }
 
     #[test]
@@ -542,8 +542,8 @@ mod tests {
              none,media=cdrom\nscsi2: /dev/sdc,shared=1\nmp0: /srv,mp=/srv\n",
         );
         assert_eq!(config.devices, ["ide2: cdrom"]);
-        let paths: Vec<_> = config.inactive_paths.iter().map(|(part, path)| (*part, path.as_str())).collect();
-        assert_eq!(paths, [(Part::Pending, "scsi1: /dev/sdb"), (Part::Snapshot, "ide2: cdrom")]);
+        let paths: Vec<_> = config.inactive_paths.iter().map(|(section, path)| (*section, path.as_str())).collect();
+        assert_eq!(paths, [(ConfigSection::Pending, "scsi1: /dev/sdb"), (ConfigSection::Snapshot, "ide2: cdrom")]);
     }
 
     #[test]
@@ -589,7 +589,7 @@ mod tests {
             "net0: name=eth0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.5/24,ip6=auto\nlxc.idmap: u 1000 1000 1\n",
         );
         assert_eq!(container.addresses, ["bc:24:11:00:00:02", "10.0.0.5"]);
-        assert_eq!(container.id_maps, [IdMap { kind: 'u', first: 1000, count: 1 }]);
+        assert_eq!(container.id_maps, [IdMap { kind: 'u', first_id: 1000, count: 1 }]);
     }
 
     #[test]
@@ -608,7 +608,7 @@ mod tests {
         );
         assert_eq!(config.snippets, ["local:snippets/a.yml", "nas:snippets/b.yml"]);
         assert_eq!(Vec::from_iter(config.volumes.iter().map(|volume| volume.size)), [1, 1536]);
-        assert_eq!((config.startup.rank(7), config.startup.down), ((2, 7), Some(600)));
+        assert_eq!((config.startup.sort_key(7), config.startup.down), ((2, 7), Some(600)));
         assert_eq!(config.unknown_keys, ["warp0"]);
     }
 

@@ -42,7 +42,7 @@ impl Section {
 
     /// Returns whether the rule is enabled.
     pub fn is_enabled(&self) -> bool {
-        self.value("disable").is_none_or(|word| word == "0")
+        self.value("disable").is_none_or(|flag| flag == "0")
     }
 
     /// Returns whether a node affinity rule forbids its resources to run on any other node.
@@ -79,22 +79,22 @@ impl Section {
 
     /// Splits a list-valued setting, such as the `resources` of a rule, into its items.
     pub fn list(&self, key: &str) -> Vec<&str> {
-        let words = self.value(key).unwrap_or_default().split([',', ';', ' ']);
-        words.map(str::trim).filter(|word| !word.is_empty()).collect()
+        let items = self.value(key).unwrap_or_default().split([',', ';', ' ']);
+        items.map(str::trim).filter(|item| !item.is_empty()).collect()
     }
 
     /// Returns the nodes of a rule with their priorities.
     pub fn nodes(&self) -> BTreeMap<&str, u32> {
-        let pair = |word| parse_node(word).unwrap_or((word, 0));
-        self.list("nodes").into_iter().map(pair).collect()
+        let with_priority = |item| parse_node(item).unwrap_or((item, 0));
+        self.list("nodes").into_iter().map(with_priority).collect()
     }
 }
 
 /// Parses a node with a priority, such as `pve1:2`. A bare name has the lowest priority.
-fn parse_node(word: &str) -> Option<(&str, u32)> {
-    match word.split_once(':') {
+fn parse_node(item: &str) -> Option<(&str, u32)> {
+    match item.split_once(':') {
         Some((name, priority)) => Some((name, priority.parse().ok()?)),
-        None => Some((word, 0)),
+        None => Some((item, 0)),
     }
 }
 
@@ -127,18 +127,18 @@ fn parse_sections(bytes: &[u8], has_lists: bool) -> Vec<Section> {
         let (key, value) = text.trim().split_once([' ', '\t']).unwrap_or((text.trim(), "1"));
         let is_escaped = key == "comment" && section.kind.ends_with("affinity");
         let value = if is_escaped { percent_decode(value.trim()) } else { value.trim().to_owned() };
-        let earlier = section.value(key).filter(|_| has_lists).map(|earlier| format!("{earlier}\n"));
-        section.values.insert(key.to_owned(), earlier.unwrap_or_default() + &value);
+        let previous = section.value(key).filter(|_| has_lists).map(|previous| format!("{previous}\n"));
+        section.values.insert(key.to_owned(), previous.unwrap_or_default() + &value);
     }
     sections
 }
 
 /// Decodes a line to the text that was originally entered. Proxmox VE writes a comment in Latin-1 if all its characters
-/// fit. If it wrote UTF-8 instead, it reads that back as Latin-1 the next time it rewrites the file (PVE/File.pm,
+/// fit, and otherwise in UTF-8. The next time it rewrites the file, it misreads that UTF-8 as Latin-1 (PVE/File.pm,
 /// `file_set_contents`).
 fn decode_line(line: &[u8]) -> String {
-    let latin = |bytes: &[u8]| bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
-    let mut text = String::from_utf8(line.to_vec()).unwrap_or_else(|_| latin(line));
+    let from_latin1 = |bytes: &[u8]| bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
+    let mut text = String::from_utf8(line.to_vec()).unwrap_or_else(|_| from_latin1(line));
     while !text.is_ascii() {
         let bytes: Option<Vec<u8>> = text.chars().map(|character| u8::try_from(character).ok()).collect();
         let Some(inner) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) else { break };
@@ -205,22 +205,22 @@ impl<'r> RuleIndex<'r> {
     pub fn colocated(&self, sid: &str) -> BTreeSet<String> {
         let is_colocating =
             |rule: &Section| rule.kind == "resource-affinity" && rule.value("affinity") == Some("positive");
-        let (mut found, mut seen, mut next) = (BTreeSet::new(), BTreeSet::new(), vec![sid]);
-        while let Some(resource) = next.pop() {
-            found.insert(resource.to_owned());
+        let (mut colocated, mut seen, mut queue) = (BTreeSet::new(), BTreeSet::new(), vec![sid]);
+        while let Some(resource) = queue.pop() {
+            colocated.insert(resource.to_owned());
             let colocating =
                 self.for_resource(resource).filter(|rule| is_colocating(rule) && seen.insert(std::ptr::from_ref(*rule)));
-            next.extend(colocating.flat_map(|rule| rule.list("resources")));
+            queue.extend(colocating.flat_map(|rule| rule.list("resources")));
         }
-        found
+        colocated
     }
 
     /// Returns the node affinity rules that apply to any of `resources`, without duplicates and in their original
     /// order.
     pub fn node_affinity_rules(&self, resources: &BTreeSet<String>) -> Vec<&'r Section> {
-        let all =
+        let matching =
             resources.iter().flat_map(|sid| self.for_resource(sid)).filter(|rule| rule.kind == "node-affinity");
-        BTreeMap::from_iter(all.map(|rule| (std::ptr::from_ref(rule), rule))).into_values().collect()
+        BTreeMap::from_iter(matching.map(|rule| (std::ptr::from_ref(rule), rule))).into_values().collect()
     }
 
     /// Returns whether the strict rules allow the resource, and every resource colocated with it, to run on `node`.
@@ -248,7 +248,7 @@ pub fn groups_to_rules(groups: &[Section], resources: &[Section]) -> Vec<Section
     let rule = |group: &Section| {
         let members = resources.iter().filter(|resource| resource.value("group") == Some(&group.id));
         let members: Vec<String> = members.map(Section::sid).collect();
-        let strict = if group.value("restricted").is_some_and(|word| word != "0") { "1" } else { "0" };
+        let strict = if group.value("restricted").is_some_and(|flag| flag != "0") { "1" } else { "0" };
         let values = [
             ("nodes", group.value("nodes").unwrap_or_default().to_owned()),
             ("resources", members.join(",")),
@@ -388,10 +388,10 @@ impl DesiredRule {
         }
         ensure!(
             !self.nodes.is_empty() || self.affinity.is_some(),
-            "rule {name} needs either nodes, to specify where its resources run, or affinity, to keep them together \
-             or apart"
+            "rule {name} requires either the option \"nodes\", to specify where its resources run, or \"affinity\", \
+             to keep them together or apart"
         );
-        ensure!(!self.strict || !self.nodes.is_empty(), "rule {name}: strict can only be used together with nodes");
+        ensure!(!self.strict || !self.nodes.is_empty(), "rule {name}: the option \"strict\" can only be used together with \"nodes\"");
         for node in &self.nodes {
             ensure!(
                 !(self.avoids_nodes() && node.contains(':')),
@@ -445,10 +445,10 @@ mod tests {
     #[test]
     fn candidates_are_the_online_nodes_with_the_highest_priority() {
         let rule = "node-affinity: one\n\tnodes pve1:2,pve2:2,pve3\n\tresources vm:100\n";
-        let (loose, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
-        assert_eq!(candidate_nodes(&loose, "vm:100", &["pve1", "pve2", "pve3", "pve4"]), ["pve1", "pve2"]);
-        assert_eq!(candidate_nodes(&loose, "vm:100", &["pve3", "pve4"]), ["pve3"]);
-        assert_eq!(candidate_nodes(&loose, "vm:100", &["pve4", "pve5"]), ["pve4", "pve5"]);
+        let (non_strict, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
+        assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3", "pve4"]), ["pve1", "pve2"]);
+        assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve3", "pve4"]), ["pve3"]);
+        assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve4", "pve5"]), ["pve4", "pve5"]);
         assert!(candidate_nodes(&strict, "vm:100", &["pve4"]).is_empty());
         assert_eq!(candidate_nodes(&strict, "vm:7", &["pve1", "pve4"]), ["pve1", "pve4"]);
     }
@@ -456,13 +456,13 @@ mod tests {
     #[test]
     fn negative_node_affinity_lists_the_nodes_to_avoid() {
         let rule = "node-affinity: one\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101\n";
-        let (loose, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
-        assert_eq!(candidate_nodes(&loose, "vm:100", &["pve1", "pve2", "pve3"]), ["pve2", "pve3"]);
-        assert_eq!(candidate_nodes(&loose, "vm:100", &["pve1"]), ["pve1"]);
+        let (non_strict, strict) = (parse(rule.as_bytes()), parse(format!("{rule}\tstrict 1\n").as_bytes()));
+        assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1", "pve2", "pve3"]), ["pve2", "pve3"]);
+        assert_eq!(candidate_nodes(&non_strict, "vm:100", &["pve1"]), ["pve1"]);
         assert!(
             !RuleIndex::new(&strict).may_run("vm:100", "pve1") && RuleIndex::new(&strict).may_run("vm:100", "pve2")
         );
-        assert!(separated_from(&loose, "vm:100").is_empty());
+        assert!(separated_from(&non_strict, "vm:100").is_empty());
         assert_eq!(
             RuleIndex::new(&parse(rule.replace("negative", "positive").as_bytes())).colocated("vm:100").len(),
             1
@@ -528,11 +528,11 @@ mod tests {
 
     #[test]
     fn resource_is_specified_as_an_id_or_a_mapping() {
-        let read = |value: Value| DesiredResource::parse(&value);
-        assert_eq!(read(json!("vm:100")).unwrap().name, "vm:100");
-        let desired = read(json!({"name": "ct:101", "state": "stopped", "comment": "a\tb: c"})).unwrap();
+        let parse_resource = |value: Value| DesiredResource::parse(&value);
+        assert_eq!(parse_resource(json!("vm:100")).unwrap().name, "vm:100");
+        let desired = parse_resource(json!({"name": "ct:101", "state": "stopped", "comment": "a\tb: c"})).unwrap();
         assert_eq!((desired.state.as_deref(), desired.comment.as_deref()), (Some("stopped"), Some("a\tb: c")));
-        for wrong in [
+        for invalid_value in [
             json!("100"),
             json!("vm:1x"),
             json!("xy:100"),
@@ -541,30 +541,30 @@ mod tests {
             json!({"name": "vm:100", "max_restarts": 1}),
             json!({"name": "vm:100", "comment": "a\nb"}),
         ] {
-            assert!(read(wrong.clone()).is_err(), "{wrong}");
+            assert!(parse_resource(invalid_value.clone()).is_err(), "{invalid_value}");
         }
     }
 
     #[test]
     fn rule_is_either_node_affinity_or_resource_affinity() {
         let rule = |value: Value| serde_json::from_value::<DesiredRule>(value).unwrap();
-        let near =
+        let node_affinity =
             rule(json!({"name": "near", "resources": ["vm:101", "vm:100"], "nodes": ["pve2:0", "pve1:2"]}));
-        near.validate().unwrap();
+        node_affinity.validate().unwrap();
         assert_eq!(
-            render(&[near.to_section()]),
+            render(&[node_affinity.to_section()]),
             "node-affinity: near\n\tnodes pve1:2,pve2\n\tresources vm:100,vm:101\n\n"
         );
-        let apart = json!({"name": "apart", "resources": ["vm:100", "vm:101"], "affinity": "negative"});
-        assert_eq!(rule(apart.clone()).to_section().kind, "resource-affinity");
-        let away =
+        let separation = json!({"name": "apart", "resources": ["vm:100", "vm:101"], "affinity": "negative"});
+        assert_eq!(rule(separation.clone()).to_section().kind, "resource-affinity");
+        let avoidance =
             rule(json!({"name": "away", "resources": ["vm:100"], "nodes": ["pve1"], "affinity": "negative"}));
-        away.validate().unwrap();
+        avoidance.validate().unwrap();
         assert_eq!(
-            render(&[away.to_section()]),
+            render(&[avoidance.to_section()]),
             "node-affinity: away\n\taffinity negative\n\tnodes pve1\n\tresources vm:100\n\n"
         );
-        for (key, wrong) in [
+        for (key, invalid_value) in [
             ("name", json!("1st")),
             ("resources", json!([])),
             ("resources", json!(["100"])),
@@ -572,8 +572,8 @@ mod tests {
             ("affinity", json!(null)),
             ("strict", json!(true)),
         ] {
-            let mut invalid = apart.clone();
-            invalid[key] = wrong;
+            let mut invalid = separation.clone();
+            invalid[key] = invalid_value;
             assert!(rule(invalid.clone()).validate().is_err(), "{invalid}");
         }
         assert!(rule(json!({"name": "gone", "state": "absent"})).validate().is_ok());

@@ -19,8 +19,8 @@ pub struct HostKey {
 impl HostKey {
     /// Parses a line of a `.pub` file. Returns `None` if it is not a public key.
     pub fn parse(line: &str) -> Option<Self> {
-        let mut words = line.split_whitespace();
-        let (algorithm, key) = (words.next()?, words.next()?);
+        let mut fields = line.split_whitespace();
+        let (algorithm, key) = (fields.next()?, fields.next()?);
         let blob = base64::decode(key)?;
         // The blob contains its own key type (RFC 4253, section 6.6), so a mismatch can be detected.
         let embedded_type = blob.get(4..4 + algorithm.len())?;
@@ -40,9 +40,9 @@ pub fn fingerprint(blob: &[u8]) -> String {
 /// Deserialises the host keys that another node reports, discarding invalid ones.
 pub fn deserialize_valid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<HostKey>, D::Error> {
     let host_keys = Vec::<HostKey>::deserialize(deserializer)?;
-    let parsed = host_keys.into_iter().filter_map(|host_keys| {
-        let key = HostKey::parse(&format!("{} {}", host_keys.algorithm, host_keys.key))?;
-        (key.algorithm == host_keys.algorithm && key.key == host_keys.key).then_some(key)
+    let parsed = host_keys.into_iter().filter_map(|reported| {
+        let key = HostKey::parse(&format!("{} {}", reported.algorithm, reported.key))?;
+        (key.algorithm == reported.algorithm && key.key == reported.key).then_some(key)
     });
     Ok(parsed.collect())
 }

@@ -23,9 +23,9 @@ pub struct NodeEntry {
 pub fn addresses(text: &str, name: &str) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let lines = text.lines().filter_map(|line| {
-        let mut words = strip_comment(line).split_whitespace();
-        let address = words.next()?;
-        words.any(|word| word.eq_ignore_ascii_case(name)).then_some(address)
+        let mut fields = strip_comment(line).split_whitespace();
+        let address = fields.next()?;
+        fields.any(|hostname| hostname.eq_ignore_ascii_case(name)).then_some(address)
     });
     lines.filter(|address| seen.insert(*address)).map(str::to_owned).collect()
 }
@@ -58,9 +58,9 @@ pub fn with_nodes(text: &str, cluster: &str, local_node: &str, nodes: &[NodeEntr
 
 /// Returns whether a line is the first or last line of the managed block. The cluster name is ignored, because a node
 /// belongs to at most one cluster.
-fn is_block_marker(line: &str, keyword: &str) -> bool {
+fn is_block_marker(line: &str, hostname: &str) -> bool {
     line.strip_prefix("# ")
-        .and_then(|rest| rest.strip_prefix(keyword))
+        .and_then(|rest| rest.strip_prefix(hostname))
         .is_some_and(|rest| rest.starts_with(" cluster ") && rest.trim_end().ends_with(" (sddc.pve)"))
 }
 
@@ -71,32 +71,32 @@ fn strip_comment(line: &str) -> &str {
 /// Removes the node names that belong to another address from a line. Returns `None` if no names remain.
 fn repair_line(line: &str, local_node: &str, nodes: &[NodeEntry]) -> Option<String> {
     let (content, comment) = line.split_at(strip_comment(line).len());
-    let mut words = content.split_whitespace();
-    let Some(address) = words.next() else { return Some(line.to_owned()) };
-    let is_misplaced = |word: &str| {
-        nodes.iter().any(|node| node.name.eq_ignore_ascii_case(word) && !may_resolve_to(node, address))
+    let mut fields = content.split_whitespace();
+    let Some(address) = fields.next() else { return Some(line.to_owned()) };
+    let is_misplaced = |hostname: &str| {
+        nodes.iter().any(|node| node.name.eq_ignore_ascii_case(hostname) && !may_resolve_to(node, address))
     };
-    if !words.clone().any(is_misplaced) {
+    if !fields.clone().any(is_misplaced) {
         return Some(line.to_owned());
     }
     let local_entry = nodes.iter().find(|node| node.name == local_node);
     if let Some(local_entry) = local_entry.filter(|_| address == "127.0.1.1")
-        && words.clone().any(|word| word.eq_ignore_ascii_case(local_node))
+        && fields.clone().any(|hostname| hostname.eq_ignore_ascii_case(local_node))
     {
         return Some(line.replacen(address, &local_entry.address, 1));
     }
-    let mut kept = String::new();
+    let mut repaired = String::new();
     let mut rest = content;
-    let mut count = 0;
+    let mut field_count = 0;
     while let Some(start) = rest.find(|character: char| !character.is_whitespace()) {
         let end = rest[start..].find(char::is_whitespace).map_or(rest.len(), |length| start + length);
-        if kept.is_empty() || !is_misplaced(&rest[start..end]) {
-            kept.push_str(&rest[..end]);
-            count += 1;
+        if repaired.is_empty() || !is_misplaced(&rest[start..end]) {
+            repaired.push_str(&rest[..end]);
+            field_count += 1;
         }
         rest = &rest[end..];
     }
-    (count > 1).then(|| format!("{kept}{rest}{comment}"))
+    (field_count > 1).then(|| format!("{repaired}{rest}{comment}"))
 }
 
 fn may_resolve_to(node: &NodeEntry, address: &str) -> bool {
@@ -111,10 +111,10 @@ mod tests {
     use super::*;
 
     fn nodes() -> Vec<NodeEntry> {
-        let node = |name: &str, last: u8| NodeEntry {
+        let node = |name: &str, index: u8| NodeEntry {
             name: name.to_owned(),
-            address: format!("10.88.0.1{last}"),
-            other_addresses: vec![format!("10.88.0.1{last}"), format!("fd00::1{last}")],
+            address: format!("10.88.0.1{index}"),
+            other_addresses: vec![format!("10.88.0.1{index}"), format!("fd00::1{index}")],
         };
         vec![node("pve1", 1), node("pve2", 2)]
     }
@@ -138,10 +138,10 @@ mod tests {
     #[test]
     fn second_run_changes_nothing_and_keeps_the_block_in_place() {
         let text = "127.0.0.1 localhost\n";
-        let once = with_nodes(text, "prod", "pve1", &nodes()) + "192.0.2.1 nas\n";
-        assert_eq!(with_nodes(&once, "prod", "pve1", &nodes()), once);
-        let renamed = once.replace("cluster prod", "cluster former one");
-        assert_eq!(with_nodes(&renamed, "prod", "pve1", &nodes()), once);
+        let first_run = with_nodes(text, "prod", "pve1", &nodes()) + "192.0.2.1 nas\n";
+        assert_eq!(with_nodes(&first_run, "prod", "pve1", &nodes()), first_run);
+        let renamed = first_run.replace("cluster prod", "cluster former one");
+        assert_eq!(with_nodes(&renamed, "prod", "pve1", &nodes()), first_run);
     }
 
     #[test]

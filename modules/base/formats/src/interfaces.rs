@@ -72,7 +72,7 @@ const HEADER: &str = "\
 #[derive(Clone, Debug, Default)]
 pub struct Interfaces {
     /// All interfaces, by name.
-    pub all: BTreeMap<String, Interface>,
+    pub by_name: BTreeMap<String, Interface>,
     /// The lines outside any stanza, such as `source`, each with its position in the file.
     top_level_lines: Vec<(usize, String)>,
     /// The position in the file of each parsed interface.
@@ -104,7 +104,7 @@ pub struct Interface {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Route {
     /// The destination network.
-    pub to: IpNet,
+    pub destination: IpNet,
     /// The next hop, or `None` if the destination is directly connected.
     pub via: Option<IpAddr>,
 }
@@ -163,8 +163,8 @@ impl Interface {
             self.custom_lines.iter().flatten().filter_map(|line| {
                 line.strip_prefix("ovs_ports ").or_else(|| line.strip_prefix("ovs_bonds "))
             });
-        let words = lists.map(String::as_str).chain(ovs_lists).flat_map(str::split_whitespace);
-        words.filter(|word| *word != "none").collect()
+        let names = lists.map(String::as_str).chain(ovs_lists).flat_map(str::split_whitespace);
+        names.filter(|member| *member != "none").collect()
     }
 
     /// Returns the parent interface if this is a VLAN.
@@ -179,13 +179,13 @@ impl Interface {
 
     /// Returns whether the interface has this address, with any prefix length.
     pub fn has_address(&self, address: IpAddr) -> bool {
-        self.addresses[family(address)].iter().any(|own| own.addr() == address)
+        self.addresses[family(address)].iter().any(|network| network.addr() == address)
     }
 
     /// Returns the value of an option that Proxmox VE does not recognise.
     pub fn option(&self, key: &str) -> Option<&str> {
         let mut options = self.custom_lines.iter().flatten().filter_map(|line| line.split_once(char::is_whitespace));
-        options.find(|(own, _)| own.replace('_', "-") == key).map(|(_, value)| value.trim())
+        options.find(|(option_name, _)| option_name.replace('_', "-") == key).map(|(_, value)| value.trim())
     }
 
     /// Returns whether the interface is created by Open vSwitch or is one of its ports.
@@ -204,7 +204,7 @@ impl Interface {
             for line in std::mem::take(&mut self.custom_lines[family]) {
                 let has_legacy_format = |route: &Route| self.route_line(*route, name) == format!("{line} {ROUTE_MARKER}");
                 match commands::route(&line, name).filter(has_legacy_format) {
-                    Some(route) => self.routes[self::family(route.to.addr())].push(route),
+                    Some(route) => self.routes[self::family(route.destination.addr())].push(route),
                     None => self.custom_lines[family].push(line),
                 }
             }
@@ -278,14 +278,14 @@ impl Interface {
         format!("iface {name} {} {}", FAMILIES[family], self.methods[family].as_deref().unwrap_or(default_method))
     }
 
-    fn route_line(&self, Route { to, via }: Route, name: &str) -> String {
+    fn route_line(&self, Route { destination, via }: Route, name: &str) -> String {
         let hop = via.map(|via| format!(" via {via}")).unwrap_or_default();
         let is_outside_subnet = via.is_some_and(|via| {
             let is_link_local = matches!(via, IpAddr::V6(via) if via.is_unicast_link_local());
-            !is_link_local && !self.addresses[family(via)].iter().any(|own| own.contains(&via))
+            !is_link_local && !self.addresses[family(via)].iter().any(|network| network.contains(&via))
         });
         let onlink = if is_outside_subnet { " onlink" } else { "" };
-        format!("post-up ip route replace {to}{hop} dev {name}{onlink}") + " " + ROUTE_MARKER
+        format!("post-up ip route replace {destination}{hop} dev {name}{onlink}") + " " + ROUTE_MARKER
     }
 
     fn uses_family(&self, family: usize) -> bool {
@@ -328,7 +328,7 @@ impl Interfaces {
         for (position, line) in lines.iter().enumerate() {
             let Some(stanza) = &line.stanza else {
                 match line.kind {
-                    LineKind::Auto => line.words()[1..].iter().for_each(|name| file.entry(name).is_auto = true),
+                    LineKind::Auto => line.tokens()[1..].iter().for_each(|name| file.entry(name).is_auto = true),
                     LineKind::TopLevel => file.top_level_lines.push((position, line.text.clone())),
                     _ => {}
                 }
@@ -338,48 +338,48 @@ impl Interfaces {
             let interface = file.entry(&stanza.name);
             match &line.kind {
                 LineKind::Header => {
-                    let method = line.words().get(3).map(|method| (*method).to_owned());
+                    let method = line.tokens().get(3).map(|method| (*method).to_owned());
                     let method = method.filter(|method| !["static", "manual"].contains(&method.as_str()));
                     interface.methods[stanza.family] = method.or(interface.methods[stanza.family].take());
                 }
                 LineKind::Address(address) => interface.addresses[family(address.addr())].push(*address),
                 LineKind::Gateway(gateway) => interface.gateways[family(*gateway)] = Some(*gateway),
-                LineKind::Route(route) => interface.routes[family(route.to.addr())].push(*route),
+                LineKind::Route(route) => interface.routes[family(route.destination.addr())].push(*route),
                 LineKind::Setting(key, value) => {
                     let is_list = [PORTS, SLAVES, "bridge-vids"].contains(key);
-                    let earlier = interface.settings.remove(key).filter(|_| is_list);
-                    interface.settings.insert(*key, earlier.map_or(value.clone(), |all| format!("{all} {value}")));
+                    let previous = interface.settings.remove(key).filter(|_| is_list);
+                    interface.settings.insert(*key, previous.map_or(value.clone(), |existing| format!("{existing} {value}")));
                 }
                 LineKind::Custom => interface.custom_lines[stanza.family].push(line.text.clone()),
                 LineKind::Comment => interface.comments.push(line.text.clone()),
                 LineKind::Blank | LineKind::AddressOption(_) | LineKind::Auto | LineKind::TopLevel => {}
             }
         }
-        file.all.values_mut().for_each(Interface::normalise);
+        file.by_name.values_mut().for_each(Interface::normalise);
         file
     }
 
     /// Returns the names of the interfaces that differ between the two files or exist in only one of them.
     pub fn differing(&self, other: &Self) -> Vec<String> {
-        let names = self.all.keys().chain(other.all.keys());
-        let names = names.filter(|name| self.all.get(*name) != other.all.get(*name));
+        let names = self.by_name.keys().chain(other.by_name.keys());
+        let names = names.filter(|name| self.by_name.get(*name) != other.by_name.get(*name));
         names.cloned().collect::<std::collections::BTreeSet<_>>().into_iter().collect()
     }
 
     /// Returns an interface, adding it first if it does not exist.
     pub fn entry(&mut self, name: &str) -> &mut Interface {
-        self.all.entry(name.to_owned()).or_default()
+        self.by_name.entry(name.to_owned()).or_default()
     }
 
     /// Returns the bond or bridge that the interface is a member of.
     pub fn master(&self, name: &str) -> Option<&str> {
-        self.all.iter().find(|(_, interface)| interface.members().contains(&name)).map(|(master, _)| master.as_str())
+        self.by_name.iter().find(|(_, interface)| interface.members().contains(&name)).map(|(master, _)| master.as_str())
     }
 
     /// Returns the bonds and bridges of all interfaces, for callers that look up many of them.
     pub fn masters(&self) -> Masters {
         let mut masters = Masters::default();
-        for (master, interface) in &self.all {
+        for (master, interface) in &self.by_name {
             for member in interface.members() {
                 masters.0.entry(member.to_owned()).or_default().push(master.clone());
             }
@@ -387,20 +387,20 @@ impl Interfaces {
         masters
     }
 
-    /// Returns an interface and its aliases, as far as the file defines them.
+    /// Returns an interface and its aliases, if the file defines them.
     pub fn with_aliases<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a String, &'a Interface)> {
-        let aliases = self.all.range(format!("{name}:")..format!("{name};"));
-        self.all
+        let aliases = self.by_name.range(format!("{name}:")..format!("{name};"));
+        self.by_name
             .get_key_value(name)
             .into_iter()
             .chain(aliases)
-            .filter(move |(own, _)| without_alias(own) == name)
+            .filter(move |(candidate, _)| without_alias(candidate) == name)
     }
 
     /// Returns the interfaces that an interface is directly built on. A bridge port such as `eno1.20` does not need its
     /// own stanza.
     pub fn lower<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
-        match self.all.get(name) {
+        match self.by_name.get(name) {
             Some(interface) => interface.members().into_iter().chain(interface.parent(name)).collect(),
             None => vlan_parent_from_name(name).into_iter().collect(),
         }
@@ -409,33 +409,33 @@ impl Interfaces {
     /// Returns all interfaces that an interface is directly or indirectly built on, without duplicates. The interface
     /// itself is included only if it is part of a cycle.
     pub fn all_lower<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
-        let (mut found, mut next) = (Vec::new(), self.lower(name));
-        while let Some(current) = next.pop() {
-            if !found.contains(&current) {
-                found.push(current);
-                next.extend(self.lower(current));
+        let (mut lower_names, mut queue) = (Vec::new(), self.lower(name));
+        while let Some(current) = queue.pop() {
+            if !lower_names.contains(&current) {
+                lower_names.push(current);
+                queue.extend(self.lower(current));
             }
         }
-        found
+        lower_names
     }
 
     /// Returns the addresses that an interface gets from the administrator's own commands and from its aliases.
     pub fn extra_addresses(&self, name: &str) -> Vec<IpNet> {
-        let lines = self.all.get(name).into_iter().flat_map(|interface| interface.custom_lines.iter().flatten());
-        let aliases = self.with_aliases(name).filter(|(own, _)| *own != name);
+        let lines = self.by_name.get(name).into_iter().flat_map(|interface| interface.custom_lines.iter().flatten());
+        let aliases = self.with_aliases(name).filter(|(candidate, _)| *candidate != name);
         let alias_addresses = aliases.flat_map(|(_, interface)| interface.addresses.iter().flatten().copied());
         lines.filter_map(|line| commands::address(line, name)).chain(alias_addresses).collect()
     }
 
-    /// Returns the interfaces that have an address, however it is configured.
+    /// Returns the interfaces that have the given address, however it is configured.
     pub fn owners(&self, address: IpAddr) -> Vec<&str> {
-        let has = |name: &&str| {
-            self.all[*name].has_address(address) || self.extra_addresses(name).iter().any(|own| own.addr() == address)
+        let has_address = |name: &&str| {
+            self.by_name[*name].has_address(address) || self.extra_addresses(name).iter().any(|network| network.addr() == address)
         };
-        self.all.keys().map(String::as_str).filter(has).collect()
+        self.by_name.keys().map(String::as_str).filter(has_address).collect()
     }
 
-    /// Returns the first interface that has an address.
+    /// Returns the first interface that has the given address.
     pub fn owner(&self, address: IpAddr) -> Option<&str> {
         self.owners(address).first().copied()
     }
@@ -462,10 +462,10 @@ impl Interfaces {
 
     /// Returns the interface names in the order in which Proxmox VE writes them.
     fn sorted_names(&self) -> Vec<&str> {
-        let mut names: Vec<&str> = self.all.keys().map(String::as_str).collect();
+        let mut names: Vec<&str> = self.by_name.keys().map(String::as_str).collect();
         names.sort_by_key(|name| {
             let root = name.split(['.', ':']).next().unwrap_or(name);
-            let kind = self.all.get(root).map_or(Kind::Nic, |interface| interface.kind(root));
+            let kind = self.by_name.get(root).map_or(Kind::Nic, |interface| interface.kind(root));
             (kind, self.positions.get(*name).copied().unwrap_or(usize::MAX))
         });
         names
@@ -475,17 +475,17 @@ impl Interfaces {
 impl fmt::Display for Interfaces {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(HEADER)?;
-        let mut others = self.top_level_lines.iter().peekable();
+        let mut top_level = self.top_level_lines.iter().peekable();
         for name in self.sorted_names() {
-            let (interface, own_position) = (&self.all[name], self.positions.get(name).copied().unwrap_or(0));
-            let earlier: Vec<_> = std::iter::from_fn(|| others.next_if(|(position, _)| *position < own_position)).collect();
-            earlier.iter().try_for_each(|(_, line)| writeln!(f, "{line}"))?;
-            if !earlier.is_empty() {
+            let (interface, stanza_position) = (&self.by_name[name], self.positions.get(name).copied().unwrap_or(0));
+            let preceding: Vec<_> = std::iter::from_fn(|| top_level.next_if(|(position, _)| *position < stanza_position)).collect();
+            preceding.iter().try_for_each(|(_, line)| writeln!(f, "{line}"))?;
+            if !preceding.is_empty() {
                 writeln!(f)?;
             }
             interface.write_stanzas(f, name)?;
         }
-        others.try_for_each(|(_, line)| writeln!(f, "{line}"))
+        top_level.try_for_each(|(_, line)| writeln!(f, "{line}"))
     }
 }
 

@@ -30,7 +30,7 @@ impl JoinLock {
 
     /// Returns all join locks in the content of /etc/pve/user.cfg, where groups have the form
     /// `group:NAME:MEMBERS:KEY_COMMENT:`.
-    pub fn all_in(user_config: &str) -> Vec<Self> {
+    pub fn parse_all(user_config: &str) -> Vec<Self> {
         let parse_line = |line: &str| match line.split(':').collect::<Vec<_>>()[..] {
             ["group", group, _, comment, ..] => Self::parse(group, comment),
             _ => None,
@@ -40,8 +40,8 @@ impl JoinLock {
 
     /// Creates the lock that follows the given ones.
     pub fn after(locks: &[Self], node: &str, expires_at: u64) -> Self {
-        let last = locks.iter().map(|lock| lock.number).max().unwrap_or(0);
-        Self { number: last.wrapping_add(1), node: node.to_owned(), expires_at }
+        let highest = locks.iter().map(|lock| lock.number).max().unwrap_or(0);
+        Self { number: highest.wrapping_add(1), node: node.to_owned(), expires_at }
     }
 
     /// Returns the name of the lock's group.
@@ -69,7 +69,7 @@ mod tests {
         let text = "user:root@pam:1:0:::::\n\ngroup:ops:a@pve:On call%3A 100%25:\ngroup:sddc-pve-join-1::somebody's own:\n\
                     group:sddc-pve-join-2::pve3 is joining the cluster. This group is obsolete after the Unix time 1795359840:\n";
         let lock = JoinLock { number: 2, node: "pve3".to_owned(), expires_at: 1_795_359_840 };
-        assert_eq!(JoinLock::all_in(text), std::slice::from_ref(&lock));
+        assert_eq!(JoinLock::parse_all(text), std::slice::from_ref(&lock));
         assert_eq!(JoinLock::parse(&lock.group(), &lock.comment()), Some(lock.clone()));
         assert_eq!(JoinLock::parse("sddc-pve-join-02", &lock.comment()), None);
         assert_eq!(JoinLock::after(&[lock], "pve4", 0).group(), "sddc-pve-join-3");

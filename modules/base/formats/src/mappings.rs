@@ -60,8 +60,8 @@ impl<'a> MappedDevice<'a> {
     /// Returns whether the device's state can be migrated with a running guest.
     pub fn supports_live_migration(self) -> bool {
         self.lines().any(|line| {
-            let mut words = line.split_whitespace();
-            words.next() == Some("live-migration-capable") && words.next() != Some("0")
+            let mut fields = line.split_whitespace();
+            fields.next() == Some("live-migration-capable") && fields.next() != Some("0")
         })
     }
 }

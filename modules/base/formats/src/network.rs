@@ -78,11 +78,11 @@ mod tests {
 
     #[test]
     fn host_bits_are_ignored_when_parsing_a_network() {
-        let listed = |text: &str| Network::parse_list(text).unwrap();
-        assert_eq!(listed("10.98.0.11/24, 10.99.0.0/24"), listed("10.98.0.0/24 10.99.0.7/24"));
-        assert_eq!(listed("10.98.0.11/24")[0].to_string(), "10.98.0.0/24");
-        assert_ne!(listed("10.98.0.0/24"), listed("10.98.0.0/16"));
-        assert!(listed("10.98.0.0/16")[0].covers(&listed("10.98.7.0/24")[0]) && listed(" ").is_empty());
+        let networks = |text: &str| Network::parse_list(text).unwrap();
+        assert_eq!(networks("10.98.0.11/24, 10.99.0.0/24"), networks("10.98.0.0/24 10.99.0.7/24"));
+        assert_eq!(networks("10.98.0.11/24")[0].to_string(), "10.98.0.0/24");
+        assert_ne!(networks("10.98.0.0/24"), networks("10.98.0.0/16"));
+        assert!(networks("10.98.0.0/16")[0].covers(&networks("10.98.7.0/24")[0]) && networks(" ").is_empty());
         let message_of = |text: &str| format!("{:#}", Network::parse_list(text).unwrap_err());
         assert!(
             message_of("10.98.0.11").contains("is an address")

@@ -72,21 +72,21 @@ impl<'t> PackageSpec<'t> {
         if self.constraint == VersionConstraint::Release || self.name.contains(['*', '?', '^', '$']) {
             return InstallState::Unknown;
         }
-        let package = installed.iter().find(|found| found.name == self.name && self.matches_architecture(found.architecture));
+        let package = installed.iter().find(|candidate| candidate.name == self.name && self.matches_architecture(candidate.architecture));
         match (self.constraint, package) {
             (VersionConstraint::Any | VersionConstraint::Release, Some(_)) => InstallState::Installed,
             (VersionConstraint::Any | VersionConstraint::Release, None) => {
-                let is_match = |found: &&InstalledPackage<'_>| found.provides.contains(&self.name);
+                let is_match = |candidate: &&InstalledPackage<'_>| candidate.provides.contains(&self.name);
                 installed.iter().find(is_match).map_or(InstallState::Missing, |_| InstallState::Installed)
             }
-            (VersionConstraint::Version(requested), Some(found)) => {
+            (VersionConstraint::Version(requested), Some(candidate)) => {
                 let is_match = match requested.strip_suffix('*') {
-                    Some(prefix) => found.version.starts_with(prefix),
-                    None => found.version == requested,
+                    Some(prefix) => candidate.version.starts_with(prefix),
+                    None => candidate.version == requested,
                 };
                 if is_match { InstallState::Installed } else { InstallState::Missing }
             }
-            (VersionConstraint::AtLeast(requested), Some(found)) => InstallState::InstalledIfAtLeast(found.version, requested),
+            (VersionConstraint::AtLeast(requested), Some(candidate)) => InstallState::InstalledIfAtLeast(candidate.version, requested),
             (VersionConstraint::Version(_) | VersionConstraint::AtLeast(_), None) => InstallState::Missing,
         }
     }

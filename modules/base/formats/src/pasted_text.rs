@@ -6,8 +6,8 @@ use zeroize::Zeroizing;
 /// Decodes a file in UTF-8 or UTF-16, with or without a byte-order mark. Invalid sequences become the replacement
 /// character.
 pub fn decode(bytes: &[u8]) -> Zeroizing<String> {
-    let utf16 = |bytes: &[u8], read: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks_exact(2).map(|pair| read([pair[0], pair[1]]));
+    let utf16 = |bytes: &[u8], from_bytes: fn([u8; 2]) -> u16| {
+        let units = bytes.chunks_exact(2).map(|pair| from_bytes([pair[0], pair[1]]));
         // Reserve enough capacity up front, because a reallocation would leave a copy of the secret in memory.
         let mut text = Zeroizing::new(String::with_capacity(bytes.len() * 2));
         text.extend(char::decode_utf16(units).map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER)));
@@ -27,38 +27,38 @@ pub fn decode(bytes: &[u8]) -> Zeroizing<String> {
 /// Keeps only ASCII letters, digits and the given `symbols`, dropping line breaks, spaces, quotes and anything else.
 /// Typographic dashes are converted back to the hyphens that a word processor replaced.
 pub fn keep_characters(text: &str, symbols: &str) -> Zeroizing<String> {
-    let mut kept = Zeroizing::new(String::with_capacity(text.len()));
+    let mut cleaned = Zeroizing::new(String::with_capacity(text.len()));
     for character in text.chars() {
         match character {
-            '\u{2010}' | '\u{2011}' | '\u{2212}' if symbols.contains('-') => kept.push('-'),
-            '\u{2013}' | '\u{2014}' if symbols.contains('-') => kept.push_str("--"),
-            _ if character.is_ascii_alphanumeric() || symbols.contains(character) => kept.push(character),
+            '\u{2010}' | '\u{2011}' | '\u{2212}' if symbols.contains('-') => cleaned.push('-'),
+            '\u{2013}' | '\u{2014}' if symbols.contains('-') => cleaned.push_str("--"),
+            _ if character.is_ascii_alphanumeric() || symbols.contains(character) => cleaned.push(character),
             _ => {}
         }
     }
-    kept
+    cleaned
 }
 
 /// Removes invisible characters from multi-line text and converts its line endings to Unix style.
 pub fn normalise_lines(text: &str) -> Zeroizing<String> {
-    let mut kept = Zeroizing::new(String::with_capacity(text.len()));
+    let mut cleaned = Zeroizing::new(String::with_capacity(text.len()));
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         match character {
             '\r' if characters.peek() == Some(&'\n') => {}
-            '\r' | '\u{85}' | '\u{2028}' | '\u{2029}' => kept.push('\n'),
+            '\r' | '\u{85}' | '\u{2028}' | '\u{2029}' => cleaned.push('\n'),
             '\u{ad}'
             | '\u{200b}'..='\u{200f}'
             | '\u{202a}'..='\u{202e}'
             | '\u{2060}'..='\u{2069}'
             | '\u{feff}' => {}
-            '\n' | '\t' => kept.push(character),
+            '\n' | '\t' => cleaned.push(character),
             _ if character.is_control() => {}
-            _ if character.is_whitespace() => kept.push(' '),
-            _ => kept.push(character),
+            _ if character.is_whitespace() => cleaned.push(' '),
+            _ => cleaned.push(character),
         }
     }
-    kept
+    cleaned
 }
 
 /// Splits text into words and strips the quotes, commas and brackets that YAML, JSON or a mail client put around them.
@@ -73,16 +73,16 @@ mod tests {
 
     #[test]
     fn file_is_decoded_from_every_encoding_that_editors_write() {
-        let wide = |write: fn(u16) -> [u8; 2], mark: &str| -> Vec<u8> {
-            format!("{mark}proxmox.ä").encode_utf16().flat_map(write).collect()
+        let utf16 = |to_bytes: fn(u16) -> [u8; 2], bom: &str| -> Vec<u8> {
+            format!("{bom}proxmox.ä").encode_utf16().flat_map(to_bytes).collect()
         };
         for bytes in [
             "proxmox.ä".as_bytes().to_vec(),
             "\u{feff}proxmox.ä".as_bytes().to_vec(),
-            wide(u16::to_le_bytes, "\u{feff}"),
-            wide(u16::to_be_bytes, "\u{feff}"),
-            wide(u16::to_le_bytes, ""),
-            wide(u16::to_be_bytes, ""),
+            utf16(u16::to_le_bytes, "\u{feff}"),
+            utf16(u16::to_be_bytes, "\u{feff}"),
+            utf16(u16::to_le_bytes, ""),
+            utf16(u16::to_be_bytes, ""),
         ] {
             assert_eq!(decode(&bytes).as_str(), "proxmox.ä", "{bytes:x?}");
         }

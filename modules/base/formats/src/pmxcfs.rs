@@ -103,14 +103,14 @@ mod tests {
     fn members_file_is_parsed_in_every_cluster_state() {
         let standalone = Members::parse(&golden::stdout("01-standalone/files/members")).unwrap();
         assert_eq!((standalone.nodename.as_str(), standalone.is_quorate()), ("pve1", None));
-        let three = Members::parse(&golden::stdout("12-three-nodes/pve1-files/members")).unwrap();
+        let three_nodes = Members::parse(&golden::stdout("12-three-nodes/pve1-files/members")).unwrap();
         assert_eq!(
-            (three.online(), three.is_quorate()),
+            (three_nodes.online(), three_nodes.is_quorate()),
             (vec!["pve1".into(), "pve2".into(), "pve3".into()], Some(true))
         );
-        let lost = Members::parse(&golden::stdout("15-no-quorum/members")).unwrap();
-        assert_eq!((lost.online(), lost.is_quorate()), (vec!["pve1".to_owned()], Some(false)));
-        assert_eq!(lost.cluster.unwrap().version, 10);
+        let no_quorum = Members::parse(&golden::stdout("15-no-quorum/members")).unwrap();
+        assert_eq!((no_quorum.online(), no_quorum.is_quorate()), (vec!["pve1".to_owned()], Some(false)));
+        assert_eq!(no_quorum.cluster.unwrap().version, 10);
     }
 
     #[test]
@@ -122,8 +122,8 @@ mod tests {
 
     #[test]
     fn guests_are_grouped_by_node() {
-        let none = golden::stdout("01-standalone/files/vmlist");
-        assert!(guests_by_node(&none).unwrap().is_empty());
+        let empty_list = golden::stdout("01-standalone/files/vmlist");
+        assert!(guests_by_node(&empty_list).unwrap().is_empty());
         let text = r#"{"version": 3, "ids": {
             "100": { "node": "pve1", "type": "qemu", "version": 2 },
             "101": { "node": "pve2", "type": "lxc", "version": 2 }}}"#;

@@ -47,11 +47,11 @@ fn describe_missing<'w>(
     flags: impl Iterator<Item = &'w str>,
     processor: &[String],
 ) -> Option<String> {
-    let has = |flag: &str| processor.iter().any(|own| own == flag);
-    if let Some(vendor) = vendor.filter(|vendor| !has(vendor)) {
+    let has_flag = |flag: &str| processor.iter().any(|available| available == flag);
+    if let Some(vendor) = vendor.filter(|vendor| !has_flag(vendor)) {
         return Some(format!("a CPU made by {vendor} (cpu: {model})"));
     }
-    let missing: Vec<&str> = flags.filter(|flag| !has(flag)).collect();
+    let missing: Vec<&str> = flags.filter(|flag| !has_flag(flag)).collect();
     (!missing.is_empty()).then(|| format!("the CPU flags {} (cpu: {model})", missing.join(" ")))
 }
 

@@ -30,31 +30,31 @@ pub struct KeyLine<'a> {
 impl KeyLine<'_> {
     /// Returns whether cloud-init wrote this line for root because of `disable_root` (cloudinit/ssh_util.py,
     /// `DISABLE_USER_OPTS`). Its command only prints which user to log in as.
-    pub fn is_cloud_init_refusal(&self) -> bool {
+    pub fn is_cloud_init_disable_root(&self) -> bool {
         self.command.is_some_and(|command| command.starts_with("echo 'Please login as the user "))
     }
 }
 
 /// Returns the effective lines, which means the first line for each key.
 pub fn effective_lines(text: &str) -> Vec<KeyLine<'_>> {
-    let mut found: Vec<KeyLine<'_>> = Vec::new();
+    let mut key_lines: Vec<KeyLine<'_>> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         if let Some(line) = parse(number, line.trim())
-            && !found.iter().any(|known| known.key == line.key)
+            && !key_lines.iter().any(|earlier| earlier.key == line.key)
         {
-            found.push(line);
+            key_lines.push(line);
         }
     }
-    found
+    key_lines
 }
 
 /// Returns the lines of the shared file whose forced command shadows a key that the local file allows to log in.
 pub fn shadowing<'a>(shared: &'a str, local: &str) -> Vec<KeyLine<'a>> {
     let local = effective_lines(local);
     let allows_login = |key: &str| local.iter().any(|line| line.key == key && line.command.is_none());
-    let mut found = effective_lines(shared);
-    found.retain(|line| line.command.is_some() && allows_login(line.key));
-    found
+    let mut key_lines = effective_lines(shared);
+    key_lines.retain(|line| line.command.is_some() && allows_login(line.key));
+    key_lines
 }
 
 /// Returns the Base64 key of a line, regardless of its options and comment. Unlike [`effective_lines`], this includes
@@ -76,8 +76,8 @@ fn options_and_key(text: &str) -> Option<(&str, &str)> {
         true => ("", text),
         false => split_unquoted(text, b" \t"),
     };
-    let mut words = rest.split_whitespace();
-    let key = words.next().filter(|word| is_algorithm(word)).and_then(|_| words.next())?;
+    let mut fields = rest.split_whitespace();
+    let key = fields.next().filter(|field| is_algorithm(field)).and_then(|_| fields.next())?;
     Some((options, key))
 }
 
@@ -85,7 +85,7 @@ fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
     let (options, key) = options_and_key(text)?;
     let (mut command, mut remaining) = (None, options);
     while !remaining.is_empty() {
-        let (option, others) = split_unquoted(remaining, b",");
+        let (option, tail) = split_unquoted(remaining, b",");
         // A CA line authorises the certificates that the key has signed, not the key itself.
         if option.eq_ignore_ascii_case("cert-authority") {
             return None;
@@ -96,7 +96,7 @@ fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
             let quoted = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
             command = Some(quoted.unwrap_or(value));
         }
-        remaining = others;
+        remaining = tail;
     }
     Some(KeyLine { number, key, text, command })
 }
@@ -122,24 +122,24 @@ fn split_unquoted<'a>(text: &'a str, separators: &[u8]) -> (&'a str, &'a str) {
 /// Returns the comments of the authorised keys that belong to nodes which are no longer in the cluster.
 ///
 /// The keys that Proxmox VE adds end with root@NODE (PVE/Cluster/Setup.pm, `ssh_merge_keys`), but so does the key of an
-/// administrator who works as root on another host. To tell them apart, `all_time_nodes` holds the names of all nodes
-/// that have ever been members.
-pub fn keys_of_former_nodes(keys: &str, current_nodes: &BTreeSet<&str>, all_time_nodes: &BTreeSet<String>) -> Vec<String> {
+/// administrator who works as root on another host. To tell them apart, `known_nodes` holds the names of all nodes that
+/// have ever been members.
+pub fn keys_of_former_nodes(keys: &str, current_nodes: &BTreeSet<&str>, known_nodes: &BTreeSet<String>) -> Vec<String> {
     let comments =
         keys.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_whitespace().last());
     let former = comments.filter(|comment| {
-        comment.strip_prefix("root@").is_some_and(|name| !current_nodes.contains(name) && all_time_nodes.contains(name))
+        comment.strip_prefix("root@").is_some_and(|name| !current_nodes.contains(name) && known_nodes.contains(name))
     });
-    let mut found: Vec<String> = former.map(str::to_owned).collect();
-    found.dedup();
-    found
+    let mut stale_comments: Vec<String> = former.map(str::to_owned).collect();
+    stale_comments.dedup();
+    stale_comments
 }
 
 /// Returns whether a line is a node's root key as shared by Proxmox VE (PVE/Cluster/Setup.pm, `ssh_merge_keys`): the
 /// type, the key, `root@NODE` and nothing else. A line with options was written by an administrator.
 pub fn is_node_key(line: &str, name: &str) -> bool {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    matches!(words[..], [algorithm, _, comment]
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    matches!(fields[..], [algorithm, _, comment]
         if (algorithm.starts_with("ssh-") || algorithm.starts_with("ecdsa-")) && comment.strip_prefix("root@") == Some(name))
 }
 
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     /// The line as written by cloud-init 25.1 on Debian 13.
-    const REFUSAL: &str = "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,command=\"echo 'Please login as the user \
+    const DISABLE_ROOT_LINE: &str = "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,command=\"echo 'Please login as the user \
                            \\\"debian\\\" rather than the user \\\"root\\\".';echo;sleep 10;exit 142\" ssh-ed25519 AAAAadmin admin@desk";
 
     #[test]
@@ -183,23 +183,23 @@ mod tests {
     }
 
     #[test]
-    fn only_the_exact_cloud_init_command_is_recognised_as_its_refusal() {
-        assert!(effective_lines(REFUSAL)[0].is_cloud_init_refusal());
-        let other = REFUSAL.replace("echo 'Please login as the user", "/usr/local/bin/log-in-as");
-        assert!(!effective_lines(&other)[0].is_cloud_init_refusal());
-        assert!(!effective_lines("ssh-ed25519 AAAAadmin Please login as the user")[0].is_cloud_init_refusal());
+    fn only_the_exact_cloud_init_command_is_recognised_as_disable_root() {
+        assert!(effective_lines(DISABLE_ROOT_LINE)[0].is_cloud_init_disable_root());
+        let modified = DISABLE_ROOT_LINE.replace("echo 'Please login as the user", "/usr/local/bin/log-in-as");
+        assert!(!effective_lines(&modified)[0].is_cloud_init_disable_root());
+        assert!(!effective_lines("ssh-ed25519 AAAAadmin Please login as the user")[0].is_cloud_init_disable_root());
     }
 
     #[test]
     fn forced_command_shadows_a_key_that_a_later_file_allows() {
         let shared = format!(
-            "# ours\n{REFUSAL}\ncommand=\"backup\" ssh-rsa AAAAbackup\nssh-rsa AAAAboth\ncommand=\"x\" ssh-rsa AAAAboth\n"
+            "# ours\n{DISABLE_ROOT_LINE}\ncommand=\"backup\" ssh-rsa AAAAbackup\nssh-rsa AAAAboth\ncommand=\"x\" ssh-rsa AAAAboth\n"
         );
         let numbers =
             |local: &str| -> Vec<u32> { shadowing(&shared, local).iter().map(|line| line.number).collect() };
         assert_eq!(numbers("ssh-ed25519 AAAAadmin me\nssh-rsa AAAAbackup\nssh-rsa AAAAboth\n"), [2, 3]);
         assert_eq!(
-            numbers(&format!("{REFUSAL}\nssh-ed25519 AAAAadmin me\n")),
+            numbers(&format!("{DISABLE_ROOT_LINE}\nssh-ed25519 AAAAadmin me\n")),
             Vec::<u32>::new(),
             "the local file did not allow this key to log in either"
         );
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn node_key_is_recognised_by_its_entire_line() {
         assert!(is_node_key("ssh-rsa AAAA root@pve4", "pve4"));
-        for other in [
+        for line in [
             "ssh-rsa AAAA root@pve41",
             "ssh-rsa AAAA admin@pve4",
             "ssh-rsa AAAA pve4",
@@ -217,7 +217,7 @@ mod tests {
             "from=\"10.0.0.1\" ssh-rsa AAAA root@pve4",
             "ssh-rsa AAAA laptop of root@pve4",
         ] {
-            assert!(!is_node_key(other, "pve4"), "{other}");
+            assert!(!is_node_key(line, "pve4"), "{line}");
         }
     }
 }

@@ -38,22 +38,22 @@ pub fn find<'t>(text: &'t str, id: &str) -> Option<Section<'t>> {
 }
 
 /// Returns the file's text with `section` replacing the section of the same name, or appended if there is none.
-pub fn put(text: &str, section: &str) -> String {
-    let (id, section) = (Section::parse(section).map(|new| new.id), section.trim_matches('\n'));
-    let mut parts: Vec<&str> =
-        text.split("\n\n").map(|part| part.trim_matches('\n')).filter(|part| !part.is_empty()).collect();
-    match parts.iter_mut().find(|part| Section::parse(part).is_some_and(|old| Some(old.id) == id)) {
-        Some(part) => *part = section,
-        None => parts.push(section),
+pub fn upsert(text: &str, section: &str) -> String {
+    let (id, section) = (Section::parse(section).map(|parsed| parsed.id), section.trim_matches('\n'));
+    let mut blocks: Vec<&str> =
+        text.split("\n\n").map(|block| block.trim_matches('\n')).filter(|block| !block.is_empty()).collect();
+    match blocks.iter_mut().find(|block| Section::parse(block).is_some_and(|existing| Some(existing.id) == id)) {
+        Some(block) => *block = section,
+        None => blocks.push(section),
     }
-    parts.join("\n\n") + "\n\n"
+    blocks.join("\n\n") + "\n\n"
 }
 
 /// Returns a section's text with `key` set to `value`, or removed if `value` is `None`.
 pub fn with_value(section: &str, key: &str, value: Option<&str>) -> String {
-    let kept = section.lines().filter(|line| !line.is_empty() && value_in(line, key).is_none());
-    let new = value.map(|value| format!("\t{key} {value}"));
-    kept.chain(new.as_deref()).collect::<Vec<_>>().join("\n")
+    let other_lines = section.lines().filter(|line| !line.is_empty() && value_in(line, key).is_none());
+    let new_line = value.map(|value| format!("\t{key} {value}"));
+    other_lines.chain(new_line.as_deref()).collect::<Vec<_>>().join("\n")
 }
 
 impl<'t> Section<'t> {
@@ -90,8 +90,8 @@ mod tests {
     fn editing_one_section_preserves_the_others() {
         let nas = with_value(find(FILE, "nas").unwrap().text, "nodes", Some("a,b"));
         let changed = "# ours\ndir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tnodes-too b\n\tnodes a,b\n\n";
-        assert_eq!(put(FILE, &nas), changed);
-        assert_eq!(put(changed, "dir: new\n\tpath /srv\n"), format!("{changed}dir: new\n\tpath /srv\n\n"));
-        assert_eq!(put("", &with_value(&nas, "nodes", None)), "nfs: nas\n\tnodes-too b\n\n");
+        assert_eq!(upsert(FILE, &nas), changed);
+        assert_eq!(upsert(changed, "dir: new\n\tpath /srv\n"), format!("{changed}dir: new\n\tpath /srv\n\n"));
+        assert_eq!(upsert("", &with_value(&nas, "nodes", None)), "nfs: nas\n\tnodes-too b\n\n");
     }
 }

@@ -47,7 +47,7 @@ pub fn to_remove_on_leave(text: &str, node: &str) -> Vec<String> {
 /// Returns the file's text without the given storages.
 pub fn without(text: &str, ids: &[String]) -> String {
     let is_kept =
-        |part: &&str| Section::parse(part).is_none_or(|section| !ids.iter().any(|id| id == section.id));
+        |block: &&str| Section::parse(block).is_none_or(|section| !ids.iter().any(|id| id == section.id));
     join_sections(text.split("\n\n").filter(is_kept))
 }
 
@@ -98,7 +98,7 @@ pub fn accepts_content(text: &str, id: &str, content: &str) -> bool {
 
 /// Returns the ID and the snippets directory, where hook scripts are stored, of each local storage of a node.
 pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
-    let local = sections(text).filter(|section| {
+    let local_monitors = sections(text).filter(|section| {
         ["dir", "btrfs"].contains(&section.kind) && !section.is_shared() && section.is_used_by(node)
     });
     let directory = |section: Section<'_>| {
@@ -108,7 +108,7 @@ pub fn local_snippet_dirs(text: &str, node: &str) -> Vec<(String, String)> {
             format!("{}/{}", section.value("path")?.trim_end_matches('/'), configured.unwrap_or("snippets"));
         Some((section.id.to_owned(), directory))
     };
-    local.filter_map(directory).collect()
+    local_monitors.filter_map(directory).collect()
 }
 
 impl<'t> Section<'t> {
@@ -131,9 +131,9 @@ impl<'t> Section<'t> {
     }
 }
 
-fn join_sections<'t>(parts: impl Iterator<Item = &'t str>) -> String {
-    let kept = parts.collect::<Vec<_>>().join("\n\n");
-    if kept.is_empty() || kept.ends_with('\n') { kept } else { kept + "\n" }
+fn join_sections<'t>(blocks: impl Iterator<Item = &'t str>) -> String {
+    let joined = blocks.collect::<Vec<_>>().join("\n\n");
+    if joined.is_empty() || joined.ends_with('\n') { joined } else { joined + "\n" }
 }
 
 /// The cluster's own Ceph, identified by its monitor addresses. A storage that lists these monitors explicitly still
@@ -148,17 +148,17 @@ impl LocalCeph<'_> {
     /// Returns the storage ID and the tokenised lines of a section if the storage is on this Ceph cluster.
     fn parse_section<'t>(&self, section: &'t str) -> Option<(&'t str, Vec<Vec<&'t str>>)> {
         let lines = section.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#'));
-        let words: Vec<Vec<&str>> = lines.map(|line| line.split_whitespace().collect()).collect();
-        let ["rbd:" | "cephfs:", id] = words.first()?[..] else { return None };
-        let monitor_hosts: Vec<String> = words
+        let tokens: Vec<Vec<&str>> = lines.map(|line| line.split_whitespace().collect()).collect();
+        let ["rbd:" | "cephfs:", id] = tokens.first()?[..] else { return None };
+        let monitor_hosts: Vec<String> = tokens
             .iter()
             .filter(|line| line[0] == "monhost")
             .flat_map(|line| &line[1..])
-            .flat_map(|word| word.split([',', ';']))
+            .flat_map(|entry| entry.split([',', ';']))
             .flat_map(monitor_address)
             .collect();
-        let own: Vec<String> = self.monitors.iter().flat_map(|word| monitor_address(word)).collect();
-        (monitor_hosts.is_empty() || monitor_hosts.iter().any(|address| own.contains(address))).then_some((id, words))
+        let local_monitors: Vec<String> = self.monitors.iter().flat_map(|entry| monitor_address(entry)).collect();
+        (monitor_hosts.is_empty() || monitor_hosts.iter().any(|address| local_monitors.contains(address))).then_some((id, tokens))
     }
 
     /// Returns the IDs of the storages on this Ceph cluster.
@@ -169,12 +169,12 @@ impl LocalCeph<'_> {
     /// Returns the mount points of the CephFS storages on this Ceph cluster (PVE/Storage/CephFSPlugin.pm).
     pub fn mounts(&self, text: &str) -> Vec<String> {
         let sections = text.split("\n\n").filter_map(|section| self.parse_section(section));
-        let mount = |(id, words): (&str, Vec<Vec<&str>>)| {
+        let mount = |(id, tokens): (&str, Vec<Vec<&str>>)| {
             let path =
-                words.iter().find_map(|line| if let ["path", path] = line[..] { Some(path) } else { None });
+                tokens.iter().find_map(|line| if let ["path", path] = line[..] { Some(path) } else { None });
             path.map_or_else(|| format!("/mnt/pve/{id}"), str::to_owned)
         };
-        sections.filter(|(_, words)| words[0][0] == "cephfs:").map(mount).collect()
+        sections.filter(|(_, tokens)| tokens[0][0] == "cephfs:").map(mount).collect()
     }
 
     /// Returns the file's text without the storages on this Ceph cluster.
@@ -185,9 +185,9 @@ impl LocalCeph<'_> {
     /// Returns whether a CephFS storage uses the file system `name`. A storage without `fs-name` is assumed to use the
     /// only file system.
     pub fn has_filesystem(&self, text: &str, name: &str) -> bool {
-        text.split("\n\n").filter_map(|section| self.parse_section(section)).any(|(_, words)| {
-            let fs_name = words.iter().find(|line| line[0] == "fs-name").and_then(|line| line.get(1));
-            words[0][0] == "cephfs:" && fs_name.is_none_or(|fs_name| *fs_name == name)
+        text.split("\n\n").filter_map(|section| self.parse_section(section)).any(|(_, tokens)| {
+            let fs_name = tokens.iter().find(|line| line[0] == "fs-name").and_then(|line| line.get(1));
+            tokens[0][0] == "cephfs:" && fs_name.is_none_or(|fs_name| *fs_name == name)
         })
     }
 
@@ -195,19 +195,19 @@ impl LocalCeph<'_> {
     pub fn has_pool(&self, text: &str, pool: &str) -> bool {
         text.split("\n\n")
             .filter_map(|section| self.parse_section(section))
-            .any(|(_, words)| words[0][0] == "rbd:" && words.iter().any(|line| line[..] == ["pool", pool]))
+            .any(|(_, tokens)| tokens[0][0] == "rbd:" && tokens.iter().any(|line| line[..] == ["pool", pool]))
     }
 }
 
 /// Extracts the host from a monitor address, which may have a protocol prefix, a port and a numeric suffix, as in
 /// `[v2:10.0.0.1:3300/0`.
-pub fn monitor_address(word: &str) -> Option<String> {
-    let word = word.trim_start_matches('[').trim_start_matches("v1:").trim_start_matches("v2:");
-    let word = word.split('/').next().unwrap_or_default();
-    let address = match word.trim_start_matches('[').split_once(']') {
+pub fn monitor_address(entry: &str) -> Option<String> {
+    let entry = entry.trim_start_matches('[').trim_start_matches("v1:").trim_start_matches("v2:");
+    let entry = entry.split('/').next().unwrap_or_default();
+    let address = match entry.trim_start_matches('[').split_once(']') {
         Some((address, _)) => address,
         // A single colon introduces a port, whereas an IPv6 address contains several.
-        None => word.split_once(':').filter(|(_, rest)| !rest.contains(':')).map_or(word, |(host, _)| host),
+        None => entry.split_once(':').filter(|(_, rest)| !rest.contains(':')).map_or(entry, |(host, _)| host),
     };
     (!address.is_empty()).then(|| address.to_lowercase())
 }
@@ -244,20 +244,20 @@ mod tests {
         assert!(migrates_snapshots(text, "tank") && !migrates_snapshots(text, "local"));
     }
 
-    const LIST: &str = "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver 10.88.0.9\n\texport /a\n\niscsi: san\n\tportal \
+    const STORAGE_CFG: &str = "dir: local\n\tpath /var/lib/vz\n\nnfs: nas\n\tserver 10.88.0.9\n\texport /a\n\niscsi: san\n\tportal \
                         10.88.0.8\n\nlvm: luns\n\tbase san:0.0.1.scsi-x\n\tvgname vg\n\ncifs: files\n\tpath /srv/files\n\nnfs: \
                         own\n\tnodes pve4\n\nnfs: off\n\tdisable\n\npbs: backup\n\tnodes pve1,pve2\n";
 
     #[test]
     fn leaving_node_drops_shared_storages_and_keeps_its_own() {
-        let removed = to_remove_on_leave(LIST, "pve4");
+        let removed = to_remove_on_leave(STORAGE_CFG, "pve4");
         assert_eq!(removed, ["nas", "san", "luns", "files", "backup"]);
         assert_eq!(
-            without(LIST, &removed),
+            without(STORAGE_CFG, &removed),
             "dir: local\n\tpath /var/lib/vz\n\nnfs: own\n\tnodes pve4\n\nnfs: off\n\tdisable\n"
         );
-        assert_eq!(mounts(LIST, &removed), ["/mnt/pve/nas", "/srv/files"]);
-        assert_eq!(without(LIST, &[]), LIST);
+        assert_eq!(mounts(STORAGE_CFG, &removed), ["/mnt/pve/nas", "/srv/files"]);
+        assert_eq!(without(STORAGE_CFG, &[]), STORAGE_CFG);
     }
 
     #[test]
@@ -272,15 +272,15 @@ mod tests {
             ceph.has_filesystem(text, "files") && !ceph.has_filesystem("cephfs: a\n\tfs-name two\n", "files")
         );
         assert_eq!(ceph.mounts("cephfs: files\n\tcontent iso\n"), ["/mnt/pve/files"]);
-        let others = "dir: local\n\tpath /a\n\nrbd: far\n\tmonhost 10.0.0.1\n\tpool vm\n";
-        assert_eq!(ceph.without(text), others);
-        assert_eq!((ceph.without(others), ceph.without("")), (others.to_owned(), String::new()));
+        let remaining = "dir: local\n\tpath /a\n\nrbd: far\n\tmonhost 10.0.0.1\n\tpool vm\n";
+        assert_eq!(ceph.without(text), remaining);
+        assert_eq!((ceph.without(remaining), ceph.without("")), (remaining.to_owned(), String::new()));
     }
 
     #[test]
     fn storage_that_lists_the_local_monitors_is_local() {
-        let own = ["[v2:10.0.0.1:3300/0".to_owned(), "v1:10.0.0.1:6789/0]".to_owned(), "fd00::1".to_owned()];
-        let ceph = LocalCeph { monitors: &own };
+        let local_monitors = ["[v2:10.0.0.1:3300/0".to_owned(), "v1:10.0.0.1:6789/0]".to_owned(), "fd00::1".to_owned()];
+        let ceph = LocalCeph { monitors: &local_monitors };
         for hosts in ["10.0.0.1", "10.0.0.9 10.0.0.1:6789", "10.0.0.9;10.0.0.1", "[FD00::1]:6789", "fd00::1"]
         {
             assert_eq!(

@@ -51,7 +51,7 @@ pub fn problem(conf: &CorosyncConf, nodes: usize) -> Option<String> {
     (duration >= MAX_RECOVERY_TIME).then(|| format!("{}: {}, then run this again", describe(nodes, duration), remedy(conf)))
 }
 
-/// Checks the timeouts of a cluster that uses HA at its current size.
+/// Checks the timeouts of a cluster that uses HA, based on its current number of nodes.
 pub fn finding(conf: &CorosyncConf) -> anyhow::Result<Finding> {
     let nodes = conf.nodes().len();
     let duration = recovery_time(conf, nodes);
@@ -81,13 +81,13 @@ mod tests {
         assert!(problem(&conf(""), 28).is_none() && problem(&conf(""), 29).is_some());
         assert!(problem(&conf("  token_coefficient: 125\n"), 100).is_none());
         let evaluate = |token: u32| {
-            let found = finding(&conf(&format!("  token: {token}\n  consensus: 0\n")));
-            let found = Finding::of_check("ha-timeouts", crate::finding::Severity::Error, found);
-            (found.is_unmet(), found.is_fatal())
+            let result = finding(&conf(&format!("  token: {token}\n  consensus: 0\n")));
+            let result = Finding::from_check("ha-timeouts", crate::finding::Severity::Error, result);
+            (result.is_unmet(), result.is_fatal())
         };
         assert_eq!([29_999, 30_000, 45_000].map(evaluate), [(false, false), (true, false), (true, true)]);
         // The remedy must not recommend a coefficient that is already set.
-        let slow = problem(&conf("  token: 30000\n  token_coefficient: 125\n"), 3).unwrap();
-        assert!(slow.contains("lower \"token\""), "{slow}");
+        let message = problem(&conf("  token: 30000\n  token_coefficient: 125\n"), 3).unwrap();
+        assert!(message.contains("lower \"token\""), "{message}");
     }
 }

@@ -33,7 +33,7 @@ pub struct User {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// The grantee: a user, an API token, or a group name prefixed with `@`.
-    pub to: String,
+    pub grantee: String,
     /// The granted role.
     pub role: String,
     /// The path that the role applies to.
@@ -45,8 +45,8 @@ pub struct Grant {
 impl UserConfig {
     /// Parses user.cfg. Like Proxmox VE, it ignores lines of other types.
     pub fn parse(text: &str) -> Self {
-        let list = |text: &str| -> BTreeSet<String> {
-            text.split([',', ';', ' ']).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+        let split_list = |text: &str| -> BTreeSet<String> {
+            text.split([',', ';', ' ']).filter(|item| !item.is_empty()).map(str::to_owned).collect()
         };
         let mut config = Self::default();
         for line in text.lines() {
@@ -60,17 +60,17 @@ impl UserConfig {
                         .insert(id, User { is_enabled: field(2) == "1", comment: field(7).to_owned() });
                 }
                 "token" => drop(config.tokens.insert(id)),
-                "group" => drop(config.groups.insert(id, list(field(2)))),
-                "role" => drop(config.roles.insert(id, list(field(2)))),
-                "pool" => drop(config.pools.insert(id, list(field(3)))),
+                "group" => drop(config.groups.insert(id, split_list(field(2)))),
+                "role" => drop(config.roles.insert(id, split_list(field(2)))),
+                "pool" => drop(config.pools.insert(id, split_list(field(3)))),
                 "acl" => {
-                    for (path, to) in list(field(2))
+                    for (path, grantee) in split_list(field(2))
                         .iter()
-                        .flat_map(|path| list(field(3)).into_iter().map(move |to| (path, to)))
+                        .flat_map(|path| split_list(field(3)).into_iter().map(move |grantee| (path, grantee)))
                     {
                         let grant =
-                            |role| Grant { to: to.clone(), role, path: path.clone(), propagates: id == "1" };
-                        config.grants.extend(list(field(4)).into_iter().map(grant));
+                            |role| Grant { grantee: grantee.clone(), role, path: path.clone(), propagates: id == "1" };
+                        config.grants.extend(split_list(field(4)).into_iter().map(grant));
                     }
                 }
                 _ => {}
@@ -81,9 +81,9 @@ impl UserConfig {
 
     /// Returns the grants of a user, including those inherited from groups.
     pub fn grants_of<'c>(&'c self, user: &'c str) -> impl Iterator<Item = &'c Grant> {
-        self.grants.iter().filter(move |grant| match grant.to.strip_prefix('@') {
+        self.grants.iter().filter(move |grant| match grant.grantee.strip_prefix('@') {
             Some(group) => self.groups.get(group).is_some_and(|members| members.contains(user)),
-            None => grant.to == user,
+            None => grant.grantee == user,
         })
     }
 }

@@ -42,7 +42,7 @@ pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Ve
         }
         disk.names = persistent_names(node, &disk.device)?;
         disk.path = disk.names.first().cloned().unwrap_or_else(|| disk.device.clone());
-        disk.fault = match reported_use(entry) {
+        disk.problem = match reported_use(entry) {
             Some(usage) => Some(active_use(node, &disk)?.unwrap_or(usage)),
             None => find_problem(node, &disk, &referenced)?,
         };
@@ -88,7 +88,7 @@ pub fn ensure_unique_osd_ids(disks: &[Disk]) -> anyhow::Result<()> {
 /// Returns advice for a disk that is not empty: the commands that wipe it, unless it is in use. `ceph-volume` is
 /// installed with the Ceph packages; on a node without it, no encrypted OSD can be open.
 pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
-    let problem = disk.fault.as_deref().unwrap_or_default();
+    let problem = disk.problem.as_deref().unwrap_or_default();
     if !has_unused_data(disk) && disk.osds.is_empty() {
         return "specify another disk".to_owned();
     }
@@ -118,7 +118,7 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
 
 /// Whether a disk contains data but is not currently in use.
 pub fn has_unused_data(disk: &Disk) -> bool {
-    let problem = disk.fault.as_deref().unwrap_or_default();
+    let problem = disk.problem.as_deref().unwrap_or_default();
     ["there is", "it has partitions", "it is used by"].iter().any(|prefix| problem.starts_with(prefix))
 }
 
@@ -137,7 +137,7 @@ pub fn is_shared(disk: &Disk, other: &Disk) -> bool {
 
 /// Whether a disk contains only leftover data without a known signature.
 pub fn has_leftover_data(disk: &Disk) -> bool {
-    disk.osds.is_empty() && disk.fault.as_ref().is_some_and(|problem| problem.starts_with(UNKNOWN_DATA))
+    disk.osds.is_empty() && disk.problem.as_ref().is_some_and(|problem| problem.starts_with(UNKNOWN_DATA))
 }
 
 /// Overwrites both ends of a disk with zeros, after its OSD has been removed. Fails if the disk is in use.

@@ -176,7 +176,7 @@ fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> 
     let missing_text = missing.join("\n") + "\n";
     let refusals = root_keys::shadowing(&local_keys, &missing_text);
     let is_kept = |line: &&str| {
-        !refusals.iter().any(|refusal| refusal.is_cloud_init_refusal() && refusal.text == line.trim())
+        !refusals.iter().any(|refusal| refusal.is_cloud_init_disable_root() && refusal.text == line.trim())
     };
     let mut text: String = local_keys.lines().filter(is_kept).flat_map(|line| [line, "\n"]).collect();
     text.push_str(&missing_text);

@@ -385,12 +385,12 @@ fn hosts(&Subject { desired, plan, osd_host_count: hosts, undersized_pools, .. }
         return Finding::passed("");
     }
     let all_facts: Vec<&CephFacts> = desired.hosts.iter().filter_map(|host| host.facts.as_ref()).collect();
-    let current_size = |name: &str| all_facts.iter().find_map(|facts| facts.copies.get(name)).copied();
+    let current_size = |name: &str| all_facts.iter().find_map(|facts| facts.replicas.get(name)).copied();
     // A pool keeps its current size unless a different size is requested. When nodes are removed, existing pools count
     // even if they are not in the request.
     let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
     if plan.leaving.values().any(|leaving| leaving.successor == Successor::None) {
-        sizes.extend(all_facts.iter().flat_map(|facts| &facts.copies).map(|(name, size)| (name.as_str(), *size)));
+        sizes.extend(all_facts.iter().flat_map(|facts| &facts.replicas).map(|(name, size)| (name.as_str(), *size)));
     }
     for pool in &desired.pools {
         let exists = all_facts.iter().any(|facts| facts.pools.contains(&pool.name));

@@ -22,7 +22,7 @@ pub(super) fn osds(desired: &DesiredState, status: Option<&Status>) -> (Selected
         let mut new_osds: Vec<(DesiredOsd, Disk)> = Vec::new();
         let mut refuse = |reason: String| refused.push((host.name.clone(), reason));
         for osd in &host.osds {
-            let has_ceph_volume = !facts.missing.iter().any(|name| name == "ceph-volume");
+            let has_ceph_volume = !facts.missing_packages.iter().any(|name| name == "ceph-volume");
             match find(&facts.disks, osd, status, &host.name, has_ceph_volume) {
                 Ok(Some(disk)) if new_osds.iter().any(|(_, other)| other.device == disk.device) => {
                     refuse(format!("{} is specified twice", osd.device));
@@ -78,7 +78,7 @@ fn missing_disk_advice(diskless: &[u32]) -> String {
 
 /// Returns whether a disk is missing or unreadable.
 fn is_missing_or_unreadable(all_disks: &[Disk], name: &str) -> bool {
-    let problem = disks::find(all_disks, name).map(|disk| disk.fault.clone().unwrap_or_default());
+    let problem = disks::find(all_disks, name).map(|disk| disk.problem.clone().unwrap_or_default());
     problem.map_or(true, |problem| problem.starts_with("it can't be read"))
 }
 
@@ -87,8 +87,8 @@ fn removes_failed_osd(desired: &DesiredState, status: Option<&Status>, name: &st
     let Some(status) = status else { return false };
     let ids = desired.replace.iter().chain(&desired.drain).filter_map(|requested| parse_osd_id(requested));
     let is_on_node = |osds: &BTreeMap<String, Vec<u32>>, id| osds.get(name).is_some_and(|host_osds| host_osds.contains(&id));
-    let mut failed = ids.filter(|id| status.kept.contains(id) || !status.working.contains(id));
-    failed.any(|id| is_on_node(&status.osds, id) || is_on_node(&status.kept_by_host, id))
+    let mut failed = ids.filter(|id| status.destroyed.contains(id) || !status.up_in.contains(id));
+    failed.any(|id| is_on_node(&status.osds, id) || is_on_node(&status.destroyed_by_host, id))
 }
 
 /// Returns the disk on which to create the OSDs, or `None` if they already exist. `status` is `None` if Ceph does not
@@ -143,7 +143,7 @@ pub(crate) fn database<'d>(all_disks: &'d [Disk], name: &str, has_ceph_volume: b
 }
 
 fn ensure_empty(disk: &Disk, name: &str, has_ceph_volume: bool) -> anyhow::Result<()> {
-    match &disk.fault {
+    match &disk.problem {
         None => Ok(()),
         Some(problem) => {
             anyhow::bail!("{name} is not empty: {problem}: {}", disks::remedy(disk, name, has_ceph_volume))
@@ -154,15 +154,15 @@ fn ensure_empty(disk: &Disk, name: &str, has_ceph_volume: bool) -> anyhow::Resul
 /// Lists the disks of a node as YAML that can be copied into the inventory. Unusable disks appear as comments.
 pub(super) fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
     let mut lines = vec![format!("  {name}:")];
-    for disk in disks.iter().filter(|disk| disk.fault.is_none() && disk.osds.is_empty()) {
+    for disk in disks.iter().filter(|disk| disk.problem.is_none() && disk.osds.is_empty()) {
         let details = [format_size(disk.size), disk.kind.clone(), disk.model.clone()];
         let details: Vec<String> =
             details.into_iter().filter(|detail| !detail.is_empty() && detail != "unknown").collect();
         lines.push(format!("    - {}  # {}", disk.path, details.join(" ")));
     }
-    for disk in disks.iter().filter(|disk| disk.fault.is_some() || !disk.osds.is_empty()) {
+    for disk in disks.iter().filter(|disk| disk.problem.is_some() || !disk.osds.is_empty()) {
         let reason = match disk.osds.as_slice() {
-            [] => disk.fault.clone().unwrap_or_default(),
+            [] => disk.problem.clone().unwrap_or_default(),
             osds => format!("it holds {}", format_osds(osds)),
         };
         lines.push(format!("    # unusable: {} ({}): {reason}", disk.path, format_size(disk.size)));

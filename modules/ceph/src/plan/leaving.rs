@@ -74,7 +74,7 @@ pub(super) fn parse_osd_id(requested: &str) -> Option<u32> {
 
 /// Returns the node that has an OSD or has its ID reserved.
 fn node_of(status: &Status, id: u32) -> Option<&String> {
-    let mut osds_by_host = status.osds.iter().chain(&status.kept_by_host);
+    let mut osds_by_host = status.osds.iter().chain(&status.destroyed_by_host);
     osds_by_host.find(|(_, ids)| ids.contains(&id)).map(|(name, _)| name)
 }
 
@@ -104,7 +104,7 @@ fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mu
         let is_present = |kind: Service| ceph::daemon_id(&facts.daemons, kind.short_name(), requested).is_some();
         let services: Vec<Service> =
             [Service::Mds, Service::Mgr, Service::Mon].into_iter().filter(|kind| is_present(*kind)).collect();
-        let osds = status.osds.get(requested).into_iter().chain(status.kept_by_host.get(requested)).flatten();
+        let osds = status.osds.get(requested).into_iter().chain(status.destroyed_by_host.get(requested)).flatten();
         let osds: Vec<u32> = osds.copied().collect();
         if !osds.is_empty() || !services.is_empty() {
             removals
@@ -114,7 +114,7 @@ fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mu
         return;
     }
     let contains_node = |names: &[String]| names.iter().any(|name| name == requested);
-    let has_osds = status.osds.contains_key(requested) || status.kept_by_host.contains_key(requested);
+    let has_osds = status.osds.contains_key(requested) || status.destroyed_by_host.contains_key(requested);
     if has_osds || contains_node(&status.monitors) || contains_node(&status.metadata_servers) {
         removals.lost.push(requested.to_owned());
         return;
@@ -129,7 +129,7 @@ fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mu
         )),
         unmatched => {
             let name = unmatched.map_or_else(|| requested.to_owned(), |(id, _)| format!("osd.{id}"));
-            if status.gone.contains(&name) {
+            if status.removed.contains(&name) {
                 removals.already_removed.push(name);
             } else {
                 removals.problems.push(format!(
@@ -145,13 +145,13 @@ fn drain(desired: &DesiredState, status: &Status, requested: &str, removals: &mu
 /// Lists the hosts in Ceph and their OSDs, for use in a message.
 fn describe_hosts(status: &Status) -> String {
     let hosts: BTreeSet<&String> =
-        status.osds.keys().chain(status.kept_by_host.keys()).chain(&status.monitors).collect();
+        status.osds.keys().chain(status.destroyed_by_host.keys()).chain(&status.monitors).collect();
     let entries = hosts.into_iter().map(|name| {
         let osds: Vec<u32> = status
             .osds
             .get(name)
             .into_iter()
-            .chain(status.kept_by_host.get(name))
+            .chain(status.destroyed_by_host.get(name))
             .flatten()
             .copied()
             .collect();
@@ -171,7 +171,7 @@ fn replace(
 ) {
     let find_host = |name: &String| desired.hosts.iter().find(|host| host.name == *name);
     let osd_id = parse_osd_id(requested);
-    if osd_id.is_some_and(|id| status.kept.contains(&id)) {
+    if osd_id.is_some_and(|id| status.destroyed.contains(&id)) {
         return;
     }
     let by_disk = |host: &Host| {
@@ -204,7 +204,7 @@ fn replace(
         ));
     }
     let successor = match new_osds.get(&name) {
-        _ if osds.iter().all(|id| status.succeeded.contains(id)) => Successor::Existing,
+        _ if osds.iter().all(|id| status.replaced.contains(id)) => Successor::Existing,
         None => Successor::Later,
         // If both OSDs can exist side by side, no replica is missing at any time.
         Some(new_osds) if osds.iter().any(|id| status.is_up(*id)) && !shares_database(find_host(&name), new_osds) => {
@@ -214,7 +214,7 @@ fn replace(
     };
     let device = find_host(&name).and_then(|host| specified_device(host, &osds));
     if let Some(device) =
-        device.filter(|_| successor == Successor::Later && osds.iter().all(|id| status.working.contains(id)))
+        device.filter(|_| successor == Successor::Later && osds.iter().all(|id| status.up_in.contains(id)))
     {
         return removals.problems.push(format!(
             "OSD {requested} is running on {device}, which is listed in pve_ceph_osds. If this is the new disk, the \
@@ -230,7 +230,7 @@ fn replace(
 fn implicitly_replaced(desired: &DesiredState, status: &Status, name: &str, planned: &[u32], new_disk_count: usize) -> Vec<u32> {
     let facts = desired.hosts.iter().find(|host| host.name == name).and_then(|host| host.facts.as_ref());
     let diskless = facts.map_or_else(Vec::new, |facts| without_disk(facts, status, name));
-    let reserved_count = status.kept_by_host.get(name).map_or(0, Vec::len);
+    let reserved_count = status.destroyed_by_host.get(name).map_or(0, Vec::len);
     let spare_disks = new_disk_count.saturating_sub(planned.len() + reserved_count);
     diskless.into_iter().filter(|id| !planned.contains(id)).take(spare_disks).collect()
 }
@@ -245,7 +245,7 @@ pub(super) fn without_disk(facts: &CephFacts, status: &Status, name: &str) -> Ve
         return Vec::new();
     }
     let is_missing = |id: &&u32| {
-        !is_on_a_disk(id) && !status.is_up(**id) && !status.kept.contains(id) && !facts.unlisted.contains(id)
+        !is_on_a_disk(id) && !status.is_up(**id) && !status.destroyed.contains(id) && !facts.unlisted_osds.contains(id)
     };
     node_osds().filter(is_missing).copied().collect()
 }

@@ -135,7 +135,7 @@ pub fn plan(desired: &DesiredState) -> Plan {
         }
     };
     plan.install =
-        inspected_hosts().filter(|(_, facts)| !facts.missing.is_empty()).map(|(host, _)| host.name.clone()).collect();
+        inspected_hosts().filter(|(_, facts)| !facts.missing_packages.is_empty()).map(|(host, _)| host.name.clone()).collect();
     let release = match plan.install.is_empty() {
         true => Ok(None),
         false => {
@@ -161,7 +161,7 @@ pub fn plan(desired: &DesiredState) -> Plan {
     let removals = leaving::leaving(desired, &status, &plan.osds);
     (plan.leaving, plan.lost, plan.already_removed) = (removals.by_node, removals.lost, removals.already_removed);
     plan.create_osds_sequentially =
-        !status.kept.is_empty() || plan.leaving.values().any(|leaving| !leaving.osds.is_empty());
+        !status.destroyed.is_empty() || plan.leaving.values().any(|leaving| !leaving.osds.is_empty());
     let is_permanent = |leaving: &&Leaving| leaving.successor == Successor::None;
     let is_removed = |name: &String, id: &u32| {
         plan.leaving.get(name).filter(is_permanent).is_some_and(|leaving| leaving.osds.contains(id))
@@ -177,7 +177,7 @@ pub fn plan(desired: &DesiredState) -> Plan {
         hosts.chain(&plan.osd_hosts).chain(refused.iter().map(|(name, _)| name)).collect();
     plan.has_no_disks = hosts.is_empty() && refused.is_empty();
     // A node also counts if it has an OSD ID reserved for a replacement disk.
-    let host_count = hosts.iter().copied().chain(status.kept_by_host.keys()).collect::<BTreeSet<_>>().len();
+    let host_count = hosts.iter().copied().chain(status.destroyed_by_host.keys()).collect::<BTreeSet<_>>().len();
     let new_osds = plan.osds.values().flatten().map(|osd| osd.osds.unwrap_or(1) as usize);
     let undersized_pools = undersized::pools(desired, host_count, status.osds.values().map(Vec::len).chain(new_osds).sum());
     plan.unsatisfiable_checks.extend((!undersized_pools.is_empty()).then_some("ceph-copies"));
@@ -206,7 +206,7 @@ pub fn checks() -> Vec<Check> {
 
 /// Returns the Ceph networks that an enabled firewall still blocks.
 fn networks_to_allow(desired: &DesiredState, plan: &Plan) -> Vec<String> {
-    let mut firewall_sources = desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.let_in.as_ref());
+    let mut firewall_sources = desired.hosts.iter().filter_map(|host| host.facts.as_ref()?.firewall_networks.as_ref());
     let networks = Network::parse_list(&format!("{},{}", plan.network, plan.cluster_network)).unwrap_or_default();
     let blocked = firewall_sources.next().map(|allowed| firewall::blocked_networks(&networks, allowed));
     blocked.unwrap_or_default().iter().map(Network::to_string).collect()
@@ -255,7 +255,7 @@ fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<Strin
     for host in &desired.hosts {
         let Some(facts) = &host.facts else { continue };
         let mut additions = Vec::new();
-        if !facts.missing.is_empty() {
+        if !facts.missing_packages.is_empty() {
             additions.push("the Ceph packages".to_owned());
         }
         for service in plan.services.get(&host.name).into_iter().flatten() {

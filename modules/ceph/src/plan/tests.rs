@@ -21,11 +21,11 @@ fn host(number: u8) -> Host {
     };
     let facts = CephFacts {
         node: format!("pve{number}"),
-        missing: vec!["ceph-osd".to_owned()],
+        missing_packages: vec!["ceph-osd".to_owned()],
         addresses: vec![interface_address(&address), interface_address(&format!("10.89.0.1{number}"))],
         clock_offset: Some(0.001),
         memory: 64 << 10,
-        disks: vec![disk("a"), Disk { fault: Some("it is mounted".into()), ..disk("b") }],
+        disks: vec![disk("a"), Disk { problem: Some("it is mounted".into()), ..disk("b") }],
         ..CephFacts::default()
     };
     let osds = vec![DesiredOsd { device: "/dev/disk/by-id/a".to_owned(), ..DesiredOsd::default() }];
@@ -174,7 +174,7 @@ fn existing_daemons_are_kept_and_a_new_node_gets_only_its_osds() {
         let facts = facts(&mut desired, number);
         (facts.conf, facts.status) = (Some(conf.clone()), Some(status.clone()));
         if number < 3 {
-            facts.missing.clear();
+            facts.missing_packages.clear();
             facts.daemons =
                 vec![format!("mon.{}", facts.node), format!("mgr.{}", facts.node), format!("osd.{number}")];
             facts.disks[0].osds = vec![u32::try_from(number).unwrap()];
@@ -202,7 +202,7 @@ fn running_cluster() -> DesiredState {
     for number in 0..4 {
         let facts = facts(&mut desired, number);
         (facts.conf, facts.status) = (Some(conf.clone()), Some(status.clone()));
-        facts.missing.clear();
+        facts.missing_packages.clear();
         facts.daemons = vec![format!("osd.{number}")];
         if number < 3 {
             facts.daemons.extend([format!("mon.{}", facts.node), format!("mgr.{}", facts.node)]);
@@ -227,7 +227,7 @@ fn monitor_of_a_drained_node_is_moved_to_another_node() {
     desired.drain = vec!["pve9".to_owned()];
     let errors = fatal_lines(&super::plan(&desired).checks).concat();
     assert!(errors.contains("no node or OSD named pve9: it has pve1 (osd.0), pve2 (osd.1)"), "{errors}");
-    statuses(&mut desired).for_each(|status| status.gone = vec!["pve9".to_owned()]);
+    statuses(&mut desired).for_each(|status| status.removed = vec!["pve9".to_owned()]);
     assert_eq!(super::plan(&desired).already_removed, ["pve9"]);
     // Draining one of three nodes leaves too few nodes for three replicas.
     desired.hosts.truncate(3);
@@ -241,7 +241,7 @@ fn sizes_of_existing_pools_are_checked_before_any_node_is_drained() {
     for number in 0..4 {
         let facts = facts(&mut desired, number);
         facts.pools = vec!["vm".to_owned(), "old".to_owned()];
-        facts.copies = [("vm".to_owned(), 2), ("old".to_owned(), 3)].into();
+        facts.replicas = [("vm".to_owned(), 2), ("old".to_owned(), 3)].into();
     }
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
     desired.drain = vec!["pve3".to_owned(), "pve4".to_owned()];
@@ -265,10 +265,10 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
         );
     }
     desired.replace = vec!["2".to_owned()];
-    facts(&mut desired, 2).disks[1].fault = None;
+    facts(&mut desired, 2).disks[1].problem = None;
     desired.hosts[2].osds[0].device = "/dev/disk/by-id/b".to_owned();
     for facts in desired.hosts.iter_mut().flat_map(|host| &mut host.facts) {
-        facts.status.iter_mut().for_each(|status| status.working = vec![0, 1, 2]);
+        facts.status.iter_mut().for_each(|status| status.up_in = vec![0, 1, 2]);
     }
     let plan = super::plan(&desired);
     // A running OSD stays until its data has moved to the new disk. A failed OSD is removed first.
@@ -276,10 +276,10 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
     assert_eq!(plan.osds["pve3"][0].device, "/dev/disk/by-id/b");
     let mut failed = desired.clone();
     let facts = failed.hosts.iter_mut().flat_map(|host| &mut host.facts);
-    facts.flat_map(|facts| &mut facts.status).for_each(|status| status.working.retain(|id| *id != 2));
+    facts.flat_map(|facts| &mut facts.status).for_each(|status| status.up_in.retain(|id| *id != 2));
     assert_eq!(super::plan(&failed).leaving["pve3"].successor, Successor::Now);
     // An OSD that was already marked out is still running, and stays until its data has moved to the new OSD.
-    statuses(&mut failed).for_each(|status| status.idle = vec![2]);
+    statuses(&mut failed).for_each(|status| status.up_out = vec![2]);
     assert_eq!(super::plan(&failed).leaving["pve3"].successor, Successor::Existing);
     desired.replace = vec!["7".to_owned()];
     assert!(fatal_lines(&super::plan(&desired).checks)[0].contains("OSD 7 does not exist"));
@@ -293,8 +293,8 @@ fn replaced_osd_waits_for_a_new_disk_or_is_replaced_immediately() {
     desired.replace = vec!["7".to_owned()];
     desired.hosts.iter_mut().flat_map(|host| &mut host.facts).flat_map(|facts| &mut facts.status).for_each(
         |status| {
-            status.kept = vec![7];
-            status.working = vec![2];
+            status.destroyed = vec![7];
+            status.up_in = vec![2];
         },
     );
     assert!(fatal_lines(&super::plan(&desired).checks).is_empty());
@@ -332,8 +332,8 @@ fn missing_disk_does_not_prevent_replacing_its_osd() {
     for status in desired.hosts.iter_mut().flat_map(|host| &mut host.facts).flat_map(|facts| &mut facts.status)
     {
         status.osds.remove("pve3");
-        status.kept = vec![2];
-        status.kept_by_host = [("pve3".to_owned(), vec![2])].into();
+        status.destroyed = vec![2];
+        status.destroyed_by_host = [("pve3".to_owned(), vec![2])].into();
     }
     let rerun = super::plan(&desired);
     assert!(fatal_lines(&rerun.checks).is_empty(), "{:?}", rerun.checks);
@@ -344,7 +344,7 @@ fn missing_disk_does_not_prevent_replacing_its_osd() {
 fn disk_swapped_in_the_same_bay_replaces_the_failed_osd() {
     let mut desired = running_cluster();
     facts(&mut desired, 1).disks[0].osds.clear();
-    statuses(&mut desired).for_each(|status| status.working = vec![0, 2, 3]);
+    statuses(&mut desired).for_each(|status| status.up_in = vec![0, 2, 3]);
     let plan = super::plan(&desired);
     assert!(fatal_lines(&plan.checks).is_empty(), "{:?}", plan.checks);
     assert_eq!(
@@ -360,16 +360,16 @@ fn disk_swapped_in_the_same_bay_replaces_the_failed_osd() {
     // Proxmox VE does not list the disk of a running OSD, so the disk of another OSD may also be present but unlisted.
     facts(&mut desired, 1).disks[0].osds.clear();
     statuses(&mut desired).for_each(|status| status.osds.get_mut("pve2").unwrap().push(9));
-    statuses(&mut desired).for_each(|status| status.working.push(9));
+    statuses(&mut desired).for_each(|status| status.up_in.push(9));
     assert!(super::plan(&desired).leaving.is_empty());
     statuses(&mut desired).for_each(|status| status.osds.get_mut("pve2").unwrap().retain(|id| *id != 9));
     // The OSD is on a type of disk that is never listed, so its disk may be present.
-    facts(&mut desired, 1).unlisted = vec![1];
+    facts(&mut desired, 1).unlisted_osds = vec![1];
     assert!(super::plan(&desired).leaving.is_empty());
-    facts(&mut desired, 1).unlisted.clear();
-    statuses(&mut desired).for_each(|status| status.idle = vec![1]);
+    facts(&mut desired, 1).unlisted_osds.clear();
+    statuses(&mut desired).for_each(|status| status.up_out = vec![1]);
     assert!(super::plan(&desired).leaving.is_empty());
-    statuses(&mut desired).for_each(|status| status.idle.clear());
+    statuses(&mut desired).for_each(|status| status.up_out.clear());
     // The disk is missing and has no replacement yet.
     facts(&mut desired, 1).disks.clear();
     let errors = fatal_lines(&super::plan(&desired).checks).concat();
@@ -389,13 +389,13 @@ fn single_osd_or_reserved_id_can_be_removed_permanently() {
     assert!(fatal_lines(&drain_plan.checks).is_empty(), "{:?}", drain_plan.checks);
     statuses(&mut desired).for_each(|status| {
         status.osds.remove("pve3");
-        status.kept = vec![2];
-        status.kept_by_host = [("pve3".to_owned(), vec![2])].into();
+        status.destroyed = vec![2];
+        status.destroyed_by_host = [("pve3".to_owned(), vec![2])].into();
     });
     assert_eq!(super::plan(&desired).steps, ["pve3: remove osd.2"]);
     statuses(&mut desired).for_each(|status| {
-        (status.kept, status.kept_by_host) = Default::default();
-        status.gone = vec!["osd.2".to_owned()];
+        (status.destroyed, status.destroyed_by_host) = Default::default();
+        status.removed = vec!["osd.2".to_owned()];
     });
     let rerun = super::plan(&desired);
     assert_eq!((rerun.already_removed, rerun.steps.is_empty()), (vec!["osd.2".to_owned()], true));
@@ -442,7 +442,7 @@ fn new_osds_are_refused_if_ceph_conf_lists_several_osd_networks() {
         facts.conf.as_mut().unwrap().cluster_network = "10.88.0.0/24, 10.89.0.0/24".to_owned();
     }
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
-    facts(&mut desired, 0).disks[1].fault = None;
+    facts(&mut desired, 0).disks[1].problem = None;
     desired.hosts[0].osds.push(DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() });
     let errors = fatal_lines(&plan(&desired).checks).concat();
     assert!(errors.contains("several networks for OSDs (10.88.0.0/24, 10.89.0.0/24)"), "{errors}");
@@ -471,11 +471,11 @@ fn node_is_checked_only_for_what_its_daemons_need() {
 fn enabled_firewall_gets_a_rule_for_ceph() {
     let mut desired = running_cluster();
     assert!(plan(&desired).steps.is_empty());
-    facts(&mut desired, 0).let_in = Some(Vec::new());
+    facts(&mut desired, 0).firewall_networks = Some(Vec::new());
     let blocked_plan = plan(&desired);
     assert_eq!(blocked_plan.networks_to_allow, ["10.88.0.0/24"]);
     assert_eq!(blocked_plan.steps, ["allow Ceph traffic from 10.88.0.0/24 in the Proxmox VE firewall"]);
-    facts(&mut desired, 0).let_in = Some(vec!["10.88.0.0/16".to_owned()]);
+    facts(&mut desired, 0).firewall_networks = Some(vec!["10.88.0.0/16".to_owned()]);
     assert!(plan(&desired).steps.is_empty());
 }
 
@@ -485,7 +485,7 @@ fn additional_node_gets_the_release_of_the_other_nodes() {
     for number in 0..3 {
         facts(&mut desired, number).version = Some("19.2.3".to_owned());
     }
-    facts(&mut desired, 3).missing = vec!["ceph-osd".to_owned()];
+    facts(&mut desired, 3).missing_packages = vec!["ceph-osd".to_owned()];
     assert_eq!(plan(&desired).release.as_deref(), Some("squid"));
     desired.release = Some("tentacle".to_owned());
     let errors = fatal_lines(&plan(&desired).checks).concat();
@@ -493,7 +493,7 @@ fn additional_node_gets_the_release_of_the_other_nodes() {
     desired.ignore = vec!["ceph-release".to_owned()];
     assert_eq!(fatal_lines(&plan(&desired).checks).len(), 1);
     // If nothing has to be installed, the requested release is not compared with the current one.
-    facts(&mut desired, 3).missing.clear();
+    facts(&mut desired, 3).missing_packages.clear();
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
 }
 
@@ -502,7 +502,7 @@ fn nodes_with_one_missing_package_keep_their_release() {
     let mut desired = running_cluster();
     for number in 0..4 {
         facts(&mut desired, number).version = Some("19.2.3".to_owned());
-        facts(&mut desired, number).missing = vec!["ceph-volume".to_owned()];
+        facts(&mut desired, number).missing_packages = vec!["ceph-volume".to_owned()];
     }
     assert_eq!(plan(&desired).release.as_deref(), Some("squid"));
     // The release that the monitors report takes precedence, even if they run on other hosts.
@@ -528,7 +528,7 @@ fn unencrypted_osd_is_refused_if_all_existing_osds_are_encrypted() {
     let mut desired = running_cluster();
     statuses(&mut desired).for_each(|status| status.encrypted = 4);
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
-    facts(&mut desired, 0).disks[1].fault = None;
+    facts(&mut desired, 0).disks[1].problem = None;
     let second = DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() };
     desired.hosts[0].osds.push(second);
     let errors = fatal_lines(&plan(&desired).checks).concat();
@@ -558,7 +558,7 @@ fn shared_san_disk_gets_an_osd_on_only_one_node() {
 #[test]
 fn disk_cannot_hold_both_an_osd_and_the_database_of_another() {
     let mut desired = fresh_cluster(3);
-    facts(&mut desired, 0).disks[1].fault = None;
+    facts(&mut desired, 0).disks[1].problem = None;
     let second = DesiredOsd { device: "/dev/disk/by-id/b".to_owned(), ..DesiredOsd::default() };
     desired.hosts[0].osds[0].db_device = Some(second.device.clone());
     assert!(fatal_lines(&plan(&desired).checks).is_empty());
@@ -593,7 +593,7 @@ fn pool_that_already_has_too_few_nodes_does_not_block_the_plan() {
     desired.hosts.truncate(2);
     statuses(&mut desired).for_each(|status| status.osds.retain(|name, _| name < &"pve3".to_owned()));
     for number in 0..2 {
-        (facts(&mut desired, number).pools, facts(&mut desired, number).copies) =
+        (facts(&mut desired, number).pools, facts(&mut desired, number).replicas) =
             (vec!["vm".to_owned()], [("vm".to_owned(), 3)].into());
     }
     assert!(fatal_lines(&plan(&desired).checks).is_empty(), "{:?}", plan(&desired).checks);
@@ -635,12 +635,12 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
     assert!(reported(&small_cluster(2, 1)).1.is_empty() && reported(&small_cluster(3, 2)).1.is_empty());
 
     let mut repaired = small_cluster(2, 2);
-    facts(&mut repaired, 0).own_copies.insert(".mgr".to_owned(), 2);
+    facts(&mut repaired, 0).internal_replicas.insert(".mgr".to_owned(), 2);
     assert!(reported(&repaired).1.is_empty());
-    facts(&mut repaired, 0).copies.insert("theirs".to_owned(), 3);
+    facts(&mut repaired, 0).replicas.insert("theirs".to_owned(), 3);
     assert!(reported(&repaired).0.contains("replicas of theirs,"));
     let mut with_lower_default = small_cluster(2, 2);
-    facts(&mut with_lower_default, 0).default_copies =
+    facts(&mut with_lower_default, 0).default_replicas =
         formats::ceph::default_pool_size("[global]\n\tosd pool default size = 2\n");
     assert!(reported(&with_lower_default).1.is_empty());
 

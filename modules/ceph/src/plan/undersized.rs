@@ -15,9 +15,9 @@ const MANAGER_POOL: &str = ".mgr";
 /// left to the `ceph-hosts` check.
 pub(super) fn pools(desired: &DesiredState, host_count: usize, osd_count: usize) -> BTreeMap<String, usize> {
     let all_facts = || desired.hosts.iter().filter_map(|host| host.facts.as_ref());
-    let existing = all_facts().flat_map(|facts| facts.copies.iter().chain(&facts.own_copies));
+    let existing = all_facts().flat_map(|facts| facts.replicas.iter().chain(&facts.internal_replicas));
     let mut pools: BTreeMap<String, usize> = existing.map(|(name, size)| (name.clone(), *size)).collect();
-    let default_size = all_facts().find_map(|facts| facts.default_copies).unwrap_or(DEFAULT_POOL_SIZE);
+    let default_size = all_facts().find_map(|facts| facts.default_replicas).unwrap_or(DEFAULT_POOL_SIZE);
     if osd_count >= default_size {
         pools.entry(MANAGER_POOL.to_owned()).or_insert(default_size);
     }

@@ -66,7 +66,7 @@ fn grant(current: &Config, name: &str, needs_secret: bool) -> Vec<Change> {
         changes.push(create.with("userid", &user).with("comment", MARKER));
     }
     let mut grants = current.users.grants.iter();
-    if !grants.any(|grant| grant.to == user && grant.role == role && grant.path == "/" && grant.propagates) {
+    if !grants.any(|grant| grant.grantee == user && grant.role == role && grant.path == "/" && grant.propagates) {
         let assign = Change::new(format!("assign {user} its role"), "set", "/access/acl");
         changes.push(assign.with("path", "/").with("users", &user).with("roles", role));
     }
@@ -90,7 +90,7 @@ fn revoke(current: &Config, name: &str) -> Vec<Change> {
             format!("/access/users/{user}"),
         ));
     }
-    let is_in_use = current.users.grants.iter().any(|grant| grant.role == role && grant.to != user);
+    let is_in_use = current.users.grants.iter().any(|grant| grant.role == role && grant.grantee != user);
     if current.users.roles.contains_key(&role) && !is_in_use {
         changes.push(Change::new(
             format!("remove role {role}"),

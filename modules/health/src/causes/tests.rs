@@ -41,7 +41,7 @@ fn cluster() -> Vec<NodeObservation> {
 
 fn add_failure(node: &mut NodeObservation, id: &str, finding: &str, about: &[&str]) {
     let about = about.iter().map(|name| (*name).to_owned()).collect();
-    node.checks.push(Finding::of_check(id, Severity::Error, Finding::failed_by(finding, "do it", about)));
+    node.checks.push(Finding::from_check(id, Severity::Error, Finding::failed_by(finding, "do it", about)));
 }
 
 /// Returns a cluster whose last node does not respond and is offline for the other members.
@@ -131,7 +131,7 @@ fn node_that_is_off_explains_all_findings_about_it() {
 fn warnings_are_listed_by_id_only_if_there_is_an_error() {
     let warning = |observed: &mut [NodeObservation]| {
         let finding = Finding::failed("one link carries all", "add a second");
-        observed[0].checks.push(Finding::of_check("ha-networks", Severity::Warning, finding));
+        observed[0].checks.push(Finding::from_check("ha-networks", Severity::Warning, finding));
     };
     let mut observed = cluster();
     warning(&mut observed);

@@ -91,7 +91,7 @@ pub(super) fn render(
         facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], number(unit.is_active())));
     metrics.add("service_active", "Whether a cluster service is active.", services);
     let expiry = facts.certificates.iter().filter_map(|certificate| {
-        let expiry = dates::parse_utc(certificate.ends.as_deref()?)?;
+        let expiry = dates::parse_utc(certificate.expires.as_deref()?)?;
         Some((vec![("file", certificate.file.clone())], expiry as f64))
     });
     metrics.add("certificate_end_timestamp_seconds", "When a certificate expires.", expiry);
@@ -177,7 +177,7 @@ mod tests {
             certificates: vec![Certificate {
                 file: "pve-ssl.pem".into(),
                 fingerprint: String::new(),
-                ends: Some("1970-01-02T00:00:00Z".into()),
+                expires: Some("1970-01-02T00:00:00Z".into()),
             }],
             ..NodeFacts::default()
         };
@@ -186,8 +186,8 @@ mod tests {
             facts,
             view: None,
             checks: vec![
-                Finding::of_check("quorate", Severity::Error, Finding::passed("")),
-                Finding::of_check("no-former-members", Severity::Warning, Ok(failed)),
+                Finding::from_check("quorate", Severity::Error, Finding::passed("")),
+                Finding::from_check("no-former-members", Severity::Warning, Ok(failed)),
             ],
         }
     }

@@ -206,7 +206,7 @@ mod tests {
             "{frozen:?}"
         );
         // If the finding were attributed to a node, the report would fold it into that node's failure.
-        assert!(frozen.is_fatal() && frozen.about.is_empty());
+        assert!(frozen.is_fatal() && frozen.caused_by.is_empty());
         let disarmed = check("pve3", r#","disarm":{"mode":"freeze","state":"disarmed"}"#);
         assert!(disarmed.hint.contains("only if it is powered off"), "{disarmed:?}");
     }

@@ -53,7 +53,7 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
     }
     let pmxcfs = &subject.facts.pmxcfs;
     problems.extend((!pmxcfs.mounted).then(|| "/etc/pve is not mounted".to_owned()));
-    let hint = match pmxcfs.in_the_way.join(", ").as_str() {
+    let hint = match pmxcfs.blocking_files.join(", ").as_str() {
         "" => format!(
             "start the services with sddc.pve.recover, or manually with systemctl enable --now {}. \"journalctl -u \
              {}\" shows the cause",
@@ -69,7 +69,7 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
 
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let leftovers: Vec<String> =
-        subject.facts.remnants.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
+        subject.facts.leftovers.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
     if leftovers.is_empty() {
         return Finding::passed("no operation is unfinished");
     }

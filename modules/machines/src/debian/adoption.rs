@@ -55,20 +55,20 @@ impl Adoption {
         let combined = files::parse_with_sourced(node, &former)?;
         let (mut file, mut changed_files) = (before.clone(), Vec::new());
         for (path, mut sourced) in files::sourced(node, &before)? {
-            let is_adopted = |name: &String| kernel_state.all.contains_key(without_alias(name));
-            let moved: Vec<String> = sourced.all.keys().filter(|name| is_adopted(name)).cloned().collect();
+            let is_adopted = |name: &String| kernel_state.by_name.contains_key(without_alias(name));
+            let moved: Vec<String> = sourced.by_name.keys().filter(|name| is_adopted(name)).cloned().collect();
             if moved.iter().any(|name| name != "lo") {
-                sourced.all.retain(|name, _| !is_adopted(name));
-                file.all.extend(moved.iter().map(|name| (name.clone(), combined.all[name].clone())));
+                sourced.by_name.retain(|name, _| !is_adopted(name));
+                file.by_name.extend(moved.iter().map(|name| (name.clone(), combined.by_name[name].clone())));
                 let text = edit(&files::read(node, &path)?.0, &sourced, &moved)?;
                 changed_files.push((path, text));
             }
         }
         let mut adopted = Vec::new();
-        for (name, live) in &kernel_state.all {
+        for (name, live) in &kernel_state.by_name {
             let old_addresses = file.entry(name).addresses.clone();
             merge(name, file.entry(name), live, &links);
-            adopted.extend((old_addresses != file.all[name].addresses).then(|| name.clone()));
+            adopted.extend((old_addresses != file.by_name[name].addresses).then(|| name.clone()));
         }
         let text = if node.exists(FILE) {
             edit(&former, &file, &before.differing(&file))?
@@ -95,7 +95,7 @@ impl Adoption {
         let has_manager = !self.managers.is_empty();
         let is_omitted = |link: &&Link| {
             let has_addressing = has_manager && (!link.addresses.is_empty() || is_misnamed(link));
-            has_addressing && link.kind != "bridge" && !self.file.all.contains_key(&link.name)
+            has_addressing && link.kind != "bridge" && !self.file.by_name.contains_key(&link.name)
         };
         let links = self.links.iter().filter(is_omitted).map(|link| link.name.clone());
         let routes = self.unsupported_routes.iter().filter(|route| self.adopted.contains(&route.link)).map(|route| {
@@ -163,13 +163,13 @@ fn rollback_file_with_manager(record: &Record) -> anyhow::Result<Option<String>>
     let (before, kernel_state) = (Interfaces::parse(original)?, Interfaces::parse(&record.plain)?);
     let mut after = before.clone();
     for text in record.originals.values() {
-        for (name, iface) in &Interfaces::parse(text)?.all {
+        for (name, iface) in &Interfaces::parse(text)?.by_name {
             let name = without_alias(name);
             let has_addressing = iface.methods != [None, None] || !iface.addresses.concat().is_empty();
             let own = kernel_state.all_lower(name).into_iter().chain([name]).filter(|_| has_addressing && name != "lo");
-            for (name, live) in own.filter_map(|name| kernel_state.all.get_key_value(name)) {
-                after.all.retain(|own, _| without_alias(own) != name);
-                after.all.insert(name.clone(), live.clone());
+            for (name, live) in own.filter_map(|name| kernel_state.by_name.get_key_value(name)) {
+                after.by_name.retain(|own, _| without_alias(own) != name);
+                after.by_name.insert(name.clone(), live.clone());
             }
         }
     }
@@ -225,7 +225,7 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
     }
     let (mut kept, mut unsupported_routes) = (Vec::<&links::Route>::new(), Vec::new());
     for route in routes {
-        let Some(iface) = all.all.get_mut(&route.link) else { continue };
+        let Some(iface) = all.by_name.get_mut(&route.link) else { continue };
         let family = family(route.to.addr());
         let is_own_network =
             route.via.is_none() && iface.addresses[family].iter().any(|net| net.trunc() == route.to);
@@ -242,15 +242,15 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
         kept.push(route);
         match route.via.filter(|_| route.to.prefix_len() == 0) {
             Some(gateway) => iface.gateways[family] = Some(gateway),
-            None => iface.routes[family].push(Route { to: route.to, via: route.via }),
+            None => iface.routes[family].push(Route { destination: route.to, via: route.via }),
         }
     }
     let is_used =
         |name: &str, iface: &Interface| iface.kind(name) == Kind::Bond || !iface.addresses.concat().is_empty();
-    let used = all.all.iter().filter(|(name, iface)| is_used(name, iface));
+    let used = all.by_name.iter().filter(|(name, iface)| is_used(name, iface));
     let used = used.flat_map(|(name, _)| all.all_lower(name).into_iter().chain([name.as_str()]));
     let used: Vec<String> = used.map(str::to_owned).collect();
-    all.all.retain(|name, _| used.contains(name));
+    all.by_name.retain(|name, _| used.contains(name));
     *all.entry("lo") = Interface::loopback();
     (all, unsupported_routes)
 }

@@ -57,7 +57,7 @@ fn first_bridge_inherits_the_mtu_from_dhcp() {
     fake.write(FILE, "auto eth0\niface eth0 inet dhcp\n");
     let Adoption { file, links, .. } = Adoption::plan(&fake.node(), "10.88.0.11".parse().unwrap()).unwrap();
     assert_eq!(
-        crate::network::predict(&file, &[], Some("vmbr0"), &links).unwrap().all["vmbr0"].mtu(),
+        crate::network::predict(&file, &[], Some("vmbr0"), &links).unwrap().by_name["vmbr0"].mtu(),
         Some(1450)
     );
 }

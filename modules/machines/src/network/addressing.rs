@@ -37,11 +37,11 @@ pub(super) fn take_over_members(
     desired: &[DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let above = std::iter::successors(Some(name), |below| holders.first(below)).take(file.all.len() + 1);
+    let above = std::iter::successors(Some(name), |below| holders.first(below)).take(file.by_name.len() + 1);
     let top = above.last().unwrap_or(name).to_owned();
     for member in new_members(file, before, name) {
         for from in Vec::from_iter(file.with_aliases(&member).map(|(from, _)| from.clone())) {
-            let had_gateway = file.all[&from].gateways.iter().any(Option::is_some);
+            let had_gateway = file.by_name[&from].gateways.iter().any(Option::is_some);
             for family in 0..2 {
                 if given_gateway(desired, &from, family)? == Some(None) {
                     file.entry(&from).gateways[family] = None;
@@ -49,14 +49,14 @@ pub(super) fn take_over_members(
                 move_addresses(file, &from, &top, family, desired)?;
             }
             if from != member {
-                let comments = file.all.remove(&from).unwrap_or_default().comments;
+                let comments = file.by_name.remove(&from).unwrap_or_default().comments;
                 file.entry(&top).comments.extend(comments);
             }
             // A hosting provider's switch accepts only the NIC's own MAC address, and systemd may give a bridge a
             // different one.
             let mac = links.iter().find(|link| link.is_named(&from)).map(|link| &link.mac);
             let new = file.entry(&top);
-            if had_gateway && !before.all.contains_key(&top) && new.option("hwaddress").is_none() {
+            if had_gateway && !before.by_name.contains_key(&top) && new.option("hwaddress").is_none() {
                 new.custom_lines[0].extend(mac.filter(|mac| !mac.is_empty()).map(|mac| format!("hwaddress {mac}")));
             }
         }
@@ -75,13 +75,13 @@ pub(super) fn assign_addresses(
     for iface in present() {
         let name = &iface.name;
         for address in iface.addresses()? {
-            if file.all[name].has_address(address.addr()) || file.extra_addresses(name).contains(&address) {
+            if file.by_name[name].has_address(address.addr()) || file.extra_addresses(name).contains(&address) {
                 continue;
             }
             if let Some(holder) = holders.first(name) {
                 bail!("{name} is a member of {holder} and cannot have an address: assign the address to {holder}");
             }
-            let owners = file.all.iter().filter(|(_, other)| other.has_address(address.addr()));
+            let owners = file.by_name.iter().filter(|(_, other)| other.has_address(address.addr()));
             for from in owners.map(|(from, _)| from.clone()).collect::<Vec<_>>() {
                 if !should_move(file, before, address, [&from, name], desired)? {
                     continue;
@@ -122,7 +122,7 @@ fn should_move(
     let shares_lower_interface = lower.iter().any(|iface| other.contains(iface));
     let is_stacked = lower.contains(&to) || other.contains(&without_alias(from));
     // The address has only just been taken over from a new port or slave.
-    let is_in_transit = !before.all.get(from).is_some_and(|old| old.has_address(address.addr()));
+    let is_in_transit = !before.by_name.get(from).is_some_and(|old| old.has_address(address.addr()));
     let may_move = is_stacked || shares_lower_interface && (is_in_transit || source_request.is_some());
     // Duplicate addresses are normal when a hosting provider routes guest addresses, and on links that have no network
     // of their own.
@@ -138,7 +138,7 @@ fn should_move(
 
 /// Returns whether the interface is a bridge without ports, which serves only guests.
 pub(super) fn is_without_ports(file: &Interfaces, name: &str) -> bool {
-    file.all.get(name).is_some_and(|iface| iface.kind(name) == Kind::Bridge && iface.members().is_empty())
+    file.by_name.get(name).is_some_and(|iface| iface.kind(name) == Kind::Bridge && iface.members().is_empty())
 }
 
 fn given_gateway(desired: &[DesiredInterface], name: &str, family: usize) -> anyhow::Result<Option<Option<IpAddr>>> {

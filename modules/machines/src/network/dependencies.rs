@@ -25,12 +25,12 @@ pub(super) fn ensure_met(before: &Interfaces, after: &Interfaces) -> anyhow::Res
     // A bond receives all packets of its slaves, so a VLAN on a slave receives none.
     let (holders, old_holders) = (after.masters(), before.masters());
     let slave_parent_and_bond = |file: &Interfaces, holders: &Masters, name: &str| {
-        let parent = file.all.get(name).and_then(|iface| iface.parent(name)).or(vlan_parent_from_name(name))?;
-        let bond = holders.first(parent).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond)?;
+        let parent = file.by_name.get(name).and_then(|iface| iface.parent(name)).or(vlan_parent_from_name(name))?;
+        let bond = holders.first(parent).filter(|holder| file.by_name[*holder].kind(holder) == Kind::Bond)?;
         Some((parent.to_owned(), bond.to_owned()))
     };
-    for name in after.all.iter().flat_map(|(name, iface)| iface.members().into_iter().chain([name.as_str()])) {
-        let is_old = (before.all.contains_key(name) || old_holders.first(name).is_some())
+    for name in after.by_name.iter().flat_map(|(name, iface)| iface.members().into_iter().chain([name.as_str()])) {
+        let is_old = (before.by_name.contains_key(name) || old_holders.first(name).is_some())
             && slave_parent_and_bond(before, &old_holders, name).is_some();
         if let Some((parent, bond)) = slave_parent_and_bond(after, &holders, name).filter(|_| !is_old) {
             bail!(
@@ -49,12 +49,12 @@ pub(super) fn metric(iface: &Interface) -> u32 {
 /// Refuses to remove an interface, or all of its addresses, if a user-defined line depends on it.
 fn check_custom_lines(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
     let has_addressing = |iface: &Interface| iface.methods != [None, None] || !iface.addresses.concat().is_empty();
-    let (effect, is_removed) = match (before.all.get(name), after.all.get(name)) {
+    let (effect, is_removed) = match (before.by_name.get(name), after.by_name.get(name)) {
         (Some(_), None) => ("be removed", true),
         (Some(old), Some(new)) if has_addressing(old) && !has_addressing(new) => ("have no address", false),
         _ => return Ok(()),
     };
-    for (user, iface) in &after.all {
+    for (user, iface) in &after.by_name {
         let refers_to_interface = |line: &&String| mentions(line, name) || user == name && mentions(line, "IFACE");
         let would_break = |line: &&String| is_removed || ROUTING_FRAGMENTS.iter().any(|part| line.contains(part));
         if let Some(line) = iface.custom_lines.iter().flatten().filter(refers_to_interface).find(would_break) {
@@ -81,7 +81,7 @@ fn mentions(line: &str, name: &str) -> bool {
 /// Refuses a second default gateway with the same metric in the same routing table, because one route would replace the
 /// other.
 fn check_gateways(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow::Result<()> {
-    let Some(new) = after.all.get(name) else { return Ok(()) };
+    let Some(new) = after.by_name.get(name) else { return Ok(()) };
     for (family, option) in ["gateway", "gateway6"].into_iter().enumerate() {
         if new.gateways[family].is_none() {
             continue;
@@ -90,9 +90,9 @@ fn check_gateways(before: &Interfaces, after: &Interfaces, name: &str) -> anyhow
             iface.gateways[family].is_some()
                 && (metric(iface), iface.option("vrf")) == (metric(new), new.option("vrf"))
         };
-        let [old_count, new_count] = [before, after].map(|file| file.all.values().filter(|iface| conflicts(iface)).count());
-        let conflicting = after.all.iter().find(|(other_name, iface)| *other_name != name && conflicts(iface));
-        let is_added = new_count > old_count && !before.all.get(name).is_some_and(conflicts);
+        let [old_count, new_count] = [before, after].map(|file| file.by_name.values().filter(|iface| conflicts(iface)).count());
+        let conflicting = after.by_name.iter().find(|(other_name, iface)| *other_name != name && conflicts(iface));
+        let is_added = new_count > old_count && !before.by_name.get(name).is_some_and(conflicts);
         let conflicting = conflicting.map_or("", |(conflicting, _)| conflicting);
         ensure!(
             !is_added || conflicting.is_empty(),

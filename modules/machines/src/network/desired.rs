@@ -245,7 +245,7 @@ impl DesiredInterface {
         let via = route.via.as_deref().map(|text| self.parse_gateway(text)).transpose()?;
         let is_same_family = via.is_none_or(|via| family(via) == family(to.addr()));
         ensure!(is_same_family, "route {text} of {name} mixes IPv4 and IPv6");
-        Ok(Route { to: to.trunc(), via })
+        Ok(Route { destination: to.trunc(), via })
     }
 
     /// Applies the requested addresses, gateways and routes. Skips those that the interface already has as
@@ -255,11 +255,11 @@ impl DesiredInterface {
         let routes = self.routes.iter().flatten().map(|route| self.parse_route(route));
         let mut routes: Vec<Route> = routes.collect::<anyhow::Result<_>>()?;
         routes.retain(|route| !custom_routes.contains(route));
-        if let Some(route) = routes.iter().find(|route| custom_routes.iter().any(|own| own.to == route.to)) {
+        if let Some(route) = routes.iter().find(|route| custom_routes.iter().any(|own| own.destination == route.destination)) {
             bail!(
                 "a custom line in the interfaces file already gives {name} a different route to {}: change or remove \
                  that line",
-                route.to
+                route.destination
             );
         }
         for (own, gateway) in self.gateways()?.into_iter().enumerate() {
@@ -280,7 +280,7 @@ impl DesiredInterface {
                 iface.addresses[own] = given;
             }
             let is_custom =
-                |via: IpAddr| custom_routes.iter().any(|own| own.to.prefix_len() == 0 && own.via == Some(via));
+                |via: IpAddr| custom_routes.iter().any(|own| own.destination.prefix_len() == 0 && own.via == Some(via));
             if let Some(gateway) = gateway.filter(|via| *via != iface.gateways[own] && !via.is_some_and(is_custom))
             {
                 let is_usable =
@@ -288,7 +288,7 @@ impl DesiredInterface {
                 ensure!(is_usable, "{name} has a gateway but no address of the same family");
                 iface.gateways[own] = gateway;
             }
-            let given: Vec<Route> = routes.iter().copied().filter(|route| is_same_family(&route.to)).collect();
+            let given: Vec<Route> = routes.iter().copied().filter(|route| is_same_family(&route.destination)).collect();
             if self.routes.is_some() && !same_items(&given, &iface.routes[own]) {
                 iface.routes[own] = given;
             }

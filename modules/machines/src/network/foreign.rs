@@ -15,16 +15,16 @@ const EXTERNAL_KINDS: [&str; 5] = ["bridge", "bond", "openvswitch", "wireguard",
 /// the request would change how that interface is defined.
 pub(super) fn without_unmanaged(desired: &DesiredInterface, file: &Interfaces, links: &[Link]) -> anyhow::Result<DesiredInterface> {
     let find = |name: &str| links.iter().find(|link| link.is_named(name));
-    for name in desired.names().filter(|name| !file.all.contains_key(*name)) {
-        if let Some(written) = find(name).and_then(|link| file.all.keys().find(|key| link.is_named(key))) {
+    for name in desired.names().filter(|name| !file.by_name.contains_key(*name)) {
+        if let Some(written) = find(name).and_then(|link| file.by_name.keys().find(|key| link.is_named(key))) {
             bail!("{name} is called {written} in this node's interfaces file: use that name instead");
         }
     }
     let (name, mut desired) = (&desired.name, desired.clone());
     let (empty, link) = (Interface::default(), find(name));
-    let iface = file.all.get(name).unwrap_or(&empty);
+    let iface = file.by_name.get(name).unwrap_or(&empty);
     let kind = link.map_or("", |link| &link.kind);
-    let is_created_by_commands = file.all.contains_key(name) && iface.kind(name) == Kind::Nic && *iface != empty;
+    let is_created_by_commands = file.by_name.contains_key(name) && iface.kind(name) == Kind::Nic && *iface != empty;
     let reason = match kind {
         _ if desired.state == State::Absent => return Ok(desired),
         _ if iface.is_ovs() => "is managed by Open vSwitch",
@@ -72,12 +72,12 @@ pub(super) fn ensure_untouched(
     links: &[Link],
 ) -> anyhow::Result<()> {
     for name in before.differing(after) {
-        let old = before.all.get(&name);
+        let old = before.by_name.get(&name);
         ensure!(
             !old.is_some_and(Interface::is_ovs),
             "{name} is managed by Open vSwitch and cannot be changed by this module: change it manually"
         );
-        let is_new_nic = old.is_none() && after.all[&name].kind(&name) == Kind::Nic;
+        let is_new_nic = old.is_none() && after.by_name[&name].kind(&name) == Kind::Nic;
         ensure!(
             !is_new_nic
                 || !links.iter().any(|link| link.is_named(&name) && EXTERNAL_KINDS.contains(&&*link.kind)),

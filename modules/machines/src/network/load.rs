@@ -69,19 +69,19 @@ pub(super) fn restore(node: &Node, text: &str, tried: &str, known_mismatches: &[
 /// added.
 fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::Result<()> {
     let (links, empty) = (links::links(node)?, Interface::default());
-    for (name, old_iface) in &old.all {
-        let new_iface = new.all.get(name).unwrap_or(&empty);
+    for (name, old_iface) in &old.by_name {
+        let new_iface = new.by_name.get(name).unwrap_or(&empty);
         let Some(link) = links.iter().find(|link| link.is_named(name)) else { continue };
         let ip = |kind: &str, object: String| {
             node.run_ok(&Cmd::new("ip", [kind, "delete", &object, "dev", &link.name], SETTLE_TIMEOUT)).map(drop)
         };
         let routes = |iface: &Interface| [iface.routes.concat(), iface.custom_routes(name)].concat();
-        for route in routes(old_iface).into_iter().filter(|route| route.to.prefix_len() > 0) {
-            let is_desired = routes(new_iface).iter().any(|kept| kept.to == route.to);
+        for route in routes(old_iface).into_iter().filter(|route| route.destination.prefix_len() > 0) {
+            let is_desired = routes(new_iface).iter().any(|kept| kept.destination == route.destination);
             if !is_desired
-                && links::routes(node)?.iter().any(|live| live.to == route.to && live.link == link.name)
+                && links::routes(node)?.iter().any(|live| live.to == route.destination && live.link == link.name)
             {
-                ip("route", route.to.to_string())?;
+                ip("route", route.destination.to_string())?;
             }
         }
         // Addresses are removed in reverse order, because removing the first address of a network also removes the
@@ -106,7 +106,7 @@ pub(super) struct Mismatch {
 /// Compares the kernel state with `file` and returns all mismatches.
 pub(super) fn mismatches(node: &Node, file: &Interfaces) -> anyhow::Result<Vec<Mismatch>> {
     let (links, routes) = (links::links(node)?, links::routes(node)?);
-    let started = file.all.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
+    let started = file.by_name.iter().filter(|(name, iface)| iface.is_auto && iface.kind(name) != Kind::Loopback);
     let mismatches_of = |(name, iface): (&String, &Interface)| {
         let name = name.clone();
         let texts = differences(without_alias(&name), iface, &links, &routes);
@@ -137,8 +137,8 @@ fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) 
         }
     }
     for desired in iface.routes.iter().flatten() {
-        if !link_routes().any(|route| (route.to, route.via) == (desired.to, desired.via)) {
-            found.push(format!("did not get the route to {}", desired.to));
+        if !link_routes().any(|route| (route.to, route.via) == (desired.destination, desired.via)) {
+            found.push(format!("did not get the route to {}", desired.destination));
         }
     }
     found

@@ -84,7 +84,7 @@ pub fn predict(
 /// only if the audit log shows that 1.0.0 made the last change to their interface.
 fn claim_routes(node: &Node, file: &mut Interfaces) {
     let mut claimed = file.clone();
-    claimed.all.iter_mut().for_each(|(name, iface)| iface.adopt_legacy_routes(name));
+    claimed.by_name.iter_mut().for_each(|(name, iface)| iface.adopt_legacy_routes(name));
     let names = file.differing(&claimed);
     if names.is_empty() {
         return;
@@ -116,7 +116,7 @@ impl Change {
     /// Returns the interfaces that change, except for NICs that only get an empty stanza.
     pub fn subjects(&self) -> Vec<String> {
         let is_empty = |name: &String| {
-            !self.before.all.contains_key(name) && self.after.all.get(name) == Some(&Interface::default())
+            !self.before.by_name.contains_key(name) && self.after.by_name.get(name) == Some(&Interface::default())
         };
         self.touched.iter().filter(|name| !is_empty(name)).cloned().collect()
     }

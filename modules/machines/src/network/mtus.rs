@@ -19,13 +19,13 @@ pub(super) fn inherit(
     name: &str,
     links: &[Link],
 ) {
-    let iface = &file.all[name];
-    if iface.mtu().is_some() || before.all.get(name).is_some_and(|old| old.kind(name) == iface.kind(name)) {
+    let iface = &file.by_name[name];
+    if iface.mtu().is_some() || before.by_name.get(name).is_some_and(|old| old.kind(name) == iface.kind(name)) {
         return;
     }
     let has_address = |name: &str| {
         before
-            .all
+            .by_name
             .get(name)
             .is_some_and(|old| old.methods != [None, None] || !old.addresses.concat().is_empty())
     };
@@ -55,9 +55,9 @@ pub(super) fn adjust(
     }
     // An `mtu` line is omitted if the interface already has that MTU without it.
     for name in present.iter().map(|iface| &iface.name) {
-        let is_unwritten = before.all.get(name).is_none_or(|old| old.mtu().is_none());
+        let is_unwritten = before.by_name.get(name).is_none_or(|old| old.mtu().is_none());
         let live = links.iter().find(|link| link.is_named(name)).map(|link| link.mtu);
-        let Some(mtu) = file.all[name].mtu().filter(|mtu| is_unwritten && Some(*mtu) == live) else {
+        let Some(mtu) = file.by_name[name].mtu().filter(|mtu| is_unwritten && Some(*mtu) == live) else {
             continue;
         };
         file.entry(name).settings.remove(MTU);
@@ -65,7 +65,7 @@ pub(super) fn adjust(
             file.entry(name).settings.insert(MTU, mtu.to_string());
         }
     }
-    for (upper, _) in file.all.iter().filter(|(_, iface)| !iface.is_ovs()) {
+    for (upper, _) in file.by_name.iter().filter(|(_, iface)| !iface.is_ovs()) {
         for lower in file.lower(upper) {
             let pair = |file, holders| (effective(file, holders, upper), effective(file, holders, lower));
             let (above, written) = pair(file, holders);
@@ -93,14 +93,14 @@ fn adjust_lower(
     present: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let is_bond = file.all[name].kind(name) == Kind::Bond;
-    let Some(mtu) = file.all[name].mtu().or(is_bond.then_some(DEFAULT_MTU)) else { return Ok(()) };
+    let is_bond = file.by_name[name].kind(name) == Kind::Bond;
+    let Some(mtu) = file.by_name[name].mtu().or(is_bond.then_some(DEFAULT_MTU)) else { return Ok(()) };
     for lower in file.all_lower(name).into_iter().map(str::to_owned).collect::<Vec<_>>() {
         // A port such as `eno1.20` needs no stanza and inherits the MTU of its parent.
-        if vlan_parent_from_name(&lower).is_some() && !file.all.contains_key(&lower) {
+        if vlan_parent_from_name(&lower).is_some() && !file.by_name.contains_key(&lower) {
             continue;
         }
-        let configured_mtu = file.all.get(&lower).and_then(Interface::mtu).unwrap_or(DEFAULT_MTU);
+        let configured_mtu = file.by_name.get(&lower).and_then(Interface::mtu).unwrap_or(DEFAULT_MTU);
         let is_slave = is_bond && holders.first(&lower) == Some(name);
         let is_given = present.iter().any(|other| other.name == lower && other.mtu.is_some());
         let smallest = live_nic_mtu(file, &lower, links).filter(|_| !is_given).unwrap_or(configured_mtu).min(configured_mtu);
@@ -121,19 +121,19 @@ fn adjust_lower(
 
 /// Returns the MTU that a NIC got from DHCP or systemd, if the file does not set one.
 fn live_nic_mtu(file: &Interfaces, name: &str, links: &[Link]) -> Option<u32> {
-    let is_written = file.all.get(name).is_some_and(|iface| iface.mtu().is_some());
+    let is_written = file.by_name.get(name).is_some_and(|iface| iface.mtu().is_some());
     let link = links.iter().find(|link| link.is_named(name) && link.is_nic() && link.master.is_none())?;
     Some(link.mtu).filter(|mtu| !is_written && *mtu > 0)
 }
 
 /// Returns the MTU that ifupdown2 gives an interface: its own if configured, otherwise that of its bond or VLAN parent.
 fn effective<'a>(file: &'a Interfaces, holders: &'a Masters, mut name: &'a str) -> u32 {
-    for _ in 0..=file.all.len() {
-        let iface = file.all.get(name);
+    for _ in 0..=file.by_name.len() {
+        let iface = file.by_name.get(name);
         if let Some(mtu) = iface.and_then(|iface| iface.mtu().or_else(|| iface.option("ovs-mtu")?.parse().ok())) {
             return mtu;
         }
-        let bond = holders.first(name).filter(|holder| file.all[*holder].kind(holder) == Kind::Bond);
+        let bond = holders.first(name).filter(|holder| file.by_name[*holder].kind(holder) == Kind::Bond);
         match bond.or(iface.map_or(vlan_parent_from_name(name), |iface| iface.parent(name))) {
             Some(next) => name = next,
             None => break,

@@ -13,9 +13,9 @@ use super::{foreign, mtus, dependencies, addressing};
 /// Returns a bridge on the interface with the preferred default gateway, or `None` if the node already has a bridge.
 pub(super) fn first_bridge(file: &Interfaces, name: &str) -> Option<DesiredInterface> {
     let has_bridge =
-        file.all.iter().any(|(key, iface)| key == name || iface.kind(key) == Kind::Bridge || iface.is_ovs());
+        file.by_name.iter().any(|(key, iface)| key == name || iface.kind(key) == Kind::Bridge || iface.is_ovs());
     let with = |has: fn(&Interface) -> bool| {
-        let all = file.all.iter().filter(|(key, iface)| without_alias(key) != "lo" && has(iface));
+        let all = file.by_name.iter().filter(|(key, iface)| without_alias(key) != "lo" && has(iface));
         all.min_by_key(|(_, iface)| dependencies::metric(iface))
     };
     let (port, _) = with(|iface| iface.gateways[0].is_some())
@@ -37,12 +37,12 @@ pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[L
         desired.iter().partition(|iface| iface.state == State::Present);
     let mut after = before.clone();
     for iface in &present {
-        let exists = before.all.contains_key(&iface.name);
+        let exists = before.by_name.contains_key(&iface.name);
         iface.apply_link_settings(after.entry(&iface.name), exists)?;
     }
     // Absent interfaces are not removed yet, because their addresses may still move to another interface.
     for iface in &absent {
-        after.all.entry(iface.name.clone()).and_modify(|removed| removed.settings.clear());
+        after.by_name.entry(iface.name.clone()).and_modify(|removed| removed.settings.clear());
     }
     // No interface gains or loses a member after this point.
     let holders = after.masters();
@@ -72,7 +72,7 @@ pub(super) fn plan(before: &Interfaces, desired: &[DesiredInterface], links: &[L
 /// Returns the ports or slaves that the change adds to an interface.
 pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) -> Vec<String> {
     let [all, old_members] =
-        [file, before].map(|file| file.all.get(name).map(Interface::members).unwrap_or_default());
+        [file, before].map(|file| file.by_name.get(name).map(Interface::members).unwrap_or_default());
     all.into_iter().filter(|member| !old_members.contains(member)).map(str::to_owned).collect()
 }
 
@@ -80,7 +80,7 @@ pub(super) fn new_members(file: &Interfaces, before: &Interfaces, name: &str) ->
 /// start at boot.
 fn attach_members(file: &mut Interfaces, before: &Interfaces, holders: &Masters, name: &str) -> anyhow::Result<()> {
     ensure!(!file.all_lower(name).contains(&name), "{name} would be built on itself: check its ports and slaves");
-    let is_bond = file.all[name].kind(name) == Kind::Bond;
+    let is_bond = file.by_name[name].kind(name) == Kind::Bond;
     for member in new_members(file, before, name) {
         if let Some(holder) = holders.all(&member).iter().find(|other| *other != name) {
             bail!(
@@ -108,12 +108,12 @@ fn remove(
     absent: &[&DesiredInterface],
     links: &[Link],
 ) -> anyhow::Result<()> {
-    let Some(former) = before.all.get(name) else { return Ok(()) };
+    let Some(former) = before.by_name.get(name) else { return Ok(()) };
     let is_kept = |upper: &&String| !absent.iter().any(|removed| removed.name == **upper);
-    if let Some(upper) = file.all.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept) {
+    if let Some(upper) = file.by_name.keys().filter(|upper| file.all_lower(upper).contains(&name)).find(is_kept) {
         bail!("{upper} is built on {name}: change or remove that interface too");
     }
-    file.all.retain(|key, _| key != name && without_alias(key) != name);
+    file.by_name.retain(|key, _| key != name && without_alias(key) != name);
     let is_virtual = links.iter().any(|link| link.is_named(name) && !link.is_nic() && !link.kind.is_empty());
     if former.kind(name) == Kind::Nic && !is_virtual && without_alias(name) == name {
         file.entry(name);
@@ -124,10 +124,10 @@ fn remove(
 /// Makes an interface start at boot and checks that the NICs it needs exist. An interface that is unchanged and
 /// complete is left alone.
 fn enable_at_boot(file: &mut Interfaces, before: &Interfaces, name: &str, links: &[Link]) -> anyhow::Result<()> {
-    let (empty, old, new) = (Interface::default(), before.all.get(name), &file.all[name]);
+    let (empty, old, new) = (Interface::default(), before.by_name.get(name), &file.by_name[name]);
     let old_lower = old.map(|_| before.all_lower(name)).unwrap_or_default();
     let is_below =
-        |file: &Interfaces| file.all.iter().any(|(own, iface)| iface.is_auto && file.all_lower(own).contains(&name));
+        |file: &Interfaces| file.by_name.iter().any(|(own, iface)| iface.is_auto && file.all_lower(own).contains(&name));
     let is_bare = new.kind(name) == Kind::Nic && new.addresses.iter().all(Vec::is_empty);
     let is_unchanged =
         old.unwrap_or(&empty) == new && (new.is_auto || new.is_ovs() || is_bare || is_below(before));
@@ -150,7 +150,7 @@ fn enable_at_boot(file: &mut Interfaces, before: &Interfaces, name: &str, links:
     if !is_unchanged {
         file.entry(name).is_auto = true;
     } else if is_unused {
-        file.all.remove(name);
+        file.by_name.remove(name);
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
     );
     for (path, file) in files::sourced(node, &Interfaces::parse(&change.text)?)? {
         let is_configured =
-            |name: &&String| file.all.get(*name).is_some_and(|iface| *iface != Interface::default());
+            |name: &&String| file.by_name.get(*name).is_some_and(|iface| *iface != Interface::default());
         if let Some(name) = change.touched.iter().find(is_configured) {
             bail!(
                 "{name} is configured in {path}, which Proxmox VE does not read: move it to the main file first"
@@ -39,7 +39,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
         }
     }
     let node_name = names::own_name(node)?;
-    for name in change.touched.iter().filter(|name| !change.after.all.contains_key(*name)) {
+    for name in change.touched.iter().filter(|name| !change.after.by_name.contains_key(*name)) {
         let is_guest = |link: &&Link| {
             link.master.as_ref() == Some(name) && !change.before.all_lower(name).contains(&&*link.name)
         };
@@ -78,18 +78,18 @@ fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()
     // Each address family is paired with the kernel's default metric for it.
     for (family, default_metric) in [(0, 0), (1, 1024)] {
         let has_gateway = |file: &Interfaces, name: &str| {
-            file.all.get(name).is_some_and(|iface| iface.gateways[family].is_some())
+            file.by_name.get(name).is_some_and(|iface| iface.gateways[family].is_some())
         };
-        let count = |file: &Interfaces| file.all.keys().filter(|name| has_gateway(file, name)).count();
+        let count = |file: &Interfaces| file.by_name.keys().filter(|name| has_gateway(file, name)).count();
         let keeps_route = |link: &String| {
             !touched.contains(link)
                 || after
-                    .all
+                    .by_name
                     .get(link)
                     .is_some_and(|iface| iface.methods[family].is_some() || !iface.addresses[family].is_empty())
         };
         for name in touched.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
-            let (new, metric) = (&after.all[name], u64::from(dependencies::metric(&after.all[name])));
+            let (new, metric) = (&after.by_name[name], u64::from(dependencies::metric(&after.by_name[name])));
             let is_replaced = |route: &links::Route| {
                 route.to.prefix_len() == 0
                     && interfaces::family(route.to.addr()) == family
@@ -135,7 +135,7 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
     };
     let addresses = |file: &Interfaces| {
         let all =
-            file.all.iter().flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
+            file.by_name.iter().flat_map(|(name, iface)| [iface.addresses.concat(), file.extra_addresses(name)].concat());
         all.collect::<Vec<IpNet>>()
     };
     let (old_addresses, new_addresses) = (addresses(&change.before), addresses(&change.after));
@@ -157,8 +157,8 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
     }
     let mounts = node.read("/proc/mounts")?.unwrap_or_default();
     let routes =
-        change.after.all.iter().flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
-    let reached: Vec<IpNet> = routes.map(|route| route.to).chain(new_addresses).collect();
+        change.after.by_name.iter().flat_map(|(name, iface)| [iface.routes.concat(), iface.custom_routes(name)].concat());
+    let reached: Vec<IpNet> = routes.map(|route| route.destination).chain(new_addresses).collect();
     for mount in mounts.lines() {
         let server =
             mount.split([' ', ',']).find_map(|word| word.strip_prefix("addr=")?.parse::<IpAddr>().ok());
@@ -230,10 +230,10 @@ pub(super) fn may_break_connection(node: &Node, change: &Change) -> anyhow::Resu
         return Ok(true);
     }
     let is_risky = |name: &String| {
-        let (old, Some(new)) = (change.before.all.get(name), change.after.all.get(name)) else { return true };
+        let (old, Some(new)) = (change.before.by_name.get(name), change.after.by_name.get(name)) else { return true };
         let was_used =
             old.is_some_and(|old| *old != Interface::default()) || change.before.master(name).is_some();
-        let routes = new.routes.iter().flatten().map(|route| &route.to);
+        let routes = new.routes.iter().flatten().map(|route| &route.destination);
         let mut networks = new.addresses.iter().flatten().chain(routes);
         was_used
             || *name == link

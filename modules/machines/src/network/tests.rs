@@ -73,7 +73,7 @@ fn planned_file_matches_what_proxmox_ve_writes() {
     let edited = planned(&recorded[recorded.find("auto lo").unwrap()..], desired, None).unwrap();
     let mut after = Interfaces::parse(&edited.replace("eno1", "nic0").replace("eno2", "nic1")).unwrap();
     assert_eq!(after.entry("bond0").custom_lines[0].remove(0), "bond-lacp-rate fast");
-    assert_eq!(after.all, Interfaces::parse(&golden::stdout("70-network/bond-and-vlans")).unwrap().all);
+    assert_eq!(after.by_name, Interfaces::parse(&golden::stdout("70-network/bond-and-vlans")).unwrap().by_name);
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn new_bridge_or_bond_inherits_the_mtu_of_its_nic() {
         let text = format!("{ROUTED} mtu {mtu}\n");
         let mtus = |desired: Value, bridge| {
             let file = Interfaces::parse(&planned(&text, desired, bridge).unwrap()).unwrap();
-            file.all.values().map(|iface| iface.mtu()).collect::<Vec<_>>()
+            file.by_name.values().map(|iface| iface.mtu()).collect::<Vec<_>>()
         };
         assert_eq!(mtus(json!([]), Some("vmbr0")), [Some(mtu); 2]);
         assert_eq!(mtus(bridge_on_bond.clone(), None), [Some(mtu); 4]);

@@ -92,7 +92,7 @@ fn refusals(node: &DesiredNode, nodes: &[DesiredNode], open_port: impl Fn(&Desir
     if !info.guests.is_empty() {
         let guests: Vec<String> = info.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         found.push(format!("it has guests ({}): move or remove them first", guests.join(", ")));
-    } else if info.remnants.iter().any(|leftover| leftover.id == FORMER_NAME) {
+    } else if info.leftovers.iter().any(|leftover| leftover.id == FORMER_NAME) {
         found.push("it has guests under a former node name: move or remove them first".to_owned());
     }
     if info.version.is_some() && !info.pmxcfs.mounted {

@@ -114,7 +114,7 @@ fn add_to_nodelist(run: &mut Run<'_>, new_nodes: &[NewNode]) -> anyhow::Result<(
         // The Proxmox VE tools may have added a node while this operation was waiting for the lock.
         let problems = new_node_problems(&conf.nodes(), &previous_nodes, new_node);
         ensure!(problems.is_empty(), "{}", problems.join("; "));
-        conf.put_node(&ConfNode {
+        conf.upsert_node(&ConfNode {
             name: new_node.name.clone(),
             nodeid: new_node.nodeid.unwrap_or_else(|| conf.free_nodeid()),
             votes: new_node.votes.unwrap_or(1),

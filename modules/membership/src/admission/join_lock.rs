@@ -71,7 +71,7 @@ pub(crate) fn release(node: &Node, name: &str, deadline: Deadline) -> anyhow::Re
 }
 
 fn read_locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
-    Ok(JoinLock::all_in(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
+    Ok(JoinLock::parse_all(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
 }
 
 /// Whether corosync.conf was changed recently. The modification time comes from the member that wrote the file, whose

@@ -78,7 +78,7 @@ pub fn shadows(node: &Node) -> anyhow::Result<Vec<Shadow>> {
     let shadow = |line: &KeyLine<'_>| Shadow {
         key: line.key.to_owned(),
         line: line.number,
-        is_refusal: line.is_cloud_init_refusal(),
+        is_refusal: line.is_cloud_init_disable_root(),
     };
     Ok(root_keys::shadowing(&shared, &own).iter().map(shadow).collect())
 }
@@ -101,7 +101,7 @@ pub fn drop_refusals_in(run: &mut Run<'_>, keys: &[String]) -> anyhow::Result<()
 fn is_refusal(line: &str, keys: &[String]) -> bool {
     root_keys::effective_lines(line)
         .iter()
-        .any(|line| line.is_cloud_init_refusal() && keys.iter().any(|key| key == line.key))
+        .any(|line| line.is_cloud_init_disable_root() && keys.iter().any(|key| key == line.key))
 }
 
 fn drop_tokens(lines: &mut Vec<Vec<u8>>, ids: &[String]) {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use formats::section_config::{find, put, sections, with_value};
+use formats::section_config::{find, upsert, sections, with_value};
 use formats::user_config::UserConfig;
 use host::Node;
 
@@ -111,10 +111,10 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
         let new_id = ids.find(is_usable).expect("a finite file cannot contain every candidate ID");
         let text = text.replacen(&format!("vzdump: {id}"), &format!("vzdump: {new_id}"), 1);
         if must_disable(&job) {
-            cluster.jobs = put(&cluster.jobs, &with_value(&text, "enabled", Some("0")));
+            cluster.jobs = upsert(&cluster.jobs, &with_value(&text, "enabled", Some("0")));
             disabled.push(new_id);
         } else if find(&cluster.jobs, &new_id).is_none() {
-            cluster.jobs = put(&cluster.jobs, &text);
+            cluster.jobs = upsert(&cluster.jobs, &text);
         }
     }
     for line in &import.cron {

@@ -83,7 +83,7 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     if stopped.is_empty() {
         return Ok(String::new());
     }
-    stopped.sort_by_key(|(guest, config)| config.startup.rank(guest.vmid));
+    stopped.sort_by_key(|(guest, config)| config.startup.sort_key(guest.vmid));
     let mut delay = Deadline::after(node, Duration::ZERO);
     for (guest, config) in stopped.iter().filter(|(guest, config)| guest.was_running && config.starts_on_boot) {
         // Leave enough time to report the remaining guests.

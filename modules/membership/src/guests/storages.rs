@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::section_config::{Section, find, put, with_value};
+use formats::section_config::{Section, find, upsert, with_value};
 
 use super::import::RequiredStorage;
 use super::properties::{self, Difference, Properties};
@@ -80,7 +80,7 @@ pub(super) fn add(
             ));
         }
         cluster.secrets.extend(own_secrets);
-        cluster.storages = put(&cluster.storages, &with_value(own.text, "nodes", Some(name)));
+        cluster.storages = upsert(&cluster.storages, &with_value(own.text, "nodes", Some(name)));
         return Ok(Vec::new());
     };
 
@@ -112,7 +112,7 @@ pub(super) fn add(
         }));
     }
     if extended != existing.text {
-        cluster.storages = put(&cluster.storages, &extended);
+        cluster.storages = upsert(&cluster.storages, &extended);
     }
     Ok(warnings)
 }

@@ -37,7 +37,7 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
             ids.join(", ")
         ));
     }
-    for leftover in facts.remnants.iter().filter(|leftover| leftover.id != "unfinished-operation") {
+    for leftover in facts.leftovers.iter().filter(|leftover| leftover.id != "unfinished-operation") {
         let remedy = match leftover.id == FORMER_NAME {
             true => "move them first",
             false => "separate the node as described in the pvecm manual",

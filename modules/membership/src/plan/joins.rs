@@ -192,13 +192,13 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
         }
         if !is_listed {
             let nodeid = node.nodeid.unwrap_or_else(|| batch.conf.free_nodeid());
-            batch.conf.put_node(&node.to_conf_node(nodeid));
+            batch.conf.upsert_node(&node.to_conf_node(nodeid));
             if !std::mem::replace(&mut batch.adds_nodes, true) {
-                batch.conf.increase_version();
+                batch.conf.increment_version();
             }
             let lines = batch.conf.remove_incompatible_options();
             if !lines.is_empty() {
-                batch.conf.increase_version();
+                batch.conf.increment_version();
                 plan.notes.push(format!(
                     "\"{}\" will be removed from corosync.conf before {} is admitted: with more than two nodes, \
                      every partition of the cluster would have quorum",
@@ -285,7 +285,7 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
         plan.notes.push("HA will be disarmed until the joins have finished".to_owned());
     }
     batch.conf.remove_qdevice();
-    batch.conf.increase_version();
+    batch.conf.increment_version();
     for standing in [&mut batch.before, &mut batch.standing] {
         (standing.has_qdevice, standing.options) = (false, batch.conf.quorum_options());
     }

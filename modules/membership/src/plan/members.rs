@@ -55,7 +55,7 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'
         .filter_map(|node| {
             let facts = node.facts()?;
             let cluster = facts.cluster.as_ref().filter(|cluster| cluster.name == request.cluster_name)?;
-            let is_stable = facts.state != ClusterState::Remnants && !facts.is_in_transition();
+            let is_stable = facts.state != ClusterState::Leftovers && !facts.is_in_transition();
             (facts.node == node.name && is_stable).then_some((node, facts, cluster))
         })
         .collect();

@@ -250,13 +250,13 @@ fn ineligibility_reason(request: &Request, node: &DesiredNode, facts: &NodeFacts
             cluster.name
         ));
     }
-    if facts.state == ClusterState::Remnants && !facts.is_in_transition() {
+    if facts.state == ClusterState::Leftovers && !facts.is_in_transition() {
         let leftovers: Vec<String> =
-            facts.remnants.iter().map(|leftover| format!("{} ({})", leftover.path, leftover.detail)).collect();
+            facts.leftovers.iter().map(|leftover| format!("{} ({})", leftover.path, leftover.detail)).collect();
         return Some(format!(
             "the node has leftovers from an earlier cluster: {}: {}",
             leftovers.join(", "),
-            leftover_remedy(&facts.remnants)
+            leftover_remedy(&facts.leftovers)
         ));
     }
     None

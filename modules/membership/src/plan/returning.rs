@@ -16,7 +16,7 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decided: &mut Dec
     }
     let observed = recovery::diagnose(&request.cluster_name, &request.nodes);
     for found in observed.diagnoses.iter().filter(|found| found.id == "older-configuration") {
-        let is_safe = found.action == finding::Action::Adopt;
+        let is_safe = found.action == finding::Action::SyncConfig;
         let decision = match is_safe {
             true => Decision {
                 action: Action::None,

@@ -73,7 +73,7 @@ pub(super) fn root_keys_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     for peer in context.peers() {
         // The keys of other joining nodes are not shared. The facts that a plan passes on have no state, and contain
         // keys only for the primary.
-        let is_shared = |state| !matches!(state, ClusterState::Standalone | ClusterState::Remnants);
+        let is_shared = |state| !matches!(state, ClusterState::Standalone | ClusterState::Leftovers);
         let Some(facts) = peer.facts().filter(|facts| is_shared(facts.state)) else { continue };
         let forced = facts.forced_keys.iter().filter(|(key, _)| own.contains(key));
         lost.extend(forced.map(|(key, line)| format!("{key}, in {path} line {line} on {}", peer.name)));

@@ -156,7 +156,7 @@ pub(super) fn no_remnants(context: &Context<'_>) -> anyhow::Result<Finding> {
     if context.facts.is_in_transition() {
         return Finding::skipped(IN_TRANSITION);
     }
-    let remnants = &context.facts.remnants;
+    let remnants = &context.facts.leftovers;
     if remnants.is_empty() {
         return Finding::passed("no leftovers from an earlier cluster");
     }

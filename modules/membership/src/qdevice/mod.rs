@@ -94,7 +94,7 @@ impl Facts {
     pub fn desired_conf(&self, request: &Request) -> CorosyncConf {
         let mut conf = self.conf.clone();
         if edit(&mut conf, request, &[]).is_some() {
-            conf.increase_version();
+            conf.increment_version();
         }
         conf
     }
@@ -328,7 +328,7 @@ fn edit(conf: &mut CorosyncConf, request: &Request, lines: &[String]) -> Option<
     if conf.has_qdevice() {
         return None;
     }
-    conf.put_qdevice(&request.host);
+    conf.set_qdevice(&request.host);
     Some(conf.remove_incompatible_options())
 }
 

@@ -28,8 +28,8 @@ pub fn apply(
     deadline: Deadline,
 ) -> anyhow::Result<String> {
     match (diagnosis.action, newest) {
-        (Action::Settle, _) => recover_operation(node, deadline),
-        (Action::Adopt, Some(newest)) => {
+        (Action::RecoverOperation, _) => recover_operation(node, deadline),
+        (Action::SyncConfig, Some(newest)) => {
             let outcome = adopt_conf(node, newest, deadline)?;
             // Without quorum, the file is written later by the member whose vote restores quorum.
             if diagnosis.id == DUPLICATE_NODEID && is_quorate(node)? {

@@ -116,7 +116,7 @@ pub fn remove_members(conf: &mut CorosyncConf, lost: &[String]) {
         conf.remove_quorum_options(&["expected_votes", "two_node"]);
     }
     conf.remove_qdevice();
-    conf.increase_version();
+    conf.increment_version();
 }
 
 impl Plan {

@@ -38,7 +38,7 @@ pub(super) fn check_duplicate_ids(
         for member in repaired.nodes() {
             let finding = format!("corosync.conf lists {} with the node ID of another node", joiners.join(", "));
             let remedy = "run sddc.pve.recover -e pve_recover=apply";
-            diagnosis.add(Action::Adopt, DUPLICATE_NODEID, &member.name, finding, remedy);
+            diagnosis.add(Action::SyncConfig, DUPLICATE_NODEID, &member.name, finding, remedy);
         }
     }
     for (name, owner) in pairs {
@@ -54,7 +54,7 @@ pub(super) fn check_duplicate_ids(
             ),
         };
         let finding = format!("the node has the same node ID as {owner}, so corosync cannot start on either of them");
-        diagnosis.add(Action::Person, DUPLICATE_NODEID, name, finding, remedy);
+        diagnosis.add(Action::Manual, DUPLICATE_NODEID, name, finding, remedy);
     }
 }
 
@@ -75,7 +75,7 @@ fn conf_without(joiners: &[&str], conf: &ClusterConfig, known: &[&NodeFacts]) ->
             return None;
         }
     }
-    repaired.increase_version();
+    repaired.increment_version();
     Some(repaired)
 }
 
@@ -99,12 +99,12 @@ pub(super) fn report_no_quorum(
     let reference_online = online_ids(reference);
     if reference_online.is_empty() {
         let finding = "corosync is not running on any reachable member";
-        diagnosis.add(Action::Person, "no-quorum", "", finding, "apply the remedies below to restore quorum");
+        diagnosis.add(Action::Manual, "no-quorum", "", finding, "apply the remedies below to restore quorum");
         return;
     }
     let others = join_names(conf, reference_online, false, ", ");
     diagnosis.add(
-        Action::Person,
+        Action::Manual,
         "no-quorum",
         "",
         format!("no member has quorum; partitions: {}", partitions.join(" | ")),
@@ -148,7 +148,7 @@ pub(super) fn check_authkey(
          'systemctl reset-failed corosync; systemctl restart corosync'",
         holder.node
     );
-    diagnosis.add(Action::Person, "authkey-differs", &facts.node, finding, remedy);
+    diagnosis.add(Action::Manual, "authkey-differs", &facts.node, finding, remedy);
     true
 }
 
@@ -168,19 +168,19 @@ pub(super) fn check_listed_node(
             return;
         }
         let is_configured =
-            facts.remnants.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
+            facts.leftovers.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
         let was_member = conf.nodes.iter().any(|listed| listed.name == name && listed.has_certificate);
         let (action, remedy) = match is_active("corosync") {
             false if is_configured => (
-                Action::Person,
+                Action::Manual,
                 format!(
                     "the node has a corosync configuration, so a join may be in progress: run this again, and if the \
                      problem remains, run sddc.pve.rejoin -e pve_rejoin={name}"
                 ),
             ),
-            true => (Action::Person, "corosync is running on the node: stop it, then run this again".to_owned()),
-            false if was_member && facts.remnants.is_empty() => {
-                (Action::Person, format!("the node was a member before: run sddc.pve.reinstate -e pve_reinstate={name}"))
+            true => (Action::Manual, "corosync is running on the node: stop it, then run this again".to_owned()),
+            false if was_member && facts.leftovers.is_empty() => {
+                (Action::Manual, format!("the node was a member before: run sddc.pve.reinstate -e pve_reinstate={name}"))
             }
             false => (
                 Action::Withdraw,
@@ -203,21 +203,21 @@ pub(super) fn check_listed_node(
         let (version, newest) = (own.config_version, conf.config_version);
         let (action, remedy) = match (facts.ha.active, is_certain) {
             (true, _) => (
-                Action::Person,
+                Action::Manual,
                 format!(
                     "HA is active on the node, so manually copy corosync.conf with config version {newest} to its \
                      /etc/corosync/corosync.conf and restart corosync"
                 ),
             ),
             (false, true) => (
-                Action::Adopt,
+                Action::SyncConfig,
                 format!(
                     "copy corosync.conf with config version {newest} to /etc/corosync/corosync.conf on the node and \
                      restart corosync"
                 ),
             ),
             (false, false) => (
-                Action::Person,
+                Action::Manual,
                 format!(
                     "the node can be given corosync.conf with config version {newest} once a member has quorum or \
                      every node is reachable"
@@ -249,7 +249,7 @@ pub(super) fn check_listed_node(
     if let Some((finding, remedy)) = start_problem {
         let (finding, remedy) =
             (format!("pve-cluster is not running, and {finding}"), format!("{remedy}, then run this again"));
-        diagnosis.add(Action::Person, "service-down", name, finding, remedy);
+        diagnosis.add(Action::Manual, "service-down", name, finding, remedy);
     } else if !stopped.is_empty() && facts.operation.is_none() {
         let stopped = stopped.join(" ");
         let mut remedy = format!("run \"systemctl start {stopped}\"");
@@ -261,7 +261,7 @@ pub(super) fn check_listed_node(
         let down = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
         let down: Vec<&str> = down.map(|link| link.address.as_str()).collect();
         diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "cut-off",
             name,
             format!("corosync is running but is not connected to a quorate member; links that are down: {}", down.join(", ")),

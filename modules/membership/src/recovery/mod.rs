@@ -79,10 +79,10 @@ fn report_pmxcfs_first(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     if !is_down || is_reported || facts.operation.is_some() {
         return;
     }
-    let is_manual = |found: &Finding| found.node == facts.node && found.action == Action::Person;
+    let is_manual = |found: &Finding| found.node == facts.node && found.action == Action::Manual;
     if let Some(first) = diagnosis.diagnoses.iter().position(is_manual) {
         diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "service-down",
             &facts.node,
             "pve-cluster is not running",
@@ -105,7 +105,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     };
     for node in nodes.iter().filter(|node| node.facts().is_none()) {
         diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "unreachable",
             &node.name,
             "the node is unreachable, so its state is unknown",
@@ -122,7 +122,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     for facts in &incomplete {
         let why: Vec<&str> = facts.unknown.values().map(String::as_str).collect();
         diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "not-known",
             &facts.node,
             format!("some facts are missing: {}", why.join("; ")),
@@ -161,7 +161,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
         let other = members.iter().find(|(facts, _)| is_quorate(facts) && is_disjoint(facts));
         if let Some((other, _)) = other {
             diagnosis.add(
-                Action::Person,
+                Action::Manual,
                 "two-quorate-parts",
                 "",
                 format!("{} and {} both have quorum but are not connected to each other", reference.node, other.node),
@@ -178,7 +178,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     };
     for listed in conf.nodes.iter().filter(is_unknown) {
         diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "unknown-node",
             &listed.name,
             "the node is in corosync.conf, but is offline and not in the inventory",
@@ -203,7 +203,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
             }
             None if facts.entry_under_former_name().is_some() => report_renamed(&mut diagnosis, facts),
             None if members.iter().any(|(member, _)| member.node == facts.node) => diagnosis.add(
-                Action::Person,
+                Action::Manual,
                 "removed",
                 &facts.node,
                 "the node has been removed from the cluster but still has the cluster's old configuration",
@@ -223,7 +223,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
 fn report_renamed(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     let (name, former) = (&facts.node, facts.entry_under_former_name().map_or("", |listed| listed.name.as_str()));
     diagnosis.add(
-        Action::Person,
+        Action::Manual,
         "renamed",
         name,
         format!("the node was renamed, but the cluster knows it as {former} and stores its guests under that name"),
@@ -248,7 +248,7 @@ fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
             (Action::Restart, "run \"systemctl restart pve-cluster\", which resolves the node's name again")
         }
         false => (
-            Action::Person,
+            Action::Manual,
             "map the node's name to its current address in its /etc/hosts, then run \"systemctl restart \
              pve-cluster\"",
         ),
@@ -287,11 +287,11 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
     if let Some(operation) = &facts.operation {
         let (action, remedy) = match rollback_would_fence_member(known, facts) {
             true => (
-                Action::Person,
+                Action::Manual,
                 "run sddc.pve.site -e pve_ha_disarm=true, because rolling the operation back would cost a member its \
                  quorum, and that member would fence itself while HA is armed",
             ),
-            false => (Action::Settle, "if the operation's process is no longer running, resume it or roll it back from its journal"),
+            false => (Action::RecoverOperation, "if the operation's process is no longer running, resume it or roll it back from its journal"),
         };
         diagnosis.add(
             action,
@@ -303,7 +303,7 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
     }
     if let Some(problem) = &facts.cluster_problem {
         diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "broken-configuration",
             name,
             format!("corosync.conf cannot be read: {problem}"),
@@ -316,7 +316,7 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
     }
     match &facts.cluster {
         Some(conf) if conf.name != cluster => diagnosis.add(
-            Action::Person,
+            Action::Manual,
             "other-cluster",
             name,
             format!("the node is in cluster \"{}\", not \"{cluster}\"", conf.name),
@@ -334,7 +334,7 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
             };
             if let Some(address) = own.and_then(|listed| listed.links.values().find(is_not_local)) {
                 diagnosis.add(
-                    Action::Person,
+                    Action::Manual,
                     "address-not-local",
                     name,
                     format!(
@@ -345,8 +345,8 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
                 );
             }
         }
-        None if facts.state == ClusterState::Remnants && facts.operation.is_none() => {
-            let leftover = facts.remnants.first().cloned().unwrap_or_default();
+        None if facts.state == ClusterState::Leftovers && facts.operation.is_none() => {
+            let leftover = facts.leftovers.first().cloned().unwrap_or_default();
             // Guests are dealt with first, so that they are not deleted along with the leftovers.
             let (finding, remedy) = match leftover.id == FORMER_NAME {
                 true => (
@@ -362,7 +362,7 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
                     ),
                 ),
             };
-            diagnosis.add(Action::Person, "remnants", name, finding, remedy);
+            diagnosis.add(Action::Manual, "remnants", name, finding, remedy);
         }
         None => {}
     }

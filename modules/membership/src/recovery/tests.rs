@@ -16,10 +16,10 @@ fn conf(version: u64, names: &[&str]) -> String {
     }
     for (index, name) in names.iter().enumerate() {
         let links = [(0, format!("10.88.0.1{}", &name[3..]))].into();
-        conf.put_node(&ConfNode { name: (*name).to_owned(), nodeid: index as u32 + 1, votes: 1, links });
+        conf.upsert_node(&ConfNode { name: (*name).to_owned(), nodeid: index as u32 + 1, votes: 1, links });
     }
     while conf.config_version() < Some(version) {
-        conf.increase_version();
+        conf.increment_version();
     }
     conf.render()
 }
@@ -69,32 +69,32 @@ fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
     let text = golden::file_in(THREE_NODE_CONF);
     let two = ["pve1", "pve2"];
     let survivors = || two.iter().map(|name| member(name, &text, &two)).collect::<Vec<_>>();
-    assert_eq!(problems(survivors(), &["pve3"]), [problem("unreachable", "pve3", Action::Person)]);
-    assert_eq!(problems(survivors(), &[]), [problem("unknown-node", "pve3", Action::Person)]);
+    assert_eq!(problems(survivors(), &["pve3"]), [problem("unreachable", "pve3", Action::Manual)]);
+    assert_eq!(problems(survivors(), &[]), [problem("unknown-node", "pve3", Action::Manual)]);
     let mut reinstalled = survivors();
     reinstalled.push(fresh("pve3"));
     assert_eq!(problems(reinstalled, &[]), [problem("half-member", "pve3", Action::Withdraw)]);
     // A node whose join may be in progress must not be removed from the node list.
     let mut joining = survivors();
     joining.push(NodeFacts { operation: Some(UnfinishedOperation::default()), ..fresh("pve3") });
-    assert_eq!(problems(joining, &[]), [problem("unfinished-operation", "pve3", Action::Settle)]);
+    assert_eq!(problems(joining, &[]), [problem("unfinished-operation", "pve3", Action::RecoverOperation)]);
     // While HA is active, an operation is not rolled back if that would cost a member its quorum.
     let pair = conf(2, &["pve1", "pve3"]);
     let mut first = member("pve1", &pair, &["pve1", "pve3"]);
     first.ha.active = true;
     let operation = UnfinishedOperation { kind: "join".to_owned(), ..UnfinishedOperation::default() };
     let joining = NodeFacts { operation: Some(operation), ..fresh("pve3") };
-    assert_eq!(problems(vec![first, joining], &[]), [problem("unfinished-operation", "pve3", Action::Person)]);
+    assert_eq!(problems(vec![first, joining], &[]), [problem("unfinished-operation", "pve3", Action::Manual)]);
     let mut configured = survivors();
     let starting = Fake::standalone("pve3", "10.88.0.13");
     starting.write("/etc/corosync/authkey", "key");
     configured.push(gather(&starting.node(), std::time::Duration::from_secs(1)));
     let configured_problems = problems(configured, &[]);
-    assert!(configured_problems.contains(&problem("half-member", "pve3", Action::Person)), "{configured_problems:?}");
+    assert!(configured_problems.contains(&problem("half-member", "pve3", Action::Manual)), "{configured_problems:?}");
     let newer = conf(11, &two);
     let mut removed: Vec<NodeFacts> = two.iter().map(|name| member(name, &newer, &two)).collect();
     removed.push(member("pve3", &text, &[]));
-    assert_eq!(problems(removed, &[]), [problem("removed", "pve3", Action::Person)]);
+    assert_eq!(problems(removed, &[]), [problem("removed", "pve3", Action::Manual)]);
 }
 
 /// Based on 22-concurrent-join: pve4 received config version 3, but the cluster has 4.
@@ -106,11 +106,11 @@ fn stuck_join_with_an_outdated_configuration_adopts_the_current_one() {
     let mut stuck = member("pve4", &older, &[]);
     facts.push(stuck.clone());
     let diagnosis = diagnose_facts(facts.clone(), &[]);
-    assert_eq!(diagnosis.nodes(Action::Adopt), ["pve4"]);
+    assert_eq!(diagnosis.nodes(Action::SyncConfig), ["pve4"]);
     assert_eq!((diagnosis.diagnoses.len(), diagnosis.newest_conf.as_deref()), (1, Some(newest.as_str())));
     stuck.ha.active = true;
     facts[3] = stuck;
-    assert_eq!(problems(facts, &[]), [problem("older-configuration", "pve4", Action::Person)]);
+    assert_eq!(problems(facts, &[]), [problem("older-configuration", "pve4", Action::Manual)]);
 }
 
 /// The member received the reload request while the ring was changing.
@@ -133,14 +133,14 @@ fn without_quorum_the_newest_configuration_is_used_only_if_all_nodes_respond() {
     let partial = diagnose_facts(facts(), &["pve3"]);
     assert_eq!((partial.newest_conf, partial.diagnoses.len()), (None, 3));
     let text = &partial.diagnoses[0];
-    assert_eq!((text.id.as_str(), text.action), ("no-quorum", Action::Person));
+    assert_eq!((text.id.as_str(), text.action), ("no-quorum", Action::Manual));
     let commands = "sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3";
     assert!(text.hint.ends_with(commands), "{text:?}");
-    assert_eq!(partial.diagnoses[2].action, Action::Person);
+    assert_eq!(partial.diagnoses[2].action, Action::Manual);
     let mut all = facts();
     all.push(member("pve3", &older, &[]));
     let all = diagnose_facts(all, &[]);
-    assert_eq!(all.nodes(Action::Adopt), ["pve2", "pve3"]);
+    assert_eq!(all.nodes(Action::SyncConfig), ["pve2", "pve3"]);
 }
 
 /// In a partitioned network, no remedy may be applied automatically.
@@ -153,7 +153,7 @@ fn partition_is_reported_and_left_to_the_administrator() {
     isolated.links[0].peers.iter_mut().for_each(|peer| peer.connected = false);
     assert_eq!(
         problems(vec![facts[0].clone(), facts[1].clone(), isolated], &[]),
-        [problem("cut-off", "pve3", Action::Person)]
+        [problem("cut-off", "pve3", Action::Manual)]
     );
     let mut other = facts[2].clone();
     other.state = ClusterState::Member;
@@ -172,25 +172,25 @@ fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
         problems(facts, &[])
     };
     let not_local = with_first_changed(&|facts| facts.addresses[0].address = "10.88.0.77".into());
-    assert_eq!(not_local, [problem("address-not-local", "pve1", Action::Person)]);
+    assert_eq!(not_local, [problem("address-not-local", "pve1", Action::Manual)]);
     let incomplete = with_first_changed(&|facts| facts.fingerprint = None);
     assert_eq!(incomplete, [problem("incomplete-member", "pve1", Action::Repair)]);
     let garbage = with_first_changed(&|facts| {
         facts.cluster_problem = Some("cannot read \"/etc/pve/corosync.conf\": line 1".into());
     });
-    assert_eq!(garbage, [problem("broken-configuration", "pve1", Action::Person)]);
+    assert_eq!(garbage, [problem("broken-configuration", "pve1", Action::Manual)]);
     let down = with_first_changed(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
     assert_eq!(down, [problem("service-down", "pve1", Action::Start)]);
     let unfinished =
         with_first_changed(&|facts| facts.operation = Some(UnfinishedOperation { kind: "admit".into(), ..Default::default() }));
-    assert_eq!(unfinished, [problem("unfinished-operation", "pve1", Action::Settle)]);
+    assert_eq!(unfinished, [problem("unfinished-operation", "pve1", Action::RecoverOperation)]);
     let foreign = with_first_changed(&|facts| facts.cluster.as_mut().unwrap().name = "prod".into());
-    assert!(foreign.contains(&problem("other-cluster", "pve1", Action::Person)), "{foreign:?}");
+    assert!(foreign.contains(&problem("other-cluster", "pve1", Action::Manual)), "{foreign:?}");
     let duplicate = with_first_changed(&|facts| {
         let conf = facts.cluster.as_mut().unwrap();
         (conf.nodes[2].nodeid, conf.config_version) = (1, 99);
     });
-    assert!(duplicate.contains(&problem("duplicate-nodeid", "pve3", Action::Person)), "{duplicate:?}");
+    assert!(duplicate.contains(&problem("duplicate-nodeid", "pve3", Action::Manual)), "{duplicate:?}");
 }
 
 /// /etc was restored from a backup that does not contain /etc/corosync/authkey.
@@ -248,7 +248,7 @@ fn renamed_member_is_not_diagnosed_as_removed() {
     let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert_eq!(
         (found.id.as_str(), found.node.as_str(), found.action),
-        ("renamed", "pve-999", Action::Person)
+        ("renamed", "pve-999", Action::Manual)
     );
     assert!(found.finding.contains("knows it as pve3") && !found.hint.contains("playbooks"), "{found:?}");
 }
@@ -260,7 +260,7 @@ fn no_conclusions_are_drawn_from_incomplete_facts() {
     let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
     facts[0].unknown = [("quorum".to_owned(), "\"corosync-quorumtool -s\" did not end".to_owned())].into();
     (facts[0].quorum, facts[0].services) = (None, Default::default());
-    assert_eq!(problems(facts, &[]), [problem("not-known", "pve1", Action::Person)]);
+    assert_eq!(problems(facts, &[]), [problem("not-known", "pve1", Action::Manual)]);
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn outdated_pmxcfs_address_is_diagnosed_with_a_remedy() {
     facts[0].pmxcfs.address = Some("10.88.0.77".to_owned());
     assert_eq!(problems(facts.clone(), &[]), [problem("old-address", "pve1", Action::Restart)]);
     facts[0].name_addresses = vec!["10.88.0.77".to_owned()];
-    assert_eq!(problems(facts, &[]), [problem("old-address", "pve1", Action::Person)]);
+    assert_eq!(problems(facts, &[]), [problem("old-address", "pve1", Action::Manual)]);
 }
 
 /// The second node was admitted but never came online.
@@ -305,10 +305,10 @@ fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);
         down.services.get_mut("corosync").unwrap().active = "failed".into();
         let diagnosis = diagnose_facts(vec![joining, down], &[]);
-        assert_eq!(diagnosis.nodes(Action::Person), ["", joiner], "{diagnosis:?}");
+        assert_eq!(diagnosis.nodes(Action::Manual), ["", joiner], "{diagnosis:?}");
         assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
         assert!(!diagnosis.diagnoses[0].hint.contains("pvecm expected"), "{diagnosis:?}");
-        assert_eq!(diagnosis.nodes(Action::Adopt), [holder], "{diagnosis:?}");
+        assert_eq!(diagnosis.nodes(Action::SyncConfig), [holder], "{diagnosis:?}");
     }
 }
 
@@ -322,7 +322,7 @@ fn duplicate_node_id_is_repaired_only_when_the_facts_are_unambiguous() {
         }
         nodes[1].fingerprint = None;
         modify(&mut nodes);
-        diagnose_facts(nodes, &[]).nodes(Action::Adopt).join(" ")
+        diagnose_facts(nodes, &[]).nodes(Action::SyncConfig).join(" ")
     };
     assert_eq!(repairs(|_| ()), "pve1");
     assert_eq!(repairs(|nodes| nodes.truncate(1)), "");

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::guest_config::{Part, Volume};
+use formats::guest_config::{ConfigSection, Volume};
 use formats::storages;
 use ha::eligibility::HostedGuest;
 use tools::guests::Kind;
@@ -98,17 +98,17 @@ impl<'a> Candidate<'a> {
                  content types")
         }));
         let mut inactive_volumes =
-            config.inactive_volumes.iter().filter(|inactive| inactive.part != Part::Unused && self.is_local(&inactive.storage));
+            config.inactive_volumes.iter().filter(|inactive| inactive.section != ConfigSection::Unused && self.is_local(&inactive.storage));
         // See `scan_local_volumes`. Containers have no CD images.
         reasons.extend(inactive_volumes.clone().find(|inactive| inactive.is_image).map(|inactive| {
-            let (source, remedy) = match inactive.part {
-                Part::Snapshot => ("one of its snapshots", "remove that snapshot"),
+            let (source, remedy) = match inactive.section {
+                ConfigSection::Snapshot => ("one of its snapshots", "remove that snapshot"),
                 _ => ("a pending change", "revert that change"),
             };
             format!("{source} has a CD image on local storage {}: {remedy}", inactive.storage)
         }));
         reasons.extend(config.inactive_paths.first().map(|(section, path)| match section {
-            Part::Snapshot => format!("one of its snapshots uses {path} on this node: remove that snapshot"),
+            ConfigSection::Snapshot => format!("one of its snapshots uses {path} on this node: remove that snapshot"),
             _ => {
                 format!("a pending change uses {path} on this node: revert that change")
             }
@@ -135,7 +135,7 @@ impl<'a> Candidate<'a> {
                 inactive.owner.unwrap_or_default()
             )
         }));
-        let snapshot = inactive_volumes.find(|inactive| inactive.part == Part::Snapshot && !inactive.is_image && self.snapshot_blocks_migration(inactive));
+        let snapshot = inactive_volumes.find(|inactive| inactive.section == ConfigSection::Snapshot && !inactive.is_image && self.snapshot_blocks_migration(inactive));
         reasons.extend(snapshot.map(|inactive| {
             format!(
                 "it has snapshots of disks on local storage {}, which Proxmox VE cannot migrate with a running {}: \
@@ -208,7 +208,7 @@ impl<'a> Candidate<'a> {
     pub(super) fn copy_sizes_for(&self, node: &str) -> CopySizes<'a> {
         let config = &self.guest.config;
         let has_replica = self.has_replica(node);
-        let inactive_volumes = config.inactive_volumes.iter().filter(|inactive| inactive.part != Part::Snapshot);
+        let inactive_volumes = config.inactive_volumes.iter().filter(|inactive| inactive.section != ConfigSection::Snapshot);
         // The cloud-init drive is regenerated on the target.
         let is_copied = |volume: &&Volume| {
             // The TPM state disk is only 4 MiB and is transferred separately from the VM (`scan_local_volumes`).

@@ -24,7 +24,7 @@ fn in_startup_order(node: &Node, own_name: &str, guests: &[StoppedGuest]) -> any
     for guest in guests {
         ordered.push((guest.clone(), guests::config(node, own_name, guest.kind, guest.vmid)?.startup));
     }
-    ordered.sort_by_key(|(guest, startup)| startup.rank(guest.vmid));
+    ordered.sort_by_key(|(guest, startup)| startup.sort_key(guest.vmid));
     Ok(ordered)
 }
 

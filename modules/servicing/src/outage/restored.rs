@@ -64,7 +64,7 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
             disabled.push(job.id);
         }
         let kept = section_config::with_value(job.text, "remove_job", None);
-        text = section_config::put(&text, &section_config::with_value(&kept, "disable", Some("1")));
+        text = section_config::upsert(&text, &section_config::with_value(&kept, "disable", Some("1")));
     }
     files.insert(replication::JOBS.to_owned(), Some(encode(&text)));
     if !disabled.is_empty() {
@@ -86,7 +86,7 @@ pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &
     for vmid in guests.iter().map(u32::to_string) {
         if let Some(resource) = section_config::find(&text, &vmid) {
             ignored.push(format!("{}:{vmid}", resource.kind));
-            text = section_config::put(
+            text = section_config::upsert(
                 &text,
                 &section_config::with_value(resource.text, "state", Some("ignored")),
             );
@@ -112,7 +112,7 @@ fn merge(path: &str, held: &[u8], present: &[u8]) -> Vec<u8> {
                 .filter(|line| line.contains(" root ") && !held.lines().any(|known| known == *line));
             held.lines().chain(added).flat_map(|line| [line, "\n"]).collect()
         }
-        _ => section_config::sections(&present).fold(held, |text, new| section_config::put(&text, new.text)),
+        _ => section_config::sections(&present).fold(held, |text, new| section_config::upsert(&text, new.text)),
     })
 }
 
@@ -148,7 +148,7 @@ fn set_value(
     let text = decode(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
     let section = section_config::find(&text, id)
         .with_context(|| format!("{path} has no entry {id}: run the playbook again"))?;
-    let text = section_config::put(&text, &section_config::with_value(section.text, key, value));
+    let text = section_config::upsert(&text, &section_config::with_value(section.text, key, value));
     node.write(path, &encode(&text), FileMode::Private).map(drop)
 }
 

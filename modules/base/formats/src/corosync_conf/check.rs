@@ -43,7 +43,7 @@ impl CorosyncConf {
         let (mut names, mut ids) = (BTreeSet::new(), BTreeMap::new());
         for node in &nodes {
             if !names.insert(&node.name) {
-                problems.push(format!("node {:?} is listed twice", node.name));
+                problems.push(format!("node {:?} appears twice in the node list", node.name));
             }
             if node.nodeid == 0 {
                 problems.push(format!("node {:?} has no node ID", node.name));
@@ -74,11 +74,11 @@ impl CorosyncConf {
             problems.push(format!("link {number} is out of range: corosync supports links 0 to {MAX_LINK}"));
         }
         for node in self.nodes() {
-            let own: BTreeSet<u8> = node.links.keys().copied().collect();
-            for number in links.difference(&own) {
+            let node_links: BTreeSet<u8> = node.links.keys().copied().collect();
+            for number in links.difference(&node_links) {
                 problems.push(format!("node {:?} has no address on link {number}", node.name));
             }
-            for number in own.difference(&links) {
+            for number in node_links.difference(&links) {
                 problems.push(format!(
                     "node {:?} has an address on link {number}, but that link has no interface section",
                     node.name

@@ -52,7 +52,7 @@ impl Section {
 
 impl CorosyncConf {
     /// Creates the configuration that `pvecm create` writes, with config version 1.
-    pub fn create(new: &NewCluster) -> Self {
+    pub fn create(params: &NewCluster) -> Self {
         let mut conf = Self::default();
         let logging = conf.root.section_mut("logging");
         logging.set("debug", "off");
@@ -63,12 +63,12 @@ impl CorosyncConf {
         for (key, value) in fixed {
             totem.set(key, value);
         }
-        totem.set("cluster_name", &new.cluster_name);
+        totem.set("cluster_name", &params.cluster_name);
         totem.set("config_version", 1);
-        if let Some(coefficient) = new.token_coefficient {
+        if let Some(coefficient) = params.token_coefficient {
             totem.set("token_coefficient", coefficient);
         }
-        for link in &new.links {
+        for link in &params.links {
             let mut interface = Section::default();
             interface.set("linknumber", link.number);
             if let Some(priority @ 1..) = link.priority {
@@ -76,17 +76,17 @@ impl CorosyncConf {
             }
             totem.sections_mut("interface").push(interface);
         }
-        conf.put_node(&ConfNode {
-            name: new.node.clone(),
-            nodeid: new.nodeid,
-            votes: new.votes,
-            links: new.links.iter().map(|link| (link.number, link.address.clone())).collect(),
+        conf.upsert_node(&ConfNode {
+            name: params.node.clone(),
+            nodeid: params.nodeid,
+            votes: params.votes,
+            links: params.links.iter().map(|link| (link.number, link.address.clone())).collect(),
         });
         conf
     }
 
     /// Adds a node or updates the node of the same name, preserving any unknown keys.
-    pub fn put_node(&mut self, node: &ConfNode) {
+    pub fn upsert_node(&mut self, node: &ConfNode) {
         let nodes = self.root.section_mut("nodelist").sections_mut("node");
         let index = match nodes.iter().position(|section| section.sort_key() == node.name) {
             Some(index) => index,
@@ -108,9 +108,9 @@ impl CorosyncConf {
     /// Removes a node and returns whether it was in the node list.
     pub fn remove_node(&mut self, name: &str) -> bool {
         let nodes = self.root.section_mut("nodelist").sections_mut("node");
-        let before = nodes.len();
+        let previous_count = nodes.len();
         nodes.retain(|section| section.sort_key() != name);
-        nodes.len() < before
+        nodes.len() < previous_count
     }
 
     /// Removes the options from `quorum { }` that are incompatible with the current nodes and quorum device, and
@@ -137,7 +137,7 @@ impl CorosyncConf {
     }
 
     /// Adds the quorum device that `pvecm qdevice setup` writes for an even number of nodes.
-    pub fn put_qdevice(&mut self, host: &str) {
+    pub fn set_qdevice(&mut self, host: &str) {
         let device = self.root.section_mut("quorum").section_mut("device");
         device.set("model", "net");
         device.set("votes", 1);
@@ -161,13 +161,13 @@ impl CorosyncConf {
     /// node.
     pub fn has_duplicate_id(&self, name: &str) -> bool {
         let nodes = self.nodes();
-        let own = nodes.iter().find(|node| node.name == name).map(|node| node.nodeid);
-        own.is_some_and(|own| nodes.iter().any(|node| node.name != name && node.nodeid == own))
+        let nodeid = nodes.iter().find(|node| node.name == name).map(|node| node.nodeid);
+        nodeid.is_some_and(|nodeid| nodes.iter().any(|node| node.name != name && node.nodeid == nodeid))
     }
 
     /// Increments the config version and returns the new value. corosync and pmxcfs only accept a change that has a
     /// higher version.
-    pub fn increase_version(&mut self) -> u64 {
+    pub fn increment_version(&mut self) -> u64 {
         let next = self.config_version().unwrap_or(0) + 1;
         self.root.section_mut("totem").set("config_version", next);
         next
@@ -175,8 +175,8 @@ impl CorosyncConf {
 
     /// Returns the lowest unused node ID above 0, which is the one that Proxmox VE would choose.
     pub fn free_nodeid(&self) -> u32 {
-        let taken: Vec<u32> = self.nodes().iter().map(|node| node.nodeid).collect();
-        (1..).find(|id| !taken.contains(id)).unwrap_or(u32::MAX)
+        let used_ids: Vec<u32> = self.nodes().iter().map(|node| node.nodeid).collect();
+        (1..).find(|id| !used_ids.contains(id)).unwrap_or(u32::MAX)
     }
 
     /// Returns the total votes of all nodes.

@@ -82,7 +82,7 @@ impl CorosyncConf {
 
     /// Returns the original text if Proxmox VE cannot parse it, and otherwise the equivalent text as Proxmox VE would
     /// write it.
-    pub fn render_faithfully(&self) -> String {
+    pub fn render_or_original(&self) -> String {
         if self.source.is_empty() { self.render() } else { self.source.clone() }
     }
 

@@ -24,7 +24,7 @@ const MAX_DEPTH: usize = 16;
 /// Parses the document and also returns a message for each line that Proxmox VE cannot parse.
 pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> {
     let mut pve_syntax_errors = Vec::new();
-    let mut open: Vec<(String, Section)> = vec![(String::new(), Section::default())];
+    let mut stack: Vec<(String, Section)> = vec![(String::new(), Section::default())];
     let mut line_number = 0;
     for (index, line) in text.lines().enumerate() {
         line_number = index + 1;
@@ -37,13 +37,13 @@ pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> 
         }
         if line.is_empty() {
         } else if let Some(name) = line.strip_suffix('{') {
-            if open.len() > MAX_DEPTH {
+            if stack.len() > MAX_DEPTH {
                 return Err(error(format!("sections are nested more than {MAX_DEPTH} levels deep")));
             }
-            open.push((name.trim().to_owned(), Section::default()));
+            stack.push((name.trim().to_owned(), Section::default()));
         } else if line == "}" {
-            let (name, section) = open.pop().ok_or_else(|| error("unexpected '}'".to_owned()))?;
-            let Some((_, parent)) = open.last_mut() else {
+            let (name, section) = stack.pop().ok_or_else(|| error("unexpected '}'".to_owned()))?;
+            let Some((_, parent)) = stack.last_mut() else {
                 return Err(error("'}' has no matching '{'".to_owned()));
             };
             if name == "logger_subsys" && !parent.sections(&name).is_empty() {
@@ -55,14 +55,14 @@ pub(super) fn document(text: &str) -> Result<(Section, Vec<String>), ConfError> 
             if key.is_empty() || value.is_empty() {
                 return Err(error(format!("no value for {key:?}")));
             }
-            if let Some((_, section)) = open.last_mut() {
+            if let Some((_, section)) = stack.last_mut() {
                 section.set(key, value);
             }
         } else {
             return Err(error(format!("missing ':' after key {line:?}")));
         }
     }
-    match (open.pop(), open.is_empty()) {
+    match (stack.pop(), stack.is_empty()) {
         (Some((_, root)), true) => Ok((root, pve_syntax_errors)),
         (unclosed, _) => {
             let name = unclosed.map(|(name, _)| name).unwrap_or_default();
@@ -84,8 +84,8 @@ fn pve_syntax_fix(line: &str) -> Option<String> {
             .then(|| format!("{corrected:?}"));
     }
     let (key, value) = line.split_once(':')?;
-    let is_one_word = !value.trim().contains(char::is_whitespace);
-    if !is_one_word {
+    let is_single_token = !value.trim().contains(char::is_whitespace);
+    if !is_single_token {
         return Some("a value without spaces".to_owned());
     }
     (key.ends_with(char::is_whitespace) || !value.starts_with(char::is_whitespace))

@@ -64,21 +64,21 @@ fn new_configuration_matches_pvecm_create() {
 
 #[test]
 fn adding_nodes_matches_proxmox_ve_and_increments_the_version() {
-    let (_, mut one) = conf("05-single-node/files/corosync-conf-pve");
-    let (three, _) = conf("12-three-nodes/pve1-files/corosync-conf-pve");
+    let (_, mut growing) = conf("05-single-node/files/corosync-conf-pve");
+    let (expected, _) = conf("12-three-nodes/pve1-files/corosync-conf-pve");
     for (name, address) in [("pve2", "10.88.0.12"), ("pve3", "10.88.0.13")] {
-        let nodeid = one.free_nodeid();
-        one.put_node(&ConfNode {
+        let nodeid = growing.free_nodeid();
+        growing.upsert_node(&ConfNode {
             name: name.to_owned(),
             nodeid,
             votes: 1,
             links: BTreeMap::from([(0, address.to_owned())]),
         });
-        one.increase_version();
+        growing.increment_version();
     }
-    assert_eq!(one.render(), three);
-    assert!(one.remove_node("pve3") && !one.remove_node("pve3"));
-    assert_eq!(one.nodes().len(), 2);
+    assert_eq!(growing.render(), expected);
+    assert!(growing.remove_node("pve3") && !growing.remove_node("pve3"));
+    assert_eq!(growing.nodes().len(), 2);
 }
 
 #[test]
@@ -90,15 +90,15 @@ fn unknown_settings_are_preserved() {
     assert_eq!(parsed.render(), text);
     assert!(parsed.has_qdevice());
     let node = parsed.node("a").unwrap();
-    parsed.put_node(&ConfNode { votes: 3, ..node });
+    parsed.upsert_node(&ConfNode { votes: 3, ..node });
     assert!(parsed.render().contains("    ring0_addr: 10.0.0.1\n    site: east\n"));
     assert_eq!(parsed.node("a").unwrap().votes, 3);
 }
 
 #[test]
-fn quorum_device_is_added_like_pvecm_does_and_removed_completely() {
+fn quorum_device_is_added_as_by_pvecm_and_removed_completely() {
     let (text, mut conf) = conf("12-three-nodes/pve1-files/corosync-conf-pve");
-    conf.put_qdevice("10.88.0.30");
+    conf.set_qdevice("10.88.0.30");
     let device = "quorum {\n  device {\n    model: net\n    net {\n      algorithm: ffsplit\n      host: 10.88.0.30\n      \
                   tls: on\n    }\n    votes: 1\n  }\n  provider: corosync_votequorum\n}\n";
     assert!(conf.render().contains(device), "{}", conf.render());
@@ -166,8 +166,8 @@ fn lines_that_proxmox_ve_cannot_parse_are_reported_with_a_fix() {
         problems("oracle", "Home Lab"),
         describe("32", "cluster_name: Home Lab", "a value without spaces")
     );
-    let twice = "  logger_subsys {\n    subsys: KNET\n  }\n  logger_subsys {\n    subsys: QUORUM\n  }\n}\n";
-    assert_eq!(problems("}\n", twice), describe("9", "logger_subsys", "only one section with that name"));
+    let repeated_section = "  logger_subsys {\n    subsys: KNET\n  }\n  logger_subsys {\n    subsys: QUORUM\n  }\n}\n";
+    assert_eq!(problems("}\n", repeated_section), describe("9", "logger_subsys", "only one section with that name"));
     // Proxmox VE can parse the following variations.
     for (from, to) in [
         ("  interface {\n    linknumber: 0", "  interface {\n    bindnetaddr: 10.88.0.0\n    ringnumber: 0"),
@@ -185,9 +185,9 @@ fn lines_that_proxmox_ve_cannot_parse_are_reported_with_a_fix() {
 fn text_that_proxmox_ve_cannot_parse_is_preserved_verbatim() {
     let text = "totem {\n  version:2\n}\n";
     let parsed = CorosyncConf::parse(text).unwrap();
-    assert_eq!((parsed.render_faithfully().as_str(), parsed.render().as_str()), (text, "totem {\n  version: 2\n}\n\n"));
+    assert_eq!((parsed.render_or_original().as_str(), parsed.render().as_str()), (text, "totem {\n  version: 2\n}\n\n"));
     let spaced = CorosyncConf::parse("totem {\n\n version:   2\n}\n").unwrap();
-    assert_eq!(spaced.render_faithfully(), spaced.render());
+    assert_eq!(spaced.render_or_original(), spaced.render());
 }
 
 #[test]
@@ -195,8 +195,8 @@ fn incompatible_quorum_options_can_be_removed_and_restored() {
     let (text, _) = conf("12-three-nodes/pve1-files/corosync-conf-pve");
     let quorum =
         "quorum {\n  expected_votes: 1\n  provider: corosync_votequorum\n  two_node: 1\n  wait_for_all: 0\n}";
-    let by_hand = text.replace("quorum {\n  provider: corosync_votequorum\n}", quorum);
-    let mut grown = CorosyncConf::parse(&by_hand).unwrap();
+    let handwritten = text.replace("quorum {\n  provider: corosync_votequorum\n}", quorum);
+    let mut grown = CorosyncConf::parse(&handwritten).unwrap();
     assert_eq!(
         grown.problems(),
         [
@@ -211,7 +211,7 @@ fn incompatible_quorum_options_can_be_removed_and_restored() {
     assert_eq!((grown.problems(), grown.remove_incompatible_options()), (vec![], vec![]));
     assert!(grown.render().contains("provider: corosync_votequorum\n  wait_for_all: 0\n}"));
     grown.restore_quorum_options(&lines);
-    assert_eq!(grown.render(), by_hand);
+    assert_eq!(grown.render(), handwritten);
     grown.remove_node("pve3");
     assert_eq!((grown.problems(), grown.remove_incompatible_options()), (vec![], vec![]));
 }

@@ -9,8 +9,8 @@ use super::Route;
 
 /// Returns the route that a line adds to the main table for the interface `name`.
 pub(super) fn route(line: &str, name: &str) -> Option<Route> {
-    let words = command(line, name)?;
-    let rest = match words[..] {
+    let args = command(line, name)?;
+    let rest = match args[..] {
         ["ip", object, "add" | "replace", ref rest @ ..] if "route".starts_with(object) => rest,
         ["route", "add", ref rest @ ..] => rest,
         _ => return None,
@@ -19,13 +19,13 @@ pub(super) fn route(line: &str, name: &str) -> Option<Route> {
         return None;
     }
     let via: Option<IpAddr> = value_after(rest, "via").or(value_after(rest, "gw")).map(str::parse).transpose().ok()?;
-    let to = match (*rest.first()?, value_after(rest, "netmask")) {
+    let destination = match (*rest.first()?, value_after(rest, "netmask")) {
         ("default", _) if via?.is_ipv6() => IpNet::new(Ipv6Addr::UNSPECIFIED.into(), 0).ok()?,
         ("default", _) => IpNet::new(Ipv4Addr::UNSPECIFIED.into(), 0).ok()?,
-        (to, Some(mask)) => network(to.parse().ok()?, mask)?,
-        (to, None) => parse_cidr(to)?,
+        (destination, Some(mask)) => network(destination.parse().ok()?, mask)?,
+        (destination, None) => parse_cidr(destination)?,
     };
-    Some(Route { to, via })
+    Some(Route { destination, via })
 }
 
 /// Returns the address that a line adds to the interface `name`.
@@ -45,16 +45,16 @@ pub(super) fn network(address: IpAddr, mask: &str) -> Option<IpNet> {
 /// Returns the arguments of a line's first command without its flags, or `None` if the command applies to another
 /// interface.
 fn command<'a>(line: &'a str, name: &str) -> Option<Vec<&'a str>> {
-    let mut words = line.split_whitespace().take_while(|word| !word.starts_with(['#', '|', '&', ';']));
-    words.next().filter(|first| ["up", "post-up"].contains(first))?;
-    let program = words.next()?.rsplit('/').next()?;
-    let rest = words.filter(|word| !word.starts_with('-') && *word != "inet6");
-    let words: Vec<&str> = std::iter::once(program).chain(rest).collect();
-    value_after(&words, "dev").is_none_or(|dev| [name, "$IFACE", "${IFACE}"].contains(&dev)).then_some(words)
+    let mut args = line.split_whitespace().take_while(|arg| !arg.starts_with(['#', '|', '&', ';']));
+    args.next().filter(|first| ["up", "post-up"].contains(first))?;
+    let program = args.next()?.rsplit('/').next()?;
+    let rest = args.filter(|arg| !arg.starts_with('-') && *arg != "inet6");
+    let args: Vec<&str> = std::iter::once(program).chain(rest).collect();
+    value_after(&args, "dev").is_none_or(|dev| [name, "$IFACE", "${IFACE}"].contains(&dev)).then_some(args)
 }
 
-fn value_after<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
-    words.windows(2).find(|pair| pair[0] == key).map(|pair| pair[1])
+fn value_after<'a>(args: &[&'a str], key: &str) -> Option<&'a str> {
+    args.windows(2).find(|pair| pair[0] == key).map(|pair| pair[1])
 }
 
 fn parse_cidr(text: &str) -> Option<IpNet> {

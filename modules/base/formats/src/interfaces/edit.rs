@@ -12,7 +12,7 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
     // ifupdown2 expands Mako templates and ranges such as `eno[1-4]`.
     let is_expanded = |line: &&Line<'_>| {
         line.text.starts_with(['%', '<'])
-            || line.kind == LineKind::Header && line.words()[1..].concat().contains(['[', '$'])
+            || line.kind == LineKind::Header && line.tokens()[1..].concat().contains(['[', '$'])
     };
     if let Some(line) = lines.iter().find(is_expanded).filter(|_| !names.is_empty()) {
         bail!("{:?} is a template or a range, which is not supported: replace it with explicit stanzas", line.text);
@@ -20,10 +20,10 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
     let (before, empty) = (Interfaces::from_lines(&lines), Interface::default());
     let texts = lines.iter().map(|line| line.raw.to_owned()).collect();
     let mut draft = Draft { lines: &lines, texts, insertions: vec![String::new(); lines.len()] };
-    names.iter().filter(|name| !after.all.contains_key(*name)).for_each(|name| draft.remove(name));
+    names.iter().filter(|name| !after.by_name.contains_key(*name)).for_each(|name| draft.remove(name));
     let mut added = String::new();
-    for name in after.sorted_names().into_iter().filter(|name| names.iter().any(|own| own == name)) {
-        let (old, new) = (before.all.get(name).unwrap_or(&empty), &after.all[name]);
+    for name in after.sorted_names().into_iter().filter(|name| names.iter().any(|candidate| candidate == name)) {
+        let (old, new) = (before.by_name.get(name).unwrap_or(&empty), &after.by_name[name]);
         if draft.find(name, |kind| *kind == LineKind::Header).is_empty() {
             let mut stanzas = String::new();
             Interface { is_auto: new.is_auto && !old.is_auto, ..new.clone() }
@@ -42,9 +42,9 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
         None => added.trim_start().to_owned(),
     };
     let reparsed = Interfaces::parse(&edited)?;
-    for name in before.all.keys().chain(reparsed.all.keys()).chain(names) {
+    for name in before.by_name.keys().chain(reparsed.by_name.keys()).chain(names) {
         let expected = if names.contains(name) { after } else { &before };
-        let [expected, actual] = [expected, &reparsed].map(|file| file.all.get(name).map(sorted));
+        let [expected, actual] = [expected, &reparsed].map(|file| file.by_name.get(name).map(sorted));
         ensure!(expected == actual, "the definition of {name} uses a form that cannot be edited automatically: change it manually");
     }
     Ok(edited)
@@ -54,9 +54,9 @@ pub fn edit(text: &str, after: &Interfaces, names: &[String]) -> anyhow::Result<
 /// significant.
 fn sorted(interface: &Interface) -> Interface {
     let mut interface = interface.clone();
-    interface.addresses.iter_mut().for_each(|all| all.sort());
-    interface.routes.iter_mut().for_each(|all| all.sort());
-    interface.custom_lines.iter_mut().for_each(|all| all.sort());
+    interface.addresses.iter_mut().for_each(|list| list.sort());
+    interface.routes.iter_mut().for_each(|list| list.sort());
+    interface.custom_lines.iter_mut().for_each(|list| list.sort());
     interface.comments.sort();
     interface
 }
@@ -72,7 +72,7 @@ struct Draft<'a> {
 impl Draft<'_> {
     fn text(&self) -> String {
         let mut text = String::new();
-        for piece in self.texts.iter().zip(&self.insertions).flat_map(|(line, more)| [line, more]) {
+        for piece in self.texts.iter().zip(&self.insertions).flat_map(|(line, insertion)| [line, insertion]) {
             if !piece.is_empty() && !text.is_empty() && !text.ends_with('\n') {
                 text.push('\n');
             }
@@ -83,41 +83,41 @@ impl Draft<'_> {
 
     fn remove(&mut self, name: &str) {
         self.remove_from_auto(name);
-        self.find(name, |kind| *kind == LineKind::Header).into_iter().for_each(|head| self.remove_stanza(head));
+        self.find(name, |kind| *kind == LineKind::Header).into_iter().for_each(|header| self.remove_stanza(header));
     }
 
     /// Removes a stanza together with the empty line above it.
-    fn remove_stanza(&mut self, head: usize) {
-        (head..=self.end(head)).for_each(|index| self.texts[index].clear());
-        let above = self.texts[..head].iter_mut().rfind(|text| !text.is_empty());
+    fn remove_stanza(&mut self, header: usize) {
+        (header..=self.end(header)).for_each(|index| self.texts[index].clear());
+        let above = self.texts[..header].iter_mut().rfind(|text| !text.is_empty());
         above.into_iter().filter(|text| text.trim().is_empty()).for_each(String::clear);
     }
 
     /// Removes an interface name from the `auto` lines.
     fn remove_from_auto(&mut self, name: &str) {
-        let listing = self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.kind == LineKind::Auto);
-        for (text, _) in listing.filter(|(_, line)| line.words()[1..].contains(&name)) {
+        let auto_lines = self.texts.iter_mut().zip(self.lines).filter(|(_, line)| line.kind == LineKind::Auto);
+        for (text, _) in auto_lines.filter(|(_, line)| line.tokens()[1..].contains(&name)) {
             let remaining: Vec<&str> =
-                text.split_whitespace().filter(|word| ![name, "\\"].contains(word)).collect();
-            let has_more = remaining.get(1).is_some_and(|word| !word.starts_with('#'));
+                text.split_whitespace().filter(|token| ![name, "\\"].contains(token)).collect();
+            let has_more = remaining.get(1).is_some_and(|token| !token.starts_with('#'));
             *text = if has_more { remaining.join(" ") + "\n" } else { String::new() };
         }
     }
 
     fn change(&mut self, name: &str, old: &Interface, new: &Interface) -> anyhow::Result<()> {
-        let heads = self.find(name, |kind| *kind == LineKind::Header);
+        let headers = self.find(name, |kind| *kind == LineKind::Header);
         let main_stanzas = [0, 1].map(|family| self.main_stanza(name, family));
         let mut pending = new.clone();
         (0..2).for_each(|family| self.update_addressing(name, family, main_stanzas[family], old, &mut pending));
         for key in SETTINGS.into_iter().filter(|key| old.settings.get(key) != new.settings.get(key)) {
-            let indices = self.find(name, |kind| matches!(kind, LineKind::Setting(own, _) if *own == key));
+            let indices = self.find(name, |kind| matches!(kind, LineKind::Setting(candidate, _) if *candidate == key));
             let line = new.settings.get(key).map(|value| format!("{key} {value}"));
-            self.replace(&indices, line, self.end_of_settings(heads[0]));
+            self.replace(&indices, line, self.end_of_settings(headers[0]));
         }
         for index in self.find(name, |kind| matches!(kind, LineKind::Route(_) | LineKind::Custom | LineKind::Comment)) {
             let line = &self.lines[index];
             let is_kept = match &line.kind {
-                LineKind::Route(route) => remove_first(&mut pending.routes[family(route.to.addr())], route),
+                LineKind::Route(route) => remove_first(&mut pending.routes[family(route.destination.addr())], route),
                 LineKind::Comment => remove_first(&mut pending.comments, &line.text),
                 _ => remove_first(&mut pending.custom_lines[self.family_of(index)], &line.text),
             };
@@ -125,7 +125,7 @@ impl Draft<'_> {
                 self.texts[index].clear();
             }
         }
-        let last = self.end(heads[heads.len() - 1]);
+        let last = self.end(headers[headers.len() - 1]);
         let mut new_stanzas = String::new();
         for (family, main_stanza) in main_stanzas.into_iter().enumerate() {
             let Some(main_stanza) = main_stanza else {
@@ -145,66 +145,66 @@ impl Draft<'_> {
             }
         }
         pending.comments.iter().for_each(|comment| self.insertions[last].extend([comment.as_str(), "\n"]));
-        for head in heads.iter().copied().skip(1) {
-            let is_empty = |index: usize| self.insertions[index].is_empty() && (index == head || self.texts[index].is_empty());
-            let is_emptied = self.end(head) > head && (head..=self.end(head)).all(is_empty);
-            if is_emptied && new.methods[self.family_of(head)].is_none() {
-                self.remove_stanza(head);
+        for header in headers.iter().copied().skip(1) {
+            let is_empty = |index: usize| self.insertions[index].is_empty() && (index == header || self.texts[index].is_empty());
+            let is_emptied = self.end(header) > header && (header..=self.end(header)).all(is_empty);
+            if is_emptied && new.methods[self.family_of(header)].is_none() {
+                self.remove_stanza(header);
             }
         }
         self.insertions[last].push_str(&new_stanzas);
         match (old.is_auto, new.is_auto) {
-            (false, true) => self.texts[heads[0]].insert_str(0, &format!("auto {name}\n")),
+            (false, true) => self.texts[headers[0]].insert_str(0, &format!("auto {name}\n")),
             (true, false) => self.remove_from_auto(name),
             _ => {}
         }
         Ok(())
     }
 
-    /// Updates the method, primary address and gateway of one address family, and removes the addresses that the text
-    /// then contains from `pending`.
+    /// Updates the method, primary address and gateway of one address family. Addresses that the updated text contains
+    /// are removed from `pending`.
     fn update_addressing(
         &mut self,
         name: &str,
-        family_index: usize,
+        candidate: usize,
         main_stanza: Option<usize>,
         old: &Interface,
         pending: &mut Interface,
     ) {
-        let gateways = self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == family_index));
+        let gateways = self.find(name, |kind| matches!(kind, LineKind::Gateway(via) if family(*via) == candidate));
         let Some(main_stanza) = main_stanza else {
             return gateways.into_iter().for_each(|index| self.texts[index].clear());
         };
-        if (&old.methods[family_index], &old.addresses[family_index]) != (&pending.methods[family_index], &pending.addresses[family_index]) {
-            for head in self.find(name, |kind| *kind == LineKind::Header) {
+        if (&old.methods[candidate], &old.addresses[candidate]) != (&pending.methods[candidate], &pending.addresses[candidate]) {
+            for header in self.find(name, |kind| *kind == LineKind::Header) {
                 let text =
-                    if head == main_stanza { pending.iface_line(name, family_index) } else { Interface::default().iface_line(name, family_index) };
+                    if header == main_stanza { pending.iface_line(name, candidate) } else { Interface::default().iface_line(name, candidate) };
                 // ifupdown2 accepts addresses of both families in a stanza that has only a name.
-                let is_bare = self.lines[head].words().len() == 2 && pending.methods[family_index].is_none();
-                let has_addresses = head != main_stanza && (head..=self.end(head)).any(|index| {
-                    matches!(self.lines[index].kind, LineKind::Address(address) if pending.addresses[family_index].contains(&address))
+                let is_bare = self.lines[header].tokens().len() == 2 && pending.methods[candidate].is_none();
+                let has_addresses = header != main_stanza && (header..=self.end(header)).any(|index| {
+                    matches!(self.lines[index].kind, LineKind::Address(address) if pending.addresses[candidate].contains(&address))
                 });
-                if self.family_of(head) == family_index && !is_bare && !has_addresses && self.lines[head].text != text
+                if self.family_of(header) == candidate && !is_bare && !has_addresses && self.lines[header].text != text
                 {
-                    self.texts[head] = text + "\n";
+                    self.texts[header] = text + "\n";
                 }
             }
         }
-        let desired = pending.addresses[family_index].clone();
-        let keeps_main = old.addresses[family_index].first() == desired.first();
+        let desired = pending.addresses[candidate].clone();
+        let keeps_primary = old.addresses[candidate].first() == desired.first();
         let is_obsolete = |kind: &LineKind| match kind {
             LineKind::Address(address) | LineKind::AddressOption(Some(address)) => {
-                family(address.addr()) == family_index && !(keeps_main && desired.contains(address))
+                family(address.addr()) == candidate && !(keeps_primary && desired.contains(address))
             }
             _ => false,
         };
-        let main = desired.first().filter(|_| !keeps_main).map(|main| format!("address {main}"));
-        self.replace(&self.find(name, is_obsolete), main, main_stanza);
+        let primary = desired.first().filter(|_| !keeps_primary).map(|primary| format!("address {primary}"));
+        self.replace(&self.find(name, is_obsolete), primary, main_stanza);
         let is_written =
-            |address: &_| Some(address) == desired.first() || keeps_main && old.addresses[family_index].contains(address);
-        pending.addresses[family_index].retain(|address| !is_written(address));
-        if old.gateways[family_index] != pending.gateways[family_index] {
-            let line = pending.gateways[family_index].map(|via| format!("gateway {via}"));
+            |address: &_| Some(address) == desired.first() || keeps_primary && old.addresses[candidate].contains(address);
+        pending.addresses[candidate].retain(|address| !is_written(address));
+        if old.gateways[candidate] != pending.gateways[candidate] {
+            let line = pending.gateways[candidate].map(|via| format!("gateway {via}"));
             self.replace(&gateways, line, self.end_of_settings(main_stanza));
         }
     }
@@ -233,52 +233,52 @@ impl Draft<'_> {
 
     /// Returns the indices of the interface's lines whose kind satisfies `predicate`.
     fn find(&self, name: &str, predicate: impl Fn(&LineKind) -> bool) -> Vec<usize> {
-        let is_own = |line: &Line<'_>| line.stanza.as_ref().is_some_and(|stanza| stanza.name == name);
-        (0..self.lines.len()).filter(|index| is_own(&self.lines[*index]) && predicate(&self.lines[*index].kind)).collect()
+        let belongs_to_interface = |line: &Line<'_>| line.stanza.as_ref().is_some_and(|stanza| stanza.name == name);
+        (0..self.lines.len()).filter(|index| belongs_to_interface(&self.lines[*index]) && predicate(&self.lines[*index].kind)).collect()
     }
 
     /// Returns the header line of the stanza that holds, or would hold, the addresses of a family.
-    fn main_stanza(&self, name: &str, family_index: usize) -> Option<usize> {
+    fn main_stanza(&self, name: &str, candidate: usize) -> Option<usize> {
         let addresses =
-            self.find(name, |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == family_index));
-        let heads = self.find(name, |kind| *kind == LineKind::Header);
-        let first = addresses.first().and_then(|index| self.head_of(*index));
-        first.or(heads.into_iter().find(|head| self.family_of(*head) == family_index))
+            self.find(name, |kind| matches!(kind, LineKind::Address(address) if family(address.addr()) == candidate));
+        let headers = self.find(name, |kind| *kind == LineKind::Header);
+        let first = addresses.first().and_then(|index| self.header_of(*index));
+        first.or(headers.into_iter().find(|header| self.family_of(*header) == candidate))
     }
 
-    fn head_of(&self, index: usize) -> Option<usize> {
-        self.lines[index].stanza.as_ref().map(|stanza| stanza.head)
+    fn header_of(&self, index: usize) -> Option<usize> {
+        self.lines[index].stanza.as_ref().map(|stanza| stanza.header)
     }
 
     fn family_of(&self, index: usize) -> usize {
         self.lines[index].stanza.as_ref().map_or(0, |stanza| stanza.family)
     }
 
-    fn end(&self, head: usize) -> usize {
-        self.last_of(head, |_| true)
+    fn end(&self, header: usize) -> usize {
+        self.last_of(header, |_| true)
     }
 
     /// Returns the last of the settings at the start of a stanza. New settings are inserted there because later
     /// commands may depend on them.
-    fn end_of_settings(&self, head: usize) -> usize {
-        self.last_of(head, |line| {
+    fn end_of_settings(&self, header: usize) -> usize {
+        self.last_of(header, |line| {
             line.is_option() && line.kind != LineKind::Custom && !line.text.starts_with("post-up")
         })
     }
 
     /// Returns the last option before the stanza's first empty line, which is where the stanza ends for Proxmox VE.
-    fn end_of_options(&self, head: usize) -> usize {
-        let last = self.last_of(head, |line| line.kind != LineKind::Blank);
-        (head..=last).rfind(|index| self.lines[*index].is_option()).unwrap_or(head)
+    fn end_of_options(&self, header: usize) -> usize {
+        let last = self.last_of(header, |line| line.kind != LineKind::Blank);
+        (header..=last).rfind(|index| self.lines[*index].is_option()).unwrap_or(header)
     }
 
-    fn last_of(&self, head: usize, continues: impl Fn(&Line<'_>) -> bool) -> usize {
-        let is_in = |index: &usize| self.head_of(*index) == Some(head) && continues(&self.lines[*index]);
-        (head + 1..self.lines.len()).take_while(is_in).last().unwrap_or(head)
+    fn last_of(&self, header: usize, continues: impl Fn(&Line<'_>) -> bool) -> usize {
+        let is_in_stanza = |index: &usize| self.header_of(*index) == Some(header) && continues(&self.lines[*index]);
+        (header + 1..self.lines.len()).take_while(is_in_stanza).last().unwrap_or(header)
     }
 }
 
 /// Removes the first occurrence of `item` and returns whether there was one.
-fn remove_first<T: PartialEq>(items: &mut Vec<T>, item: &T) -> bool {
-    items.iter().position(|own| own == item).map(|index| items.remove(index)).is_some()
+fn remove_first<T: PartialEq>(list: &mut Vec<T>, item: &T) -> bool {
+    list.iter().position(|candidate| candidate == item).map(|index| list.remove(index)).is_some()
 }

@@ -21,7 +21,7 @@ pub(super) struct Line<'a> {
 #[derive(Clone)]
 pub(super) struct Stanza {
     /// The index of the `iface` line.
-    pub(super) head: usize,
+    pub(super) header: usize,
     pub(super) name: String,
     pub(super) family: usize,
 }
@@ -48,8 +48,8 @@ pub(super) enum LineKind {
 
 impl Line<'_> {
     /// Returns the tokens of the line, up to any trailing comment.
-    pub(super) fn words(&self) -> Vec<&str> {
-        self.text.split_whitespace().take_while(|word| !word.starts_with('#')).collect()
+    pub(super) fn tokens(&self) -> Vec<&str> {
+        self.text.split_whitespace().take_while(|token| !token.starts_with('#')).collect()
     }
 
     pub(super) fn is_option(&self) -> bool {
@@ -60,38 +60,38 @@ impl Line<'_> {
 /// Splits a file into logical lines. Concatenating their `raw` fields reproduces the input.
 pub(super) fn split(text: &str) -> anyhow::Result<Vec<Line<'_>>> {
     let mut lines: Vec<Line<'_>> = Vec::new();
-    let mut open: Option<Stanza> = None;
+    let mut current_stanza: Option<Stanza> = None;
     for raw in logical_lines(text) {
         let pieces = raw.trim_start_matches('\u{feff}').lines().map(str::trim);
         let text = pieces.map(|piece| piece.trim_end_matches('\\').trim()).collect::<Vec<_>>().join(" ");
-        let words: Vec<&str> = text.split_whitespace().collect();
+        let tokens: Vec<&str> = text.split_whitespace().collect();
         let is_top_level = |first: &str| {
             ["source", "source-directory", "mapping", "rename", "vlan"].contains(&first)
                 || first.starts_with("allow-")
         };
-        let (kind, stanza) = match words[..] {
+        let (kind, stanza) = match tokens[..] {
             [] => (LineKind::Blank, None),
             // A comment after an empty line belongs to whatever follows, unless the stanza continues.
             [first, ..] if first.starts_with('#') => {
                 (LineKind::Comment, lines.last().and_then(|last| last.stanza.clone()))
             }
             ["auto" | "allow-auto" | "allow-hotplug", ..] => {
-                open = None;
+                current_stanza = None;
                 (LineKind::Auto, None)
             }
             ["iface", name, ref rest @ ..] => {
                 let family = usize::from(rest.first() == Some(&"inet6"));
-                open = Some(Stanza { head: lines.len(), name: name.to_owned(), family });
-                (LineKind::Header, open.clone())
+                current_stanza = Some(Stanza { header: lines.len(), name: name.to_owned(), family });
+                (LineKind::Header, current_stanza.clone())
             }
-            [first, ..] if open.is_none() || is_top_level(first) => {
-                open = None;
+            [first, ..] if current_stanza.is_none() || is_top_level(first) => {
+                current_stanza = None;
                 (LineKind::TopLevel, None)
             }
             _ => {
-                let between = lines.iter_mut().rev().take_while(|line| line.stanza.is_none());
-                between.for_each(|line| line.stanza.clone_from(&open));
-                (LineKind::Custom, open.clone())
+                let preceding = lines.iter_mut().rev().take_while(|line| line.stanza.is_none());
+                preceding.for_each(|line| line.stanza.clone_from(&current_stanza));
+                (LineKind::Custom, current_stanza.clone())
             }
         };
         lines.push(Line { raw, text, kind, stanza });
@@ -107,30 +107,30 @@ pub(super) fn split(text: &str) -> anyhow::Result<Vec<Line<'_>>> {
 }
 
 fn logical_lines(text: &str) -> Vec<&str> {
-    let (mut found, mut start, mut end) = (Vec::new(), 0, 0);
+    let (mut lines, mut start, mut end) = (Vec::new(), 0, 0);
     for piece in text.split_inclusive('\n') {
         end += piece.len();
         let continues = piece.trim_end().ends_with('\\') && !piece.trim_start().starts_with('#');
         if !continues || end == text.len() {
-            found.push(&text[start..end]);
+            lines.push(&text[start..end]);
             start = end;
         }
     }
-    found
+    lines
 }
 
 /// Classifies the option at `index`. The options above it must already be classified.
 fn parse_option(lines: &[Line<'_>], index: usize, stanza: &Stanza) -> Option<LineKind> {
     let line = &lines[index];
-    Some(match line.words()[..] {
+    Some(match line.tokens()[..] {
         ["address", text] => LineKind::Address(parse_address(lines, index, stanza, text)?),
         ["netmask" | "broadcast" | "network", _] => {
-            let addresses = stanza_lines(lines, stanza).filter_map(|(position, line)| match line.words()[..] {
+            let candidate = stanza_lines(lines, stanza).filter_map(|(position, line)| match line.tokens()[..] {
                 ["address", text] => Some((position, parse_address(lines, position, stanza, text)?)),
                 _ => None,
             });
             // The option applies to the nearest address above it, or to the first address if there is none above.
-            LineKind::AddressOption(addresses.reduce(|one, next| if next.0 < index { next } else { one }).map(|(_, addresses)| addresses))
+            LineKind::AddressOption(candidate.reduce(|best, next| if next.0 < index { next } else { best }).map(|(_, candidate)| candidate))
         }
         ["gateway", text] => LineKind::Gateway(text.parse().ok()?),
         ["address" | "gateway", ..] => return None,
@@ -142,29 +142,29 @@ fn parse_option(lines: &[Line<'_>], index: usize, stanza: &Stanza) -> Option<Lin
         }
         [key, ref values @ ..] => {
             let key = if key == "slaves" { SLAVES.to_owned() } else { key.replace('_', "-") };
-            let known = SETTINGS.into_iter().find(|known| *known == key);
-            known.map_or(LineKind::Custom, |key| LineKind::Setting(key, values.join(" ")))
+            let setting = SETTINGS.into_iter().find(|setting| *setting == key);
+            setting.map_or(LineKind::Custom, |key| LineKind::Setting(key, values.join(" ")))
         }
         [] => LineKind::Custom,
     })
 }
 
 fn stanza_lines<'a>(lines: &'a [Line<'a>], stanza: &Stanza) -> impl Iterator<Item = (usize, &'a Line<'a>)> {
-    let head = stanza.head;
-    let is_in =
-        move |(_, line): &(usize, &Line<'_>)| line.stanza.as_ref().is_some_and(|own| own.head == head);
-    lines.iter().enumerate().skip(head + 1).take_while(is_in)
+    let header = stanza.header;
+    let is_in_stanza =
+        move |(_, line): &(usize, &Line<'_>)| line.stanza.as_ref().is_some_and(|candidate| candidate.header == header);
+    lines.iter().enumerate().skip(header + 1).take_while(is_in_stanza)
 }
 
 /// Parses an address. If it has no prefix length, the next `netmask` below it applies, or otherwise the last one in the
 /// stanza.
 fn parse_address(lines: &[Line<'_>], index: usize, stanza: &Stanza, text: &str) -> Option<IpNet> {
     let Ok(address) = text.parse::<IpAddr>() else { return text.parse().ok() };
-    let masks = stanza_lines(lines, stanza).filter_map(|(position, line)| match line.words()[..] {
+    let masks = stanza_lines(lines, stanza).filter_map(|(position, line)| match line.tokens()[..] {
         ["netmask", mask] => Some((position, mask)),
         _ => None,
     });
-    let Some((_, mask)) = masks.reduce(|one, next| if one.0 > index { one } else { next }) else {
+    let Some((_, mask)) = masks.reduce(|best, next| if best.0 > index { best } else { next }) else {
         return Some(address.into());
     };
     commands::network(address, mask)

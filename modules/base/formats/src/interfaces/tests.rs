@@ -68,7 +68,7 @@ fn edit_changes_only_the_lines_that_differ() {
                 up true \\\n    || false\n\n  # off\n  up date\n\niface old inet manual\n#gone\n\niface eno1 inet6 static\n  \
                 address 2001:db8::2/64\n\n# the rest\nsource more";
     let written = edited(text, |file| {
-        file.all.remove("old");
+        file.by_name.remove("old");
         let interface = file.entry("eno1");
         interface.addresses = [vec!["192.0.2.71/26".parse().unwrap(), "192.0.2.9/32".parse().unwrap()], Vec::new()];
         interface.settings.insert(MTU, "1400".to_owned());
@@ -95,5 +95,5 @@ fn each_address_uses_its_own_netmask() {
     let file = Interfaces::parse(
         "iface a\n address 10.0.0.1\n netmask 8\n address 10.1.0.1 # two\n netmask 255.255.0.0\n",
     );
-    assert_eq!(format!("{:?}", file.unwrap().all["a"].addresses[0]), "[10.0.0.1/8, 10.1.0.1/16]");
+    assert_eq!(format!("{:?}", file.unwrap().by_name["a"].addresses[0]), "[10.0.0.1/8, 10.1.0.1/16]");
 }

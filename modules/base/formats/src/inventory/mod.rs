@@ -126,10 +126,10 @@ impl DesiredNode {
 
     /// Returns the reason why the host is not the intended node or does not have the specified links, if any. Only
     /// facts reported by the host itself are considered.
-    pub fn mismatch(&self, all: &[DesiredNode]) -> Option<String> {
+    pub fn mismatch(&self, nodes: &[DesiredNode]) -> Option<String> {
         let facts = self.facts()?;
         if facts.node != self.name {
-            let other = all.iter().find(|other| other.name == facts.node);
+            let other = nodes.iter().find(|other| other.name == facts.node);
             return Some(match other {
                 Some(_) => format!(
                     "its address reaches node {:?}, which is also in the inventory: either the addresses of the two \
@@ -143,48 +143,48 @@ impl DesiredNode {
                 ),
             });
         }
-        let is_foreign = |link: &&DesiredLink| {
+        let is_unconfigured = |link: &&DesiredLink| {
             link.address.parse::<IpAddr>().is_ok()
-                && !facts.addresses.iter().any(|own| addresses_equal(&own.address, &link.address))
+                && !facts.addresses.iter().any(|local| addresses_equal(&local.address, &link.address))
         };
-        if let Some(reason) = self.swapped_links(facts, all) {
+        if let Some(reason) = self.swapped_links(facts, nodes) {
             return Some(reason);
         }
         let links = self.links();
-        let foreign = links.iter().find(is_foreign).filter(|_| !facts.addresses.is_empty())?;
-        let own: Vec<&str> = facts.addresses.iter().map(|own| own.address.as_str()).collect();
+        let unconfigured = links.iter().find(is_unconfigured).filter(|_| !facts.addresses.is_empty())?;
+        let local_addresses: Vec<&str> = facts.addresses.iter().map(|local| local.address.as_str()).collect();
         Some(format!(
             "link {} is set to {}, but the node only has {}: correct the address in the inventory, or configure it \
              on the node",
-            foreign.number,
-            foreign.address,
-            own.join(", ")
+            unconfigured.number,
+            unconfigured.address,
+            local_addresses.join(", ")
         ))
     }
 
     /// Detects two links whose addresses are each in the network that the other nodes use for the other link.
-    fn swapped_links(&self, facts: &NodeFacts, all: &[DesiredNode]) -> Option<String> {
-        let own = self.addresses();
+    fn swapped_links(&self, facts: &NodeFacts, nodes: &[DesiredNode]) -> Option<String> {
+        let addresses = self.addresses();
         let network = |address: &str| {
-            let found = facts.addresses.iter().find(|own| addresses_equal(&own.address, address))?;
-            Network::containing(&found.address, found.prefix)
+            let entry = facts.addresses.iter().find(|local| addresses_equal(&local.address, address))?;
+            Network::containing(&entry.address, entry.prefix)
         };
-        for (one, other) in own.keys().flat_map(|one| own.keys().map(move |other| (one, other))) {
-            let (Some(first_network), Some(second_network)) = (network(&own[one]), network(&own[other])) else { continue };
-            let has_them_swapped = |peer: &&DesiredNode| {
+        for (first_link, second_link) in addresses.keys().flat_map(|first_link| addresses.keys().map(move |second_link| (first_link, second_link))) {
+            let (Some(first_network), Some(second_network)) = (network(&addresses[first_link]), network(&addresses[second_link])) else { continue };
+            let has_opposite_networks = |peer: &&DesiredNode| {
                 let peer = peer.addresses();
-                let is_in = |network: &Network, link: &u8| {
+                let is_link_in = |network: &Network, link: &u8| {
                     peer.get(link).is_some_and(|address| network.contains(address))
                 };
-                one < other && is_in(&first_network, other) && is_in(&second_network, one) && !is_in(&first_network, one)
+                first_link < second_link && is_link_in(&first_network, second_link) && is_link_in(&second_network, first_link) && !is_link_in(&first_network, first_link)
             };
-            let peers = || all.iter().filter(|peer| peer.name != self.name);
+            let peers = || nodes.iter().filter(|peer| peer.name != self.name);
             // If only two nodes disagree, neither is known to be wrong, so the majority decides.
-            if peers().filter(has_them_swapped).count() * 2 > peers().count().max(1) {
+            if peers().filter(has_opposite_networks).count() * 2 > peers().count().max(1) {
                 return Some(format!(
-                    "its addresses on link {one} and link {other} are swapped: {} is in the network that the other \
-                     nodes use for link {other}",
-                    own[one]
+                    "its addresses on link {first_link} and link {second_link} are swapped: {} is in the network that the other \
+                     nodes use for link {second_link}",
+                    addresses[first_link]
                 ));
             }
         }
@@ -228,8 +228,8 @@ pub fn cluster_name_problem(name: &str) -> Option<String> {
 
 /// Returns an explanation if a rejected value appears to end with an inline comment.
 pub fn inline_comment_hint(text: &str) -> Option<&'static str> {
-    let mut words = text.split_whitespace().skip(1);
-    words.any(|word| word.starts_with(['#', ';'])).then_some(
+    let mut tokens = text.split_whitespace().skip(1);
+    tokens.any(|token| token.starts_with(['#', ';'])).then_some(
         "in the vars section of an INI inventory, a comment after a value becomes part of the value: put the comment \
          on a line of its own",
     )
@@ -310,7 +310,7 @@ fn check_addresses(nodes: &[DesiredNode], problems: &mut Vec<String>) {
             if let Some((other, number)) = seen.insert(ip.to_string(), (&node.name, link.number)) {
                 let variable = match (link.number, number) {
                     (0, 0) => "pve_address or pve_link0".to_owned(),
-                    (own, _) => format!("pve_link{own}"),
+                    (link_number, _) => format!("pve_link{link_number}"),
                 };
                 problems.push(format!(
                     "address {ip} is used for both link {} of {:?} and link {number} of {other:?} ({variable})",
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn contradictions_in_the_inventory_are_reported() {
         let link = |number: u8, address: &str| serde_json::json!({"number": number, "address": address});
-        let found = problems(&nodes(serde_json::json!([
+        let reported = problems(&nodes(serde_json::json!([
             {"name": "a", "address": "10.0.0.1", "nodeid": 3, "links": [link(0, "10.0.0.1"), link(1, "10.1.0.1")]},
             {"name": "b", "address": "10.0.0.2", "nodeid": 3, "links": [link(0, "10.0.0.1")]},
             {"name": "b_", "address": "10.0.0.3", "links": [link(0, "c.example.org")]},
@@ -379,6 +379,6 @@ mod tests {
             "node \"a\" has links [0, 1], but \"b\" has [0]: all nodes need the same links",
             "node \"a\" has links [0, 1], but \"b_\" has [0]: all nodes need the same links",
         ];
-        assert_eq!(found, expected);
+        assert_eq!(reported, expected);
     }
 }

@@ -58,11 +58,11 @@ pub struct Repaired {
 
 /// The parts of a line that associates hosts with a key.
 struct Entry<'a> {
-    before: &'a str,
+    indent: &'a str,
     hosts: &'a str,
     algorithm: &'a str,
     key: &'a str,
-    after: &'a str,
+    trailer: &'a str,
 }
 
 impl Identity {
@@ -89,30 +89,30 @@ impl Identity {
 }
 
 fn identifies_one_host(name: &str) -> bool {
-    let is_plain = !name.is_empty() && name != "localhost" && !name.contains(['*', '?', '!', ',', '|']);
-    is_plain && !name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback() || address.is_unspecified())
+    let is_literal = !name.is_empty() && name != "localhost" && !name.contains(['*', '?', '!', ',', '|']);
+    is_literal && !name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }
 
 /// Returns the content with all conflicts resolved, or `None` if there are none.
 ///
 /// A wrong key is replaced with the correct one, or removed if the correct one is already listed. An entry is not a
 /// conflict if the node has no key of that type.
-pub fn repair(content: &[u8], known: &[Identity]) -> Option<Repaired> {
+pub fn repair(content: &[u8], identities: &[Identity]) -> Option<Repaired> {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
     // Collect the names and keys that are already correct, so that no entry is written twice.
-    let mut correct: Vec<(&str, &str)> = Vec::new();
+    let mut correct_entries: Vec<(&str, &str)> = Vec::new();
     for entry in lines.iter().filter_map(|line| parse(line)) {
         for host in entry.hosts.split(',') {
-            if let Some((identity, name)) = owner(host, known)
+            if let Some((identity, name)) = owner(host, identities)
                 && let Some(key) = identity.keys.iter().find(|key| key.key == entry.key)
             {
-                correct.push((name, &key.key));
+                correct_entries.push((name, &key.key));
             }
         }
     }
     let mut repaired = Repaired { content: Vec::with_capacity(content.len()), conflicts: Vec::new() };
     for (index, line) in lines.iter().enumerate() {
-        match parse(line).and_then(|entry| replacement(&entry, known, &mut correct)) {
+        match parse(line).and_then(|entry| replacement(&entry, identities, &mut correct_entries)) {
             None => repaired.content.extend_from_slice(line),
             Some((texts, node, algorithm)) => {
                 repaired.content.extend_from_slice(texts.join("\n").as_bytes());
@@ -128,64 +128,64 @@ pub fn repair(content: &[u8], known: &[Identity]) -> Option<Repaired> {
 
 /// Returns the content without the given exact names and addresses, or `None` if it contains none of them. A line is
 /// removed if no other host remains on it.
-pub fn forget(content: &[u8], names: &[String]) -> Option<Vec<u8>> {
-    let mut kept = Vec::with_capacity(content.len());
+pub fn remove_hosts(content: &[u8], names: &[String]) -> Option<Vec<u8>> {
+    let mut output = Vec::with_capacity(content.len());
     for line in content.split_inclusive(|byte| *byte == b'\n') {
         let Some(entry) = parse(line) else {
-            kept.extend_from_slice(line);
+            output.extend_from_slice(line);
             continue;
         };
-        let is_other = |host: &&str| !names.iter().any(|name| host_matches(host, name));
-        let others: Vec<&str> = entry.hosts.split(',').filter(is_other).collect();
-        if others.len() == entry.hosts.split(',').count() {
-            kept.extend_from_slice(line);
-        } else if !others.is_empty() {
-            let Entry { before, algorithm, key, after, .. } = entry;
-            kept.extend_from_slice(
-                format!("{before}{} {algorithm} {key}{after}", others.join(",")).as_bytes(),
+        let is_retained = |host: &&str| !names.iter().any(|name| host_matches(host, name));
+        let remaining_hosts: Vec<&str> = entry.hosts.split(',').filter(is_retained).collect();
+        if remaining_hosts.len() == entry.hosts.split(',').count() {
+            output.extend_from_slice(line);
+        } else if !remaining_hosts.is_empty() {
+            let Entry { indent, algorithm, key, trailer, .. } = entry;
+            output.extend_from_slice(
+                format!("{indent}{} {algorithm} {key}{trailer}", remaining_hosts.join(",")).as_bytes(),
             );
-            kept.extend(line.ends_with(b"\n").then_some(b'\n'));
+            output.extend(line.ends_with(b"\n").then_some(b'\n'));
         }
     }
-    (kept != content).then_some(kept)
+    (output != content).then_some(output)
 }
 
 /// For a line with a wrong key, returns its replacement lines, the affected nodes and the key type. Returns `None` for
 /// any other line.
 fn replacement<'a>(
     entry: &Entry<'_>,
-    known: &'a [Identity],
-    correct: &mut Vec<(&'a str, &'a str)>,
+    identities: &'a [Identity],
+    correct_entries: &mut Vec<(&'a str, &'a str)>,
 ) -> Option<(Vec<String>, String, String)> {
-    let (mut kept, mut wrong) = (Vec::new(), Vec::new());
+    let (mut unchanged_hosts, mut mismatched) = (Vec::new(), Vec::new());
     for host in entry.hosts.split(',') {
-        match owner(host, known)
+        match owner(host, identities)
             .and_then(|(identity, name)| Some((identity, name, correct_key(identity, entry)?)))
         {
-            Some((identity, name, key)) => wrong.push((host, identity, name, key)),
-            None => kept.push(host),
+            Some((identity, name, key)) => mismatched.push((host, identity, name, key)),
+            None => unchanged_hosts.push(host),
         }
     }
-    let mut nodes: Vec<&str> = wrong.iter().map(|(_, identity, ..)| identity.node.as_str()).collect();
+    let mut nodes: Vec<&str> = mismatched.iter().map(|(_, identity, ..)| identity.node.as_str()).collect();
     nodes.dedup();
     if nodes.is_empty() {
         return None;
     }
     let line = |hosts: &[&str], key: &str| {
-        let Entry { before, algorithm, after, .. } = entry;
-        format!("{before}{} {algorithm} {key}{after}", hosts.join(","))
+        let Entry { indent, algorithm, trailer, .. } = entry;
+        format!("{indent}{} {algorithm} {key}{trailer}", hosts.join(","))
     };
     let mut texts = Vec::new();
-    if !kept.is_empty() {
-        texts.push(line(&kept, entry.key));
+    if !unchanged_hosts.is_empty() {
+        texts.push(line(&unchanged_hosts, entry.key));
     }
     let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
-    for (host, _, name, key) in &wrong {
+    for (host, _, name, key) in &mismatched {
         let name_and_key = (*name, key.key.as_str());
-        if correct.contains(&name_and_key) {
+        if correct_entries.contains(&name_and_key) {
             continue;
         }
-        correct.push(name_and_key);
+        correct_entries.push(name_and_key);
         match groups.iter_mut().find(|(group_key, _)| *group_key == key.key) {
             Some((_, hosts)) => hosts.push(host),
             None => groups.push((&key.key, vec![host])),
@@ -205,8 +205,8 @@ fn correct_key<'a>(identity: &'a Identity, entry: &Entry<'_>) -> Option<&'a Host
 
 /// Returns the node that a host field refers to and the name that matched. A name that belongs to more than one node
 /// matches none.
-fn owner<'a>(host: &str, known: &'a [Identity]) -> Option<(&'a Identity, &'a str)> {
-    let mut owners = known.iter().filter_map(|identity| {
+fn owner<'a>(host: &str, identities: &'a [Identity]) -> Option<(&'a Identity, &'a str)> {
+    let mut owners = identities.iter().filter_map(|identity| {
         Some((identity, identity.names.iter().find(|name| host_matches(host, name))?.as_str()))
     });
     let first = owners.next()?;
@@ -236,9 +236,9 @@ fn parse(line: &[u8]) -> Option<Entry<'_>> {
     let (hosts, rest) = body.split_once([' ', '\t'])?;
     let (algorithm, rest) = rest.trim_start_matches([' ', '\t']).split_once([' ', '\t'])?;
     let rest = rest.trim_start_matches([' ', '\t']);
-    let (key, after) = rest.split_at(rest.find([' ', '\t', '\r']).unwrap_or(rest.len()));
-    let before = &text[..text.len() - body.len()];
-    (!key.is_empty()).then_some(Entry { before, hosts, algorithm, key, after })
+    let (key, trailer) = rest.split_at(rest.find([' ', '\t', '\r']).unwrap_or(rest.len()));
+    let indent = &text[..text.len() - body.len()];
+    (!key.is_empty()).then_some(Entry { indent, hosts, algorithm, key, trailer })
 }
 
 #[cfg(test)]

@@ -78,8 +78,8 @@ fn hosts_that_share_a_line_each_get_their_own_key() {
     assert_eq!(repaired("pve2,backup ssh-rsa OLD x\n"), "backup ssh-rsa OLD x\npve2 ssh-rsa R2 x\n");
     assert_eq!(repaired("pve3,10.88.0.12 ssh-rsa R3\n"), "pve3 ssh-rsa R3\n10.88.0.12 ssh-rsa R2\n");
     assert_eq!(repaired("pve2,pve3 ssh-rsa OLD"), "pve2 ssh-rsa R2\npve3 ssh-rsa R3");
-    let found = repair(b"\npve2,pve3 ssh-rsa OLD", &two_nodes()).unwrap().conflicts;
-    assert_eq!(found, [Conflict { line: 2, node: "pve2, pve3".into(), algorithm: "ssh-rsa".into() }]);
+    let conflicts = repair(b"\npve2,pve3 ssh-rsa OLD", &two_nodes()).unwrap().conflicts;
+    assert_eq!(conflicts, [Conflict { line: 2, node: "pve2, pve3".into(), algorithm: "ssh-rsa".into() }]);
 }
 
 #[test]
@@ -93,9 +93,9 @@ fn hashed_hosts_are_matched() {
 
 #[test]
 fn name_that_belongs_to_two_nodes_is_ignored() {
-    let mut known = two_nodes();
-    known[1].names.push("10.88.0.12".to_owned());
-    assert_eq!(repair(b"10.88.0.12 ssh-rsa OLD\n", &known), None);
+    let mut identities = two_nodes();
+    identities[1].names.push("10.88.0.12".to_owned());
+    assert_eq!(repair(b"10.88.0.12 ssh-rsa OLD\n", &identities), None);
 }
 
 #[test]
@@ -118,10 +118,10 @@ fn identity_includes_inventory_names_and_resolved_addresses() {
 fn node_is_removed_by_exact_name_and_address() {
     let names = ["pve4".to_owned(), "10.88.0.14".to_owned()];
     let content = b"pve4 ssh-rsa A\npve41,10.88.0.14,pve4 ssh-rsa B c\n10.88.0.141 ssh-rsa C\n# pve4\n@revoked pve4 ssh-rsa D\npve4.example.org ssh-rsa E\npve4 ssh-ed25519 F";
-    let remaining = forget(content, &names).unwrap();
+    let remaining = remove_hosts(content, &names).unwrap();
     assert_eq!(
         String::from_utf8(remaining).unwrap(),
         "pve41 ssh-rsa B c\n10.88.0.141 ssh-rsa C\n# pve4\n@revoked pve4 ssh-rsa D\npve4.example.org ssh-rsa E\n"
     );
-    assert_eq!(forget(b"pve41 ssh-rsa A\n\xff\n", &names), None);
+    assert_eq!(remove_hosts(b"pve41 ssh-rsa A\n\xff\n", &names), None);
 }

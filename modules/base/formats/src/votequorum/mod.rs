@@ -13,8 +13,8 @@ pub struct Options {
     pub wait_for_all: bool,
     /// Whether the expected votes are lowered ten seconds after each loss of a node.
     pub last_man_standing: bool,
-    /// The node whose half keeps quorum in an even split: `lowest`, `highest` or a list of node IDs
-    /// (`auto_tie_breaker_node`).
+    /// Selects the node whose half of the cluster keeps quorum in an even split: `lowest`, `highest` or a list of node
+    /// IDs (`auto_tie_breaker_node`).
     pub auto_tie_breaker: Option<String>,
     /// Whether nodes that are shut down are removed from the expected votes.
     pub allow_downscale: bool,
@@ -65,7 +65,7 @@ impl Options {
 
     /// Returns the votes of the quorum device. They default to one less than the number of nodes.
     pub fn device_votes(&self, nodes: &[ConfNode]) -> u32 {
-        self.device.map_or(0, |given| given.unwrap_or_else(|| votes(nodes).saturating_sub(1)))
+        self.device.map_or(0, |configured| configured.unwrap_or_else(|| votes(nodes).saturating_sub(1)))
     }
 
     /// Returns the expected votes once all nodes have been present.
@@ -82,9 +82,9 @@ impl Options {
     /// Returns whether `partition` has quorum after splitting off from the membership `before`. The quorum device is
     /// assumed to vote for this partition.
     pub fn is_quorate(&self, nodes: &[ConfNode], before: &[&ConfNode], partition: &[&ConfNode]) -> bool {
-        let (own, needed) = (votes(partition.iter().copied()), self.quorum(nodes, partition.len()));
-        let is_half = own == self.expected(nodes) / 2 && before.len() - partition.len() < needed as usize;
-        own + self.device_votes(nodes) >= needed || (is_half && self.breaks_tie(nodes, before, partition))
+        let (partition_votes, needed) = (votes(partition.iter().copied()), self.quorum(nodes, partition.len()));
+        let is_half = partition_votes == self.expected(nodes) / 2 && before.len() - partition.len() < needed as usize;
+        partition_votes + self.device_votes(nodes) >= needed || (is_half && self.breaks_tie(nodes, before, partition))
     }
 
     /// Returns how many of the online nodes can fail simultaneously, in the worst case, without the rest losing quorum.
@@ -156,11 +156,11 @@ impl Options {
              vote";
         let has_device = self.device.is_some();
         let expected = format!("expected_votes: {}", self.expected_votes.unwrap_or(0));
-        let is_uneven = nodes.iter().any(|node| node.votes != 1);
+        let has_weighted_votes = nodes.iter().any(|node| node.votes != 1);
         let is_odd = votes(nodes) % 2 == 1;
         let is_ambiguous =
             self.auto_tie_breaker.is_some() && self.last_man_standing && is_odd && !self.wait_for_all;
-        let found = [
+        let rules = [
             (self.is_two_node() && nodes.len() > 2, "two_node: 1", SPLIT_BRAIN),
             (self.expects_too_few(nodes), expected.as_str(), SPLIT_BRAIN),
             (has_device && self.two_node, "two_node: 1", DEVICE_CONFLICT),
@@ -177,10 +177,10 @@ impl Options {
         ];
         let count = nodes.len();
         let mut problems = Vec::new();
-        for (_, line, reason) in found.into_iter().filter(|(applies, ..)| *applies) {
+        for (_, line, reason) in rules.into_iter().filter(|(applies, ..)| *applies) {
             problems.push(format!("the quorum section has \"{line}\" with {count} nodes: {reason}: remove that line"));
         }
-        if self.device == Some(None) && is_uneven {
+        if self.device == Some(None) && has_weighted_votes {
             problems.push(DEVICE_VOTES_MISSING.to_owned());
         }
         problems

@@ -59,17 +59,17 @@ const ROWS: &[Row<'_>] = &[
 
 #[test]
 fn quorum_of_partitions_matches_corosync() {
-    for (text, votes, whole, partitions) in ROWS {
+    for (text, votes, expected_totals, partitions) in ROWS {
         let (options, nodes) = (options(text), nodes(votes));
-        let all: Vec<&ConfNode> = nodes.iter().collect();
+        let membership: Vec<&ConfNode> = nodes.iter().collect();
         assert_eq!(
             (options.expected(&nodes), options.quorum(&nodes, nodes.len())),
-            *whole,
+            *expected_totals,
             "{text} {votes:?}"
         );
         for (ids, has_quorum) in *partitions {
             let partition: Vec<&ConfNode> = nodes.iter().filter(|node| ids.contains(&node.nodeid)).collect();
-            assert_eq!(options.is_quorate(&nodes, &all, &partition), *has_quorum, "{text} {votes:?}: {ids:?}");
+            assert_eq!(options.is_quorate(&nodes, &membership, &partition), *has_quorum, "{text} {votes:?}: {ids:?}");
         }
     }
 }
@@ -118,12 +118,12 @@ const DEVICE: &str = "device {, model: net, }";
 
 #[test]
 fn device_votes_are_explicit_or_derived_from_the_node_count() {
-    for (text, count, device, whole) in
+    for (text, count, device, expected_totals) in
         [(DEVICE, 3, 2, (5, 3)), (DEVICE, 2, 1, (3, 2)), ("device {, model: net, votes: 1, }", 4, 1, (5, 3))]
     {
         let (options, nodes) = (options(text), nodes(&vec![1; count]));
         assert_eq!(options.device_votes(&nodes), device, "{text}");
-        assert_eq!((options.expected(&nodes), options.quorum(&nodes, count)), whole, "{text}");
+        assert_eq!((options.expected(&nodes), options.quorum(&nodes, count)), expected_totals, "{text}");
     }
 }
 

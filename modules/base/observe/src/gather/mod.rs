@@ -97,7 +97,7 @@ pub fn gather(node: &Node, timeout: Duration) -> NodeFacts {
         facts.ha = or_mark_unknown("ha", ha::read(node, &facts.node), &mut facts.unknown, problems);
     }
     facts.operation = or_record_problem(unfinished_operation(node), problems);
-    facts.remnants = or_record_problem(leftovers::find(node, &facts), problems);
+    facts.leftovers = or_record_problem(leftovers::find(node, &facts), problems);
     facts.state = cluster_state(&facts);
     facts.problems = std::mem::take(problems);
     facts
@@ -198,7 +198,7 @@ fn read_pmxcfs(node: &Node, facts: &mut NodeFacts, problems: &mut Vec<String>) {
     // Ignore errors, because a mount whose daemon has died cannot be listed.
     let blocking_files = if mounted { Vec::new() } else { node.list("/etc/pve").unwrap_or_default() };
     facts.pmxcfs =
-        Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, in_the_way: blocking_files };
+        Pmxcfs { mounted, quorate: members.is_quorate(), online: members.online(), address, blocking_files };
     if mounted {
         let mut guests = or_mark_unknown("guests", pmxcfs::guests(node), &mut facts.unknown, problems);
         facts.guests = guests.remove(&facts.node).unwrap_or_default();
@@ -225,7 +225,7 @@ fn read_certificate(node: &Node, dir: &str, file: &str) -> anyhow::Result<Option
     let Some(pem) = node.read(&path)? else { return Ok(None) };
     let der = certificate::first_der_in_pem(&pem).with_context(|| format!("cannot read {path:?}"))?;
     let (fingerprint, expires) = (certificate::fingerprint_of_der(&der), certificate::expiry_of_der(&der));
-    Ok(Some(Certificate { file: file.to_owned(), fingerprint, ends: expires }))
+    Ok(Some(Certificate { file: file.to_owned(), fingerprint, expires }))
 }
 
 fn unfinished_operation(node: &Node) -> anyhow::Result<Option<UnfinishedOperation>> {
@@ -255,7 +255,7 @@ fn cluster_config(
     quorum: Option<&Quorum>,
     versions: &BTreeMap<u32, u64>,
 ) -> ClusterConfig {
-    let text = conf.render_faithfully();
+    let text = conf.render_or_original();
     // Errors in reading these files are already listed as problems, or are reported by a separate check.
     let members = pmxcfs::members_if_mounted(node).ok().flatten().unwrap_or_default();
     let hosts = node.read("/etc/hosts").ok().flatten().unwrap_or_default();
@@ -324,14 +324,14 @@ fn cluster_state(facts: &NodeFacts) -> ClusterState {
     // If corosync could not be queried, rely on pmxcfs, which gets its quorum state from corosync.
     let is_unknown = facts.unknown.contains_key("quorum");
     let is_quorate = is_unknown || facts.quorum.as_ref().is_some_and(|quorum| quorum.quorate);
-    let is_separated = facts.remnants.iter().any(|leftover| leftover.id == "pmxcfs-corosync-conf");
+    let is_separated = facts.leftovers.iter().any(|leftover| leftover.id == "pmxcfs-corosync-conf");
     match &facts.cluster {
         _ if facts.version.is_none() => ClusterState::NotInstalled,
-        Some(_) if is_separated => ClusterState::Remnants,
+        Some(_) if is_separated => ClusterState::Leftovers,
         Some(_) if is_quorate && facts.pmxcfs.quorate == Some(true) => ClusterState::Member,
         Some(_) => ClusterState::NoQuorum,
-        None if facts.remnants.is_empty() => ClusterState::Standalone,
-        None => ClusterState::Remnants,
+        None if facts.leftovers.is_empty() => ClusterState::Standalone,
+        None => ClusterState::Leftovers,
     }
 }
 
@@ -341,7 +341,7 @@ fn forced_keys(node: &Node) -> anyhow::Result<BTreeMap<String, u32>> {
     let text = node.read(root_keys::SHARED)?.unwrap_or_default();
     let lines = root_keys::effective_lines(&text).into_iter();
     let manual = lines.filter(|line| {
-        line.command.is_some() && !line.is_cloud_init_refusal() && !root_keys::is_token(line.text)
+        line.command.is_some() && !line.is_cloud_init_disable_root() && !root_keys::is_token(line.text)
     });
     Ok(manual.filter_map(|line| Some((ssh_keys::fingerprint_of(line.key)?, line.number))).collect())
 }

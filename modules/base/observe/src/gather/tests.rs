@@ -43,7 +43,7 @@ fn a_standalone_node_has_no_cluster_and_no_problem() {
     assert_eq!((facts.cluster, facts.quorum, facts.links), (None, None, vec![]));
     assert!(facts.pmxcfs.mounted && facts.pmxcfs.quorate.is_none());
     assert_eq!((facts.host_keys.len(), facts.fingerprint.unwrap().len()), (1, 95));
-    assert!(facts.guests.is_empty() && facts.remnants.is_empty() && !facts.ha.active);
+    assert!(facts.guests.is_empty() && facts.leftovers.is_empty() && !facts.ha.active);
 }
 
 #[test]
@@ -157,10 +157,10 @@ fn leftovers_of_a_separated_node_are_reported() {
         std::fs::create_dir_all(fake.path(&format!("/etc/pve/nodes/{name}"))).unwrap();
     }
     let facts = gather(&fake.node(), TIMEOUT);
-    assert_eq!(facts.state, ClusterState::Remnants);
-    let leftovers: Vec<_> = facts.remnants.iter().map(|r| (r.id.as_str(), r.detail.as_str())).collect();
+    assert_eq!(facts.state, ClusterState::Leftovers);
+    let leftovers: Vec<_> = facts.leftovers.iter().map(|r| (r.id.as_str(), r.detail.as_str())).collect();
     assert_eq!(leftovers, [("foreign-nodes", "files of another node"); 4]);
-    let paths: Vec<_> = facts.remnants.iter().map(|leftover| leftover.path.as_str()).collect();
+    let paths: Vec<_> = facts.leftovers.iter().map(|leftover| leftover.path.as_str()).collect();
     assert_eq!(paths, ["pve1", "pve2", "pve8", "pve9"].map(|name| format!("/etc/pve/nodes/{name}")));
 }
 
@@ -173,12 +173,12 @@ fn guests_under_a_former_node_name_belong_to_this_node() {
     fake.write("/etc/pve/.vmlist", VMLIST_WITH_FORMER_NAME);
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!(facts.guests, [Guest { vmid: 100, kind: "qemu".into() }]);
-    let [leftover] = &facts.remnants[..] else { panic!("{:?}", facts.remnants) };
+    let [leftover] = &facts.leftovers[..] else { panic!("{:?}", facts.leftovers) };
     assert_eq!((leftover.id.as_str(), leftover.path.as_str()), ("former-name", "/etc/pve/nodes/pve"));
     let message = "the configuration of this node's guests 100 is stored under a former node name: mv \
          /etc/pve/nodes/pve/qemu-server/*.conf /etc/pve/nodes/pve1/qemu-server/";
     assert_eq!(leftover.detail, message);
-    assert!(!formats::facts::leftover_remedy(&facts.remnants).contains("remove the listed leftovers"));
+    assert!(!formats::facts::leftover_remedy(&facts.leftovers).contains("remove the listed leftovers"));
 }
 
 /// This is the state after following "Separate a Node Without Reinstalling" in the Proxmox VE manual.
@@ -192,7 +192,7 @@ fn guests_of_another_machine_do_not_belong_to_this_node() {
     assert_eq!(gather(&fake.node(), TIMEOUT).guests.len(), 1, "a different root key alone must not identify another machine");
     fake.write("/etc/pve/priv/known_hosts", "pve ssh-rsa AAAAhost\n");
     let facts = gather(&fake.node(), TIMEOUT);
-    assert_eq!((facts.guests.len(), facts.remnants[0].id.as_str()), (0, "foreign-nodes"));
+    assert_eq!((facts.guests.len(), facts.leftovers[0].id.as_str()), (0, "foreign-nodes"));
 }
 
 #[test]
@@ -201,8 +201,8 @@ fn leftovers_of_an_unfinished_join_are_reported() {
     fake.write("/etc/corosync/corosync.conf", two_nodes());
     fake.write("/etc/corosync/authkey", [1; 256]);
     let facts = gather(&fake.node(), TIMEOUT);
-    let ids: Vec<_> = facts.remnants.iter().map(|leftover| leftover.id.as_str()).collect();
-    assert_eq!((facts.state, ids), (ClusterState::Remnants, vec!["corosync-conf", "authkey"]));
+    let ids: Vec<_> = facts.leftovers.iter().map(|leftover| leftover.id.as_str()).collect();
+    assert_eq!((facts.state, ids), (ClusterState::Leftovers, vec!["corosync-conf", "authkey"]));
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn a_member_without_pmxcfs_is_a_member_without_quorum_not_a_standalone_node() {
     fake.machine().stop("pve-cluster.service");
     let facts = gather(&fake.node(), TIMEOUT);
     assert_eq!((facts.state, facts.pmxcfs.mounted), (ClusterState::NoQuorum, false));
-    assert_eq!((facts.cluster.unwrap().name.as_str(), facts.remnants), ("oracle", vec![]));
+    assert_eq!((facts.cluster.unwrap().name.as_str(), facts.leftovers), ("oracle", vec![]));
     fake.machine().start("pve-cluster.service");
     fake.machine().stop("corosync.service");
     let facts = gather(&fake.node(), TIMEOUT);
@@ -222,7 +222,7 @@ fn a_member_without_pmxcfs_is_a_member_without_quorum_not_a_standalone_node() {
 #[test]
 fn a_removed_node_reports_that_it_is_not_in_the_node_list() {
     let fake = Fake::member("pve3", "10.88.0.13", &two_nodes());
-    let ids: Vec<String> = gather(&fake.node(), TIMEOUT).remnants.into_iter().map(|r| r.id).collect();
+    let ids: Vec<String> = gather(&fake.node(), TIMEOUT).leftovers.into_iter().map(|r| r.id).collect();
     assert_eq!(ids, ["not-listed"]);
 }
 
@@ -240,7 +240,7 @@ fn an_unfinished_operation_is_reported() {
     let facts = gather(&fake.node(), TIMEOUT);
     assert!(facts.is_in_transition());
     assert_eq!(facts.operation.unwrap().kind, "join");
-    let leftover = &facts.remnants[0];
+    let leftover = &facts.leftovers[0];
     assert_eq!(leftover.path, "/var/lib/sddc-pve/operations/1795359600-join-7.json");
     assert_eq!(leftover.detail, "join of pve2 into \"oracle\" is unfinished");
     operation::Journal { state: operation::State::Succeeded, ..journal }.save(&fake.node()).unwrap();
@@ -336,7 +336,7 @@ fn facts_survive_a_json_round_trip() {
 fn a_quorum_device_is_reported_with_its_host_and_votes() {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
-    conf.put_qdevice("10.88.0.30");
+    conf.set_qdevice("10.88.0.30");
     let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.machine().install_qdevice();
     fake.write("/etc/corosync/qdevice/net/nssdb/Cluster Cert", "");

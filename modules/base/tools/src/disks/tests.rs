@@ -42,7 +42,7 @@ fn write_byte(fake: &Fake, offset: u64) {
 #[test]
 fn empty_disk_is_listed_under_its_persistent_name() {
     let disk = only_disk(&with_disk(""));
-    assert_eq!((disk.path.as_str(), disk.fault.as_deref(), disk.size), (BY_ID, None, SIZE));
+    assert_eq!((disk.path.as_str(), disk.problem.as_deref(), disk.size), (BY_ID, None, SIZE));
     assert_eq!(disk.names, [BY_ID, "/dev/disk/by-id/wwn-0x5000"]);
     let found = find(std::slice::from_ref(&disk), "/dev/disk/by-id/wwn-0x5000").unwrap();
     assert_eq!(found, &disk);
@@ -54,7 +54,7 @@ fn empty_disk_is_listed_under_its_persistent_name() {
 #[test]
 fn osds_on_a_disk_are_listed() {
     let disk = only_disk(&with_disk(r#","osdid-list":["3","4"],"used":"LVM""#));
-    assert_eq!((disk.osds.as_slice(), disk.fault.as_deref()), (&[3, 4][..], Some("it is used by LVM")));
+    assert_eq!((disk.osds.as_slice(), disk.problem.as_deref()), (&[3, 4][..], Some("it is used by LVM")));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn no_wipe_command_is_suggested_for_a_disk_in_use() {
         ("it is mounted", false),
         ("the configuration of guest 100 refers to it", false),
     ] {
-        let disk = Disk { fault: Some(problem.to_owned()), ..Disk::default() };
+        let disk = Disk { problem: Some(problem.to_owned()), ..Disk::default() };
         assert_eq!(
             remedy(&disk, BY_ID, true).contains(&format!("--destroy {BY_ID} ")),
             is_suggested,
@@ -116,7 +116,7 @@ fn wiping_is_suggested_only_for_unused_lvm_volumes() {
         fake.write("/sys/class/block/dm-1/dm/name", format!("{volume}\n"));
         fake.write("/proc/mounts", mounts);
         let disk = only_disk(&fake);
-        assert_eq!(disk.fault.as_deref(), Some(problem), "{volume}");
+        assert_eq!(disk.problem.as_deref(), Some(problem), "{volume}");
         assert_eq!(remedy(&disk, BY_ID, true).contains("dd if"), problem.starts_with("it is used"), "{volume}");
     }
 }
@@ -156,7 +156,7 @@ fn partition_is_refused_with_the_name_of_its_disk() {
 fn unreadable_disk_does_not_fail_the_listing() {
     let fake = with_disk("");
     fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", 1, "Input/output error");
-    assert!(only_disk(&fake).fault.unwrap().starts_with("it can't be read"));
+    assert!(only_disk(&fake).problem.unwrap().starts_with("it can't be read"));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn data_without_a_signature_is_detected_at_both_ends() {
     for offset in [0, 4096, HEAD_SIZE - 1, SIZE - TAIL_SIZE, SIZE - 1] {
         let fake = with_disk("");
         write_byte(&fake, offset);
-        let problem = only_disk(&fake).fault.unwrap();
+        let problem = only_disk(&fake).problem.unwrap();
         assert_eq!(problem, format!("there is data on it, without a known signature (at byte {offset})"));
     }
 }
@@ -173,9 +173,9 @@ fn data_without_a_signature_is_detected_at_both_ends() {
 fn a_signature_or_a_holder_is_reported() {
     let fake = with_disk("");
     fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", 0, "gpt\nPMBR\n");
-    assert_eq!(only_disk(&fake).fault.as_deref(), Some("there is a signature on it (gpt, PMBR)"));
+    assert_eq!(only_disk(&fake).problem.as_deref(), Some("there is a signature on it (gpt, PMBR)"));
     fake.write("/sys/class/block/sdb/holders/dm-1", "");
-    assert_eq!(only_disk(&fake).fault.as_deref(), Some("it is held by dm-1"));
+    assert_eq!(only_disk(&fake).problem.as_deref(), Some("it is held by dm-1"));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn disk_assigned_to_a_guest_is_never_empty() {
         let fake = with_disk("");
         fake.write(path, format!("name: web\n{line}\n"));
         let expected = is_referenced.then_some("the configuration of guest 100 refers to it");
-        assert_eq!(only_disk(&fake).fault.as_deref(), expected, "{line}");
+        assert_eq!(only_disk(&fake).problem.as_deref(), expected, "{line}");
     }
 }
 

@@ -21,7 +21,7 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     let mut steps = Steps::start(node);
     let timeout = Duration::from_secs(args.timeout);
     let facts: CephFacts = steps.attempt(node, "inspect Ceph and the disks", || facts::gather(node, timeout))?;
-    let empty_disks = facts.disks.iter().filter(|disk| disk.fault.is_none()).count();
+    let empty_disks = facts.disks.iter().filter(|disk| disk.problem.is_none()).count();
     let summary = match (&facts.version, facts.daemons.as_slice()) {
         (None, _) => "Ceph is not installed".to_owned(),
         (Some(version), []) => format!("Ceph {version} with no daemons"),

@@ -208,7 +208,7 @@ fn ha_is_rearmed_after_a_kill_at_any_command() {
 fn ha_stays_disarmed_while_a_member_with_resources_is_offline() {
     let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
-    conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
+    conf.upsert_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
     for (home, is_armed) in [("pve3", false), ("pve2", true)] {
         let fake = member();
         fake.write("/etc/pve/corosync.conf", conf.render());
@@ -232,7 +232,7 @@ fn ha_stays_disarmed_while_a_member_with_resources_is_offline() {
 fn resources_still_frozen_after_arming_are_reported_with_a_remedy() {
     let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
-    conf.put_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
+    conf.upsert_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
     let fake = member();
     fake.write("/etc/pve/corosync.conf", conf.render());
     fake.write("/etc/corosync/corosync.conf", conf.render());

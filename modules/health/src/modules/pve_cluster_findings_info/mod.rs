@@ -80,7 +80,7 @@ fn observation_of(host: &Host, node: &DesiredNode, report: Option<&HostReport>) 
     let is_unverified = report.is_some_and(|report| !report.ok) && !checks.iter().any(Finding::is_fatal);
     if facts.is_some() && is_unverified {
         let finding = Finding::failed(msg.clone(), "read \"journalctl -u corosync\" on the node");
-        checks.push(Finding::of_check(causes::NOT_VERIFIED, Severity::Error, finding));
+        checks.push(Finding::from_check(causes::NOT_VERIFIED, Severity::Error, finding));
     }
     NodeObservation { node: node.name.clone(), facts, checks, connection_error: msg }
 }

@@ -39,8 +39,8 @@ pub fn summary(info: &NodeFacts) -> String {
     match info.state {
         ClusterState::NotInstalled => format!("node {node:?}: Proxmox VE is not installed"),
         ClusterState::Standalone => format!("node {node:?} is not in a cluster"),
-        ClusterState::Remnants => {
-            let mut leftovers: Vec<&str> = info.remnants.iter().map(|remnant| remnant.id.as_str()).collect();
+        ClusterState::Leftovers => {
+            let mut leftovers: Vec<&str> = info.leftovers.iter().map(|remnant| remnant.id.as_str()).collect();
             leftovers.dedup();
             format!("node {node:?} is not in a cluster, but has leftovers of one: {}", leftovers.join(", "))
         }

@@ -18,7 +18,7 @@ fn inventory_contains_nodes_links_quorum_device_and_ha_rules() {
         [1, 2].map(|id| (format!("pve{id}"), format!("fd00::{id}"))).into();
     links.entry(2).or_default().set_priority(9);
     conf.set_links(&links);
-    conf.put_qdevice("10.88.0.30");
+    conf.set_qdevice("10.88.0.30");
     let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tcomment {{ 1 }}\n\nct: 101\n\tstate stopped\n");
     fake.write(

@@ -16,7 +16,7 @@ const CASES: &[Case] = &[
     Case("quorate", |fake, _| fake.machine().online = Some(Default::default())),
     Case("qdevice-votes", |fake, _| {
         let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
-        conf.put_qdevice("10.88.0.30");
+        conf.set_qdevice("10.88.0.30");
         for path in ["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] {
             fake.write(path, conf.render());
         }

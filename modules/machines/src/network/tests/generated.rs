@@ -166,8 +166,8 @@ fn adding_and_removing_a_bridge_restores_the_file_byte_for_byte() {
 fn adding_a_route_to_any_interface_adds_exactly_one_line() {
     check(|case, plan_change| {
         let file = Interfaces::parse(&case.main).unwrap();
-        let has_address = |name: &&String| !name.contains(':') && !file.all[*name].addresses[0].is_empty();
-        for name in file.all.keys().filter(has_address).filter(|name| !file.all[*name].is_ovs()) {
+        let has_address = |name: &&String| !name.contains(':') && !file.by_name[*name].addresses[0].is_empty();
+        for name in file.by_name.keys().filter(has_address).filter(|name| !file.by_name[*name].is_ovs()) {
             let edited =
                 plan_change(&case.main, &[json!({"name": name, "routes": [{"to": "203.0.113.0/24"}]})]).edited;
             let (added, rest): (Vec<&str>, Vec<&str>) =

@@ -93,7 +93,7 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         // A symbolic link points either to a file that is checked under its own name, or to a file that is not ours to
         // edit.
         if !node.path(path).is_symlink() {
-            leftovers.plan_edit(node, path, |content| known_hosts::forget(content, &hosts))?;
+            leftovers.plan_edit(node, path, |content| known_hosts::remove_hosts(content, &hosts))?;
         }
     }
     for path in HA_FILES {

@@ -199,7 +199,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     run.step("look at what is left", |run| {
         let facts = gather(run.node, TOOL_TIMEOUT);
         let leftovers: Vec<String> = facts
-            .remnants
+            .leftovers
             .iter()
             .filter(|leftover| leftover.id != "unfinished-operation")
             .map(|leftover| format!("{} ({})", leftover.path, leftover.detail))

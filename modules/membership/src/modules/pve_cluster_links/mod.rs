@@ -94,7 +94,7 @@ fn with_link_results(outcome: Outcome, status: &LinkStatus, desired: &Links, cha
 fn diff(status: &LinkStatus, desired: &Links, writes: usize) -> Diff {
     let mut after = status.conf.clone();
     after.set_links(desired);
-    (0..writes).for_each(|_| _ = after.increase_version());
+    (0..writes).for_each(|_| _ = after.increment_version());
     Diff::text(SHARED_CONF, status.conf.render(), after.render())
 }
 

@@ -288,7 +288,7 @@ fn conf_without(before: &str, removed: &[String]) -> String {
     let Ok(mut conf) = CorosyncConf::parse(before) else { return before.to_owned() };
     for name in removed {
         if conf.remove_node(name) {
-            conf.increase_version();
+            conf.increment_version();
         }
     }
     conf.render()

@@ -45,17 +45,17 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
     }
     let mut desired = conf.clone();
     if !desired.remove_quorum_options(&decision.incompatible_options).is_empty() {
-        desired.increase_version();
+        desired.increment_version();
     }
     let added_nodes = decision.to_admit.iter().filter(|_| args.state == State::Present);
     for new_node in added_nodes {
-        desired.put_node(&ConfNode {
+        desired.upsert_node(&ConfNode {
             name: new_node.name.clone(),
             nodeid: new_node.nodeid.unwrap_or_else(|| desired.free_nodeid()),
             votes: new_node.votes.unwrap_or(1),
             links: new_node.links.clone(),
         });
-        desired.increase_version();
+        desired.increment_version();
     }
     Ok(Plan { decision, before: conf.render(), after: desired.render() })
 }

@@ -333,8 +333,8 @@ fn a_quorate_cluster_withdraws_a_node_without_lowering_the_expected_votes() {
     let mut conf =
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
     let links = [(0, "10.88.0.14".to_owned())].into();
-    conf.put_node(&ConfNode { name: "pve4".into(), nodeid: 4, votes: 1, links });
-    conf.increase_version();
+    conf.upsert_node(&ConfNode { name: "pve4".into(), nodeid: 4, votes: 1, links });
+    conf.increment_version();
     let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.machine().online = Some(["pve2".to_owned(), "pve3".to_owned()].into());
     let result = withdraw(&fake, "pve4", false);
@@ -348,8 +348,8 @@ fn nothing_is_withdrawn_while_another_node_of_the_batch_may_be_starting() {
         CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")).unwrap();
     for (number, last_octet) in [(4, 14), (5, 15)] {
         let links = [(0, format!("10.88.0.{last_octet}"))].into();
-        conf.put_node(&ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links });
-        conf.increase_version();
+        conf.upsert_node(&ConfNode { name: format!("pve{number}"), nodeid: number, votes: 1, links });
+        conf.increment_version();
     }
     let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.machine().online = Some(["pve2".to_owned(), "pve3".to_owned()].into());
@@ -370,8 +370,8 @@ fn a_node_with_the_same_id_as_this_member_is_removed_without_killing_corosync() 
         let fake = single_node_cluster();
         let mut duplicate_id_conf = conf(&fake);
         let links = [(0, "10.88.0.12".to_owned())].into();
-        duplicate_id_conf.put_node(&ConfNode { name: "pve2".into(), nodeid: 1, votes: 1, links });
-        let version = duplicate_id_conf.increase_version();
+        duplicate_id_conf.upsert_node(&ConfNode { name: "pve2".into(), nodeid: 1, votes: 1, links });
+        let version = duplicate_id_conf.increment_version();
         fake.write("/etc/pve/corosync.conf", duplicate_id_conf.render());
         if has_been_online {
             fake.write("/etc/pve/nodes/pve2/pve-ssl.pem", "certificate");

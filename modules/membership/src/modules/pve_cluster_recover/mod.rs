@@ -21,7 +21,7 @@ pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
 /// The remedies that this module applies on the affected node itself.
-const LOCAL_ACTIONS: [Action; 5] = [Action::Settle, Action::Adopt, Action::Reload, Action::Start, Action::Restart];
+const LOCAL_ACTIONS: [Action; 5] = [Action::RecoverOperation, Action::SyncConfig, Action::Reload, Action::Start, Action::Restart];
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -118,7 +118,7 @@ fn report(nodes: &[DesiredNode], diagnosis: &Diagnosis) -> Vec<String> {
         ));
     }
     for found in &diagnosis.diagnoses {
-        let label = if found.action == Action::Person { "manual fix" } else { "safe to apply" };
+        let label = if found.action == Action::Manual { "manual fix" } else { "safe to apply" };
         let node = if found.node.is_empty() { "cluster" } else { &found.node };
         lines.push(format!("{node} {found}"));
         lines.push(format!("    {label}: {}", found.hint));

@@ -17,7 +17,7 @@ fn stuck() -> (Fake, String) {
     let mut conf = CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
     let fake = Fake::member("pve3", "10.88.0.13", &conf.render());
     fake.machine().online = Some([].into());
-    conf.increase_version();
+    conf.increment_version();
     (fake, conf.render())
 }
 

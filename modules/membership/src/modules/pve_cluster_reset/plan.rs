@@ -44,8 +44,8 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
             return Err(vec!["Proxmox VE is not installed on this node".to_owned()]);
         }
         ClusterState::Standalone => return Ok(Plan::Unchanged),
-        ClusterState::Remnants if has_only_unfinished_operation(facts) => return Ok(Plan::Unchanged),
-        ClusterState::Remnants | ClusterState::Member | ClusterState::NoQuorum => {}
+        ClusterState::Leftovers if has_only_unfinished_operation(facts) => return Ok(Plan::Unchanged),
+        ClusterState::Leftovers | ClusterState::Member | ClusterState::NoQuorum => {}
     }
     let problems = [
         check_facts_complete(facts),
@@ -79,7 +79,7 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
 /// Whether the only leftover is an unfinished operation. An earlier reset is recovered before the facts are gathered,
 /// so the journal belongs to a different operation.
 fn has_only_unfinished_operation(facts: &NodeFacts) -> bool {
-    facts.remnants.iter().all(|leftover| leftover.id == "unfinished-operation")
+    facts.leftovers.iter().all(|leftover| leftover.id == "unfinished-operation")
 }
 
 /// Refuses incomplete facts, with which the checks below would miss guests and active HA.
@@ -143,7 +143,7 @@ fn check_not_renamed(facts: &NodeFacts, dependents: &Dependents, args: &Args) ->
 }
 
 fn former_names(facts: &NodeFacts) -> impl Iterator<Item = &Leftover> {
-    facts.remnants.iter().filter(|leftover| leftover.id == FORMER_NAME)
+    facts.leftovers.iter().filter(|leftover| leftover.id == FORMER_NAME)
 }
 
 /// Refuses to delete the guests of offline nodes. No other node keeps their configuration, and this node's copy would

@@ -68,7 +68,7 @@ impl From<HostEntry> for Host {
         let number = |text: Option<String>| text.and_then(|text| text.parse().ok());
         Self {
             host: host.host,
-            reached_at: host.reached_at,
+            connection_address: host.reached_at,
             name: host.name,
             address: host.address,
             links: host.links,

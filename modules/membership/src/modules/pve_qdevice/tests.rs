@@ -296,13 +296,13 @@ fn every_refusal_is_reported_before_anything_changes() {
     refused(&|fake| rewrite(fake, &|conf| _ = conf.remove_node("pve2")), request_args(), "odd-votes");
     let with_extra_vote = |conf: &mut CorosyncConf| {
         let node = conf.node("pve2").unwrap();
-        conf.put_node(&formats::corosync_conf::ConfNode { votes: 2, ..node });
+        conf.upsert_node(&formats::corosync_conf::ConfNode { votes: 2, ..node });
     };
     refused(&|fake| rewrite(fake, &with_extra_vote), request_args(), "odd-votes");
     let alone = |fake: &Fake| fake.machine().online = Some(std::collections::BTreeSet::new());
     refused(&alone, request_args(), "nodes-offline");
     refused(&alone, request_args(), "no-quorum");
-    refused(&|fake| rewrite(fake, &|conf| conf.put_qdevice("10.88.0.31")), request_args(), "other-device");
+    refused(&|fake| rewrite(fake, &|conf| conf.set_qdevice("10.88.0.31")), request_args(), "other-device");
     refused(&|_| {}, json!({"state": "requested", "host": "10.88.0.12"}), "host-is-member");
     let silent =
         |fake: &Fake| _ = fake.machine().ports.insert(format!("{HOST}:5403").parse().unwrap(), Port::Silent);
@@ -312,7 +312,7 @@ fn every_refusal_is_reported_before_anything_changes() {
     let closed = |fake: &Fake| fake.machine().ports.clear();
     refused(&closed, json!({"state": "requested", "host": HOST, "ca": ca}), "qnetd-unreachable");
     refused(&|fake| _ = fake.machine().units.remove("corosync-qdevice.service"), request_args(), "not-installed");
-    let configured = |fake: &Fake| rewrite(fake, &|conf| conf.put_qdevice(HOST));
+    let configured = |fake: &Fake| rewrite(fake, &|conf| conf.set_qdevice(HOST));
     let halved = |fake: &Fake| {
         configured(fake);
         alone(fake);

@@ -4,7 +4,7 @@ use super::*;
 
 fn with_device(joiners: &[&str]) -> Request {
     let mut conf = CorosyncConf::parse(&fake::fixtures::conf_with_second_node()).unwrap();
-    conf.put_qdevice("10.88.0.30");
+    conf.set_qdevice("10.88.0.30");
     let members = ["pve1", "pve2"].map(|name| member(name, &conf.render(), None));
     let nodes = members.into_iter().chain(joiners.iter().map(|name| fresh(name))).collect();
     Request { cluster_name: "oracle".to_owned(), nodes, may_pause_device: true, ..Request::default() }

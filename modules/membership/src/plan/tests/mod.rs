@@ -248,7 +248,7 @@ fn reinstalled_former_member_is_reported_as_such() {
 fn plan_attaches_to_a_running_join() {
     let mut joiner = fresh("pve2");
     start_operation(&mut joiner, "join");
-    joiner.info.as_mut().unwrap().state = ClusterState::Remnants;
+    joiner.info.as_mut().unwrap().state = ClusterState::Leftovers;
     let plan = plan(&request(vec![member("pve1", &conf_without(&["pve3"]), Some(&[])), joiner]));
     assert_eq!(plan.decisions[1].1.action, Join);
     assert!(reason(&plan, "pve2").starts_with("an earlier run left an operation unfinished"));

@@ -8,8 +8,8 @@ fn conf(count: u8, quorum: &str) -> String {
     for number in 2..=count {
         let links = BTreeMap::from([(0, format!("10.88.0.1{number}"))]);
         let name = format!("pve{number}");
-        conf.put_node(&formats::corosync_conf::ConfNode { name, nodeid: number.into(), votes: 1, links });
-        conf.increase_version();
+        conf.upsert_node(&formats::corosync_conf::ConfNode { name, nodeid: number.into(), votes: 1, links });
+        conf.increment_version();
     }
     let text = conf.render().replace("quorum {\n", &format!("quorum {{\n{quorum}"));
     CorosyncConf::parse(&text).unwrap().render()

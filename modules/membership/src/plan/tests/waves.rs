@@ -55,7 +55,7 @@ fn interrupted_batch_is_completed_before_other_nodes_join() {
     for number in [4, 5] {
         let links = BTreeMap::from([(0, format!("10.88.0.1{number}"))]);
         let name = format!("pve{number}");
-        conf.put_node(&formats::corosync_conf::ConfNode { name, nodeid: number, votes: 1, links });
+        conf.upsert_node(&formats::corosync_conf::ConfNode { name, nodeid: number, votes: 1, links });
     }
     let conf = conf.render();
     let online: &[&str] = &["pve1", "pve2", "pve3"];

@@ -18,7 +18,7 @@ pub struct Host {
     /// The inventory name, which may be a node name, a fully qualified name, an address or anything else.
     pub host: String,
     /// The name or address by which the controller reaches the host.
-    pub reached_at: Option<String>,
+    #[serde(rename = "reached_at")] pub connection_address: Option<String>,
     /// The node name, if specified.
     pub name: Option<String>,
     /// The address at which the other nodes reach the host, if specified.
@@ -36,7 +36,7 @@ pub struct Host {
 /// Resolves all hosts into nodes, preserving their order.
 pub fn nodes(hosts: &[Host], cluster_name: &str) -> Vec<DesiredNode> {
     let gathered = hosts.iter().filter_map(facts);
-    let cluster = gathered.filter_map(|facts| facts.cluster.as_ref()).find(|found| found.name == cluster_name);
+    let cluster = gathered.filter_map(|facts| facts.cluster.as_ref()).find(|cluster_config| cluster_config.name == cluster_name);
     hosts.iter().map(|host| resolve_node(host, cluster)).collect()
 }
 
@@ -46,29 +46,29 @@ fn facts(host: &Host) -> Option<&NodeFacts> {
 
 fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
     let name = resolve_name(host, cluster);
-    let conf_entry = cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_entry| conf_entry.name == name));
-    let given = host.links.clone().unwrap_or_default();
+    let conf_nodes = cluster.and_then(|cluster| cluster.nodes.iter().find(|conf_nodes| conf_nodes.name == name));
+    let specified_links = host.links.clone().unwrap_or_default();
     let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
-    let default_address = resolve_address(host, &given, conf_entry);
-    let existing_link = conf_entry.and_then(|conf_entry| conf_entry.links.get(&0));
-    let existing_link = existing_link.filter(|link| is_address(link) && may_have(host, link)).cloned();
+    let default_address = resolve_address(host, &specified_links, conf_nodes);
+    let existing_link = conf_nodes.and_then(|conf_nodes| conf_nodes.links.get(&0));
+    let existing_link = existing_link.filter(|link| is_address(link) && may_have_address(host, link)).cloned();
     let is_member = facts(host).is_some_and(|facts| facts.cluster.is_some());
-    let (address, first_link) = match conf_entry {
+    let (address, first_link) = match conf_nodes {
         _ if host.address.is_some() => (default_address.clone(), existing_link.filter(|_| is_member).unwrap_or(default_address)),
-        Some(conf_entry) => {
-            let address = member_address(host, conf_entry).unwrap_or(default_address);
+        Some(conf_nodes) => {
+            let address = member_address(host, conf_nodes).unwrap_or(default_address);
             (address.clone(), existing_link.unwrap_or(address))
         }
         None => {
-            let address = address_near_members(host, default_address, members.iter().filter_map(|member| member.address.as_ref()));
-            (address.clone(), address_near_members(host, address, members.iter().filter_map(|member| member.links.get(&0))))
+            let address = address_in_member_network(host, default_address, members.iter().filter_map(|member| member.address.as_ref()));
+            (address.clone(), address_in_member_network(host, address, members.iter().filter_map(|member| member.links.get(&0))))
         }
     };
-    let mut links = given;
+    let mut links = specified_links;
     // A cluster that was created without link 0 stays that way, and new nodes get only the links that it has.
     let has_other_links = cluster
         .and_then(|cluster| cluster.nodes.first())
-        .is_some_and(|conf_entry| !conf_entry.links.is_empty() && !conf_entry.links.contains_key(&0));
+        .is_some_and(|conf_nodes| !conf_nodes.links.is_empty() && !conf_nodes.links.contains_key(&0));
     if links.is_empty() || !has_other_links && !links.iter().any(|link| link.number == 0) {
         links.insert(0, DesiredLink { number: 0, address: first_link, priority: None });
     }
@@ -89,71 +89,71 @@ fn resolve_node(host: &Host, cluster: Option<&ClusterConfig>) -> DesiredNode {
 fn resolve_name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
     let specified = host.name.as_deref().unwrap_or(&host.host);
     let is_anonymous = host.name.is_none() && (is_address(specified) || specified == "localhost");
-    let short = if is_address(specified) { specified } else { node_name(specified) };
+    let short_name = if is_address(specified) { specified } else { node_name(specified) };
     if let Some(facts) = facts(host) {
-        return if is_anonymous || facts.node.eq_ignore_ascii_case(short) {
+        return if is_anonymous || facts.node.eq_ignore_ascii_case(short_name) {
             facts.node.clone()
         } else {
-            short.to_owned()
+            short_name.to_owned()
         };
     }
-    let reached_at = host.reached_at.as_deref().unwrap_or(&host.host);
-    let is_match = |conf_entry: &&ClusterNode| match is_anonymous {
-        true => conf_entry.links.values().any(|address| addresses_equal(address, reached_at)),
-        false => conf_entry.name.eq_ignore_ascii_case(short),
+    let connection_address = host.connection_address.as_deref().unwrap_or(&host.host);
+    let is_match = |conf_nodes: &&ClusterNode| match is_anonymous {
+        true => conf_nodes.links.values().any(|address| addresses_equal(address, connection_address)),
+        false => conf_nodes.name.eq_ignore_ascii_case(short_name),
     };
-    let conf_entry = cluster.and_then(|cluster| cluster.nodes.iter().find(is_match));
-    conf_entry.map_or_else(|| short.to_owned(), |conf_entry| conf_entry.name.clone())
+    let conf_nodes = cluster.and_then(|cluster| cluster.nodes.iter().find(is_match));
+    conf_nodes.map_or_else(|| short_name.to_owned(), |conf_nodes| conf_nodes.name.clone())
 }
 
 /// Determines the address at which the other nodes reach the host. An address that only works from the controller, for
 /// example through port forwarding, is not used, because the node does not have it.
-fn resolve_address(host: &Host, links: &[DesiredLink], conf_entry: Option<&ClusterNode>) -> String {
+fn resolve_address(host: &Host, links: &[DesiredLink], conf_nodes: Option<&ClusterNode>) -> String {
     if let Some(address) = &host.address {
         return address.clone();
     }
-    let reached_at = host.reached_at.as_deref().unwrap_or(&host.host);
-    if is_address(reached_at) && may_have(host, reached_at) {
-        return reached_at.to_owned();
+    let connection_address = host.connection_address.as_deref().unwrap_or(&host.host);
+    if is_address(connection_address) && may_have_address(host, connection_address) {
+        return connection_address.to_owned();
     }
     let first = links.iter().find(|link| link.number == 0).map(|link| link.address.clone());
-    let from_facts = || facts(host).and_then(|facts| facts.address.clone());
-    let from_node_list = || conf_entry.and_then(|conf_entry| conf_entry.links.values().next().cloned());
+    let local = || facts(host).and_then(|facts| facts.address.clone());
+    let from_node_list = || conf_nodes.and_then(|conf_nodes| conf_nodes.links.values().next().cloned());
     first
-        .or_else(from_facts)
+        .or_else(local)
         .or_else(from_node_list)
         .or_else(|| links.first().map(|link| link.address.clone()))
-        .unwrap_or_else(|| reached_at.to_owned())
+        .unwrap_or_else(|| connection_address.to_owned())
 }
 
 /// Returns whether the host may have `address`, which is true unless its facts show otherwise.
-fn may_have(host: &Host, address: &str) -> bool {
+fn may_have_address(host: &Host, address: &str) -> bool {
     facts(host).is_none_or(|facts| {
-        facts.addresses.is_empty() || facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
+        facts.addresses.is_empty() || facts.addresses.iter().any(|local| addresses_equal(&local.address, address))
     })
 }
 
-/// Returns the address of a member's name. Migrations and API requests from other members use it, regardless of how the
-/// controller reaches the host.
-fn member_address(host: &Host, conf_entry: &ClusterNode) -> Option<String> {
-    let Some(facts) = facts(host) else { return conf_entry.address.clone() };
+/// Returns the address that a member's name resolves to. Migrations and API requests from other members use that
+/// address, regardless of how the controller reaches the host.
+fn member_address(host: &Host, conf_nodes: &ClusterNode) -> Option<String> {
+    let Some(facts) = facts(host) else { return conf_nodes.address.clone() };
     // A reinstalled host that has a member's name is not a member.
     facts.cluster.as_ref()?;
     let (announced, resolved) = (facts.pmxcfs.address.iter(), &facts.name_addresses);
-    let mut known = announced.clone().filter(|address| resolved.contains(address)).chain(resolved).chain(announced);
-    known.find(|address| facts.addresses.iter().any(|own| addresses_equal(&own.address, address))).cloned()
+    let mut candidates = announced.clone().filter(|address| resolved.contains(address)).chain(resolved).chain(announced);
+    candidates.find(|address| facts.addresses.iter().any(|local| addresses_equal(&local.address, address))).cloned()
 }
 
-/// Returns the new node's address in the network that the members use. Returns `default_address` if that is in the
-/// network itself, or if none of the node's addresses is.
-fn address_near_members<'m>(host: &Host, default_address: String, members: impl Iterator<Item = &'m String> + Clone) -> String {
-    let is_near = |own: &&Address| {
-        Network::containing(&own.address, own.prefix)
+/// Returns the new node's address in the network that the members use. Returns `default_address` if it is already in
+/// that network, or if the node has no address in that network.
+fn address_in_member_network<'m>(host: &Host, default_address: String, members: impl Iterator<Item = &'m String> + Clone) -> String {
+    let is_in_member_network = |local: &&Address| {
+        Network::containing(&local.address, local.prefix)
             .is_some_and(|network| members.clone().any(|other| network.contains(other)))
     };
-    let near: Vec<&Address> = facts(host).iter().flat_map(|facts| &facts.addresses).filter(is_near).collect();
-    match near.first() {
-        Some(first) if !near.iter().any(|own| addresses_equal(&own.address, &default_address)) => first.address.clone(),
+    let matching: Vec<&Address> = facts(host).iter().flat_map(|facts| &facts.addresses).filter(is_in_member_network).collect();
+    match matching.first() {
+        Some(first) if !matching.iter().any(|local| addresses_equal(&local.address, &default_address)) => first.address.clone(),
         _ => default_address,
     }
 }
@@ -164,26 +164,26 @@ fn is_address(text: &str) -> bool {
 
 /// Looks up a node by any of its names, ignoring case: the node name, a fully qualified name, the inventory name or an
 /// address. Returns the node name, or an error that lists the known nodes.
-pub fn find(query: &str, nodes: &[DesiredNode], listed: &[ConfNode]) -> Result<String, String> {
-    let short = if is_address(query) { query } else { node_name(query) };
-    let matches_name = |name: &str| name.eq_ignore_ascii_case(query) || name.eq_ignore_ascii_case(short);
+pub fn find(query: &str, nodes: &[DesiredNode], conf_nodes: &[ConfNode]) -> Result<String, String> {
+    let short_name = if is_address(query) { query } else { node_name(query) };
+    let matches_name = |name: &str| name.eq_ignore_ascii_case(query) || name.eq_ignore_ascii_case(short_name);
     let matches_address = |address: &str| addresses_equal(address, query);
-    let known = nodes.iter().find(|node| {
+    let desired = nodes.iter().find(|node| {
         matches_name(&node.name)
             || node.host.as_deref().is_some_and(|host| host.eq_ignore_ascii_case(query))
             || matches_address(&node.address)
             || node.addresses().values().any(|address| matches_address(address))
     });
     let member =
-        || listed.iter().find(|node| matches_name(&node.name) || node.links.values().any(|address| matches_address(address)));
-    if let Some(name) = known.map(|node| &node.name).or_else(|| member().map(|node| &node.name)) {
+        || conf_nodes.iter().find(|node| matches_name(&node.name) || node.links.values().any(|address| matches_address(address)));
+    if let Some(name) = desired.map(|node| &node.name).or_else(|| member().map(|node| &node.name)) {
         return Ok(name.clone());
     }
     let mut names: Vec<String> = nodes.iter().map(DesiredNode::describe).collect();
     names.extend(
-        listed
+        conf_nodes
             .iter()
-            .filter(|node| !nodes.iter().any(|known| known.name == node.name))
+            .filter(|node| !nodes.iter().any(|desired| desired.name == node.name))
             .map(|node| node.name.clone()),
     );
     Err(format!("there is no node {query:?}: the nodes are {}", names.join(", ")))

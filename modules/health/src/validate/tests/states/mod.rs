@@ -112,7 +112,7 @@ fn standalone_node_is_distinguished_from_an_unreadable_configuration() {
 #[test]
 fn quorum_device_must_vote_through_this_member_and_start_at_boot() {
     let mut conf = formats::corosync_conf::CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
-    conf.put_qdevice("10.88.0.30");
+    conf.set_qdevice("10.88.0.30");
     let fake = member("pve1", "10.88.0.11", &conf.render());
     fake.machine().install_qdevice();
     fake.write("/etc/corosync/qdevice/net/nssdb/Cluster Cert", "");
