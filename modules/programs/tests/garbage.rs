@@ -8,7 +8,7 @@ use formats::inventory::DesiredNode;
 use health::validate::{self, Expected};
 use host::Output;
 use membership::credential::{issue, password, registry, ticket};
-use membership::preflight::{Purpose, Wanted, run};
+use membership::preflight::{Purpose, Requirements, run};
 use observe::gather::gather;
 use operation::{Journal, audit};
 use proptest::prelude::*;
@@ -138,7 +138,7 @@ fn mutate(text: &str, changes: &[Mutation]) -> String {
 }
 
 /// Runs all read-only inspections. Their results are irrelevant as long as they return.
-fn inspect_all(fake: &Fake, desired: &Wanted) {
+fn inspect_all(fake: &Fake, desired: &Requirements) {
     let node = fake.node();
     let facts = gather(&node, TIMEOUT);
     run(&node, &facts, desired, Purpose::Join, TIMEOUT).expect("all check IDs are known");
@@ -154,19 +154,19 @@ fn inspect_all(fake: &Fake, desired: &Wanted) {
 }
 
 /// Returns a fresh node, and a desired cluster that includes the facts of two other nodes.
-fn fresh_node_with_peers() -> (Fake, Wanted) {
+fn fresh_node_with_peers() -> (Fake, Requirements) {
     let node = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.1{number}"));
         let info = (number > 1).then(|| Box::new(gather(&Fake::standalone(&name, &address).node(), TIMEOUT)));
         DesiredNode { name, address, info, ..DesiredNode::default() }
     };
-    let desired = Wanted {
+    let desired = Requirements {
         cluster_name: "prod".to_owned(),
         nodes: (1..=3).map(node).collect(),
-        own: "pve1".to_owned(),
+        own_name: "pve1".to_owned(),
         bridges: vec!["vmbr0".to_owned()],
         ports: vec![22, 8006],
-        ..Wanted::default()
+        ..Requirements::default()
     };
     (Fake::standalone("pve1", "10.88.0.11"), desired)
 }

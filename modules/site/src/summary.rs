@@ -148,7 +148,7 @@ fn failure_tolerance(facts: &NodeFacts, cluster: &ClusterConfig) -> String {
         device = if cast == 0 { "; the quorum device is not voting" } else { "; the quorum device is voting" };
     }
     let survived = match quorum.quorate {
-        true => describe_failures(Votes::of(&standing).tolerated_failures),
+        true => describe_failures(Votes::from_membership(&standing).tolerated_failures),
         false => "no failures, because the cluster has no quorum".to_owned(),
     };
     format!(

@@ -20,16 +20,16 @@ pub struct Votes {
 
 impl Votes {
     /// Computes the votes from the cluster's nodes and their state.
-    pub fn of(standing: &MembershipState) -> Self {
-        if standing.nodes.is_empty() {
+    pub fn from_membership(membership: &MembershipState) -> Self {
+        if membership.nodes.is_empty() {
             return Self::default();
         }
-        let (nodes, up, options) = (&standing.nodes, standing.online_nodes(), &standing.options);
+        let (nodes, online, options) = (&membership.nodes, membership.online_nodes(), &membership.options);
         Self {
-            online_votes: standing.votes().1,
+            online_votes: membership.votes().1,
             expected_votes: options.expected(nodes),
-            quorum: options.quorum(nodes, up.len()),
-            tolerated_failures: options.tolerated_failures(nodes, &up),
+            quorum: options.quorum(nodes, online.len()),
+            tolerated_failures: options.tolerated_failures(nodes, &online),
         }
     }
 }
@@ -55,20 +55,20 @@ impl Forecast {
             nodes: vec![node.to_owned()],
             action: "create",
             before: Votes::default(),
-            after: Votes::of(created),
+            after: Votes::from_membership(created),
             quorate_meanwhile: true,
         }
     }
 
     /// Predicts the votes for a batch of joins. `after` is the same cluster with the batch's nodes added and online.
     pub(super) fn joins(nodes: Vec<String>, before: &MembershipState, after: &MembershipState) -> Self {
-        let up = before.online_nodes();
+        let online = before.online_nodes();
         Self {
             nodes,
             action: "join",
-            before: Votes::of(before),
-            after: Votes::of(after),
-            quorate_meanwhile: after.options.is_quorate(&after.nodes, &up, &up),
+            before: Votes::from_membership(before),
+            after: Votes::from_membership(after),
+            quorate_meanwhile: after.options.is_quorate(&after.nodes, &online, &online),
         }
     }
 }
@@ -77,12 +77,12 @@ impl Forecast {
 pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
     let (nodes, has_qdevice) = (&cluster.nodes, cluster.has_qdevice);
     let mut notes = Vec::new();
-    let links = nodes.iter().map(|node| node.links.len()).max().unwrap_or(0);
+    let link_count = nodes.iter().map(|node| node.links.len()).max().unwrap_or(0);
     let votes = votequorum::votes(nodes);
     match nodes.len() {
         0 | 1 => return notes,
         2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(
-            "two nodes with two_node: 1 both keep quorum if they lose contact with each other, and both write to \
+            "with \"two_node: 1\", both nodes keep quorum if they lose contact with each other, and both write to \
              /etc/pve: add a third node or a quorum device (sddc.pve.qdevice)"
                 .to_owned(),
         ),
@@ -101,7 +101,7 @@ pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
         )),
         _ => {}
     }
-    if links == 1 {
+    if link_count == 1 {
         notes.push(
             "the cluster has only one link, so every node loses quorum if that network fails: add a second link on a \
              separate network (sddc.pve.links)"

@@ -11,29 +11,29 @@ use observe::membership_state::MembershipState;
 
 use super::forecast::advice;
 use super::members::Cluster;
-use super::{Action, Decisions, Decision, Device, Forecast, Plan, Request, refusal};
+use super::{Action, Decisions, Decision, DeviceOutcome, Forecast, Plan, Request, refusal};
 use crate::admission::{self, NewNode};
 use crate::qdevice;
 
 /// Plans the joins to an existing cluster.
-pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decided: &mut Decisions, plan: &mut Plan) {
+pub(super) fn plan_joins(request: &Request, cluster: &Cluster<'_>, decisions: &mut Decisions, plan: &mut Plan) {
     let conf = match CorosyncConf::parse(&cluster.view.text) {
         Ok(conf) => conf,
         Err(error) => {
             let reason = format!("cannot parse the cluster's corosync.conf: {error}: correct it first");
-            super::refuse_all(request, decided, &reason);
+            super::refuse_all(request, decisions, &reason);
             return;
         }
     };
     let is_quorate = cluster.quorum.quorate && cluster.facts.pmxcfs.quorate == Some(true);
-    let standing = MembershipState::from_facts(&conf, cluster.view, is_quorate);
+    let membership = MembershipState::from_facts(&conf, cluster.view, is_quorate);
     let members = request.nodes.iter().filter_map(DesiredNode::facts).filter(|facts| {
-        facts.cluster.as_ref().is_some_and(|of| of.name == cluster.view.name)
+        facts.cluster.as_ref().is_some_and(|config| config.name == cluster.view.name)
             && facts.state == ClusterState::Member
     });
     let ha = Ha { active: members.into_iter().any(|facts| facts.ha.active), ..cluster.facts.ha.clone() };
-    let batch = Batch { conf, before: standing.clone(), standing, ha, nodes: Vec::new(), adds_nodes: false };
-    simulate(request, cluster.primary, batch, decided, plan);
+    let batch = Batch { conf, before: membership.clone(), after: membership, ha, nodes: Vec::new(), adds_nodes: false };
+    simulate(request, cluster.primary, batch, decisions, plan);
 }
 
 /// Plans the joins to a cluster that is about to be created.
@@ -41,24 +41,24 @@ pub(super) fn plan_joins_to_new_cluster(
     request: &Request,
     primary: &DesiredNode,
     conf: CorosyncConf,
-    decided: &mut Decisions,
+    decisions: &mut Decisions,
     plan: &mut Plan,
 ) {
-    let standing = MembershipState {
+    let membership = MembershipState {
         online: BTreeSet::from([primary.name.clone()]),
         is_quorate: true,
         ..MembershipState::from_conf(&conf)
     };
-    plan.forecast.push(Forecast::creation(&primary.name, &standing));
+    plan.forecast.push(Forecast::creation(&primary.name, &membership));
     let batch = Batch {
         conf,
-        before: standing.clone(),
-        standing,
+        before: membership.clone(),
+        after: membership,
         ha: primary.facts().map(|facts| facts.ha.clone()).unwrap_or_default(),
         nodes: Vec::new(),
         adds_nodes: false,
     };
-    simulate(request, primary, batch, decided, plan);
+    simulate(request, primary, batch, decisions, plan);
 }
 
 /// The simulated cluster while a batch is being assembled. All nodes of a batch are admitted before the first one is
@@ -69,7 +69,7 @@ struct Batch {
     /// The state of the cluster before the batch.
     before: MembershipState,
     /// The state of the cluster once the nodes of the batch are online.
-    standing: MembershipState,
+    after: MembershipState,
     /// The HA state of the member, or of the node that creates the cluster.
     ha: Ha,
     nodes: Vec<NewNode>,
@@ -79,8 +79,8 @@ struct Batch {
 
 impl Batch {
     /// Whether a node must wait for the next batch, because adding it could cost quorum or would exceed `limit`.
-    fn is_full_for(&self, newcomer: &NewNode, limit: Option<usize>) -> bool {
-        let is_listed = |name: &str| self.before.nodes.iter().any(|listed| listed.name == name);
+    fn is_full_for(&self, new_node: &NewNode, limit: Option<usize>) -> bool {
+        let is_listed = |name: &str| self.before.nodes.iter().any(|entry| entry.name == name);
         if self.nodes.is_empty() {
             return false;
         }
@@ -88,10 +88,10 @@ impl Batch {
             return true;
         }
         // Nodes that are already in the node list must be online before any other node is admitted.
-        if is_listed(&newcomer.name) || self.nodes.iter().any(|node| is_listed(&node.name)) {
-            return !(is_listed(&newcomer.name) && self.nodes.iter().all(|node| is_listed(&node.name)));
+        if is_listed(&new_node.name) || self.nodes.iter().any(|node| is_listed(&node.name)) {
+            return !(is_listed(&new_node.name) && self.nodes.iter().all(|node| is_listed(&node.name)));
         }
-        let votes: u32 = self.nodes.iter().chain([newcomer]).map(|node| node.votes.unwrap_or(1)).sum();
+        let votes: u32 = self.nodes.iter().chain([new_node]).map(|node| node.votes.unwrap_or(1)).sum();
         i64::from(votes) > self.before.admissible_votes()
     }
 
@@ -102,16 +102,16 @@ impl Batch {
         }
         self.adds_nodes = false;
         let names: Vec<String> = self.nodes.drain(..).map(|node| node.name).collect();
-        let next = Forecast::joins(names.clone(), &self.before, &self.standing);
-        self.standing.is_quorate |= self.standing.can_establish_quorum();
-        self.before = self.standing.clone();
-        plan.forecast.push(next);
+        let forecast = Forecast::joins(names.clone(), &self.before, &self.after);
+        self.after.is_quorate |= self.after.can_establish_quorum();
+        self.before = self.after.clone();
+        plan.forecast.push(forecast);
         plan.joins.extend(names.iter().cloned());
-        plan.waves.push(names);
+        plan.batches.push(names);
     }
 }
 
-fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided: &mut Decisions, plan: &mut Plan) {
+fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decisions: &mut Decisions, plan: &mut Plan) {
     let unfinished = |node: &&DesiredNode| {
         let operation = node.facts().and_then(|facts| facts.operation.as_ref());
         operation.is_some_and(|operation| operation.kind == "join")
@@ -126,24 +126,24 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
             unfinished.join(", ")
         ));
     }
-    let joiners = join_order(request, &batch.standing, decided);
-    let pauses_device = request.may_pause_device && batch.standing.has_qdevice && !joiners.is_empty();
+    let joiners = join_order(request, &batch.after, decisions);
+    let pauses_device = request.may_pause_device && batch.after.has_qdevice && !joiners.is_empty();
     let device_problems = if pauses_device { pause_device(request, &mut batch, plan) } else { Vec::new() };
-    let with_guests =
+    let nodes_with_guests =
         joiners.iter().filter(|node| node.facts().is_some_and(|facts| !facts.guests.is_empty()));
-    let with_guests = Vec::from_iter(with_guests.map(|node| node.name.as_str())).join(",");
+    let nodes_with_guests = Vec::from_iter(nodes_with_guests.map(|node| node.name.as_str())).join(",");
     for node in joiners {
         let Some(facts) = node.facts() else { continue };
-        let newcomer = NewNode {
+        let new_node = NewNode {
             name: node.name.clone(),
             links: node.addresses(),
             nodeid: node.nodeid,
             votes: node.votes,
         };
-        if batch.is_full_for(&newcomer, request.wave_limit) {
+        if batch.is_full_for(&new_node, request.batch_limit) {
             batch.finish(plan);
         }
-        let mut problems = joiner_problems(request, node, facts, primary, &with_guests);
+        let mut problems = joiner_problems(request, node, facts, primary, &nodes_with_guests);
         problems.extend(device_problems.iter().cloned());
         let rollback_risks_quorum = facts.is_in_transition() && may_lose_quorum;
         if facts.is_in_transition() {
@@ -151,11 +151,11 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
             // finished.
             batch.before.online.remove(&node.name);
         }
-        let together: Vec<NewNode> = batch.nodes.iter().chain([&newcomer]).cloned().collect();
-        let is_listed = match admission::decide(&batch.before, &together) {
+        let candidates: Vec<NewNode> = batch.nodes.iter().chain([&new_node]).cloned().collect();
+        let is_listed = match admission::decide(&batch.before, &candidates) {
             Ok(decision) => !decision.to_admit.iter().any(|admitted| admitted.name == node.name),
-            Err(found) => {
-                problems.extend(found);
+            Err(admission_problems) => {
+                problems.extend(admission_problems);
                 false
             }
         };
@@ -180,7 +180,7 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
             problems.extend(timeouts::problem(&batch.conf, batch.conf.nodes().len() + 1));
         }
         if !problems.is_empty() {
-            decided.insert(node.name.clone(), refusal(problems.join("; ")));
+            decisions.insert(node.name.clone(), refusal(problems.join("; ")));
             continue;
         }
         if is_quorum_at_risk && is_ha_used && request.may_disarm && !plan.disarms_ha {
@@ -205,14 +205,14 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
                     lines.join("\", \""),
                     node.name
                 ));
-                plan.outgrown.extend(lines);
+                plan.incompatible_options.extend(lines);
             }
         }
-        batch.standing.nodes = batch.conf.nodes();
-        batch.standing.options = batch.conf.quorum_options();
-        batch.standing.pending.remove(&node.name);
-        batch.standing.online.insert(node.name.clone());
-        batch.nodes.push(newcomer);
+        batch.after.nodes = batch.conf.nodes();
+        batch.after.options = batch.conf.quorum_options();
+        batch.after.pending.remove(&node.name);
+        batch.after.online.insert(node.name.clone());
+        batch.nodes.push(new_node);
         plan.with_guests.extend(request.with_guests.contains(&node.name).then(|| node.name.clone()));
         let reason = match (facts.is_in_transition(), is_listed) {
             (true, _) => {
@@ -229,40 +229,40 @@ fn simulate(request: &Request, primary: &DesiredNode, mut batch: Batch, decided:
             ),
             (false, false) => "not in a cluster: will join".to_owned(),
         };
-        decided.insert(node.name.clone(), Decision { action: Action::Join, reason });
+        decisions.insert(node.name.clone(), Decision { action: Action::Join, reason });
     }
     batch.finish(plan);
     let is_paused =
         primary.facts().and_then(|facts| facts.cluster.as_ref()?.qdevice_paused.as_ref()).is_some();
     if pauses_device || request.may_pause_device && is_paused && !plan.joins.is_empty() {
-        let (device, afterwards) = match qdevice::is_useful(&batch.standing.nodes) {
-            true => (Device::Returns, "and set up again afterwards"),
-            false => (Device::Goes, "and not set up again, because an odd number of nodes does not need one"),
+        let (device, afterwards) = match qdevice::is_useful(&batch.after.nodes) {
+            true => (DeviceOutcome::Restored, "and set up again afterwards"),
+            false => (DeviceOutcome::Removed, "and not set up again, because an odd number of nodes does not need one"),
         };
         plan.notes.push(format!("the quorum device will be removed before the nodes join, {afterwards}"));
-        (plan.device, batch.standing.has_qdevice) = (Some(device), device == Device::Returns);
+        (plan.device, batch.after.has_qdevice) = (Some(device), device == DeviceOutcome::Restored);
     }
-    plan.absent = batch.standing.offline_members();
-    if !plan.absent.is_empty() && !plan.joins.is_empty() {
+    plan.offline_members = batch.after.offline_members();
+    if !plan.offline_members.is_empty() && !plan.joins.is_empty() {
         plan.notes.push(format!(
-            "the joins change corosync.conf with {} not online. A member with the old file cannot rejoin and \
-             disrupts the others: run sddc.pve.site as soon as all members are online again",
-            plan.absent.join(", ")
+            "the joins change corosync.conf while these members are offline: {}. A member with the old file cannot \
+             rejoin and disrupts the others: run sddc.pve.site as soon as all members are online again",
+            plan.offline_members.join(", ")
         ));
     }
-    plan.notes.extend(advice(&batch.standing));
+    plan.notes.extend(advice(&batch.after));
     plan.notes.extend(timeouts::problem(&batch.conf, batch.conf.nodes().len()));
     plan.conf_after = batch.conf.render();
 }
 
 /// Removes the quorum device from the simulated cluster, and returns the problems that would prevent its removal.
 fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<String> {
-    let is_reached = |name: &&str| {
+    let is_available = |name: &&str| {
         batch.before.online.contains(*name)
             && request.nodes.iter().any(|node| node.name == *name && node.facts().is_some())
     };
-    let names = batch.before.nodes.iter().map(|listed| listed.name.as_str());
-    let missing = Vec::from_iter(names.filter(|name| !is_reached(name))).join(", ");
+    let names = batch.before.nodes.iter().map(|entry| entry.name.as_str());
+    let missing = Vec::from_iter(names.filter(|name| !is_available(name))).join(", ");
     let mut problems = Vec::new();
     if !missing.is_empty() {
         problems.push(format!(
@@ -286,8 +286,8 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
     }
     batch.conf.remove_qdevice();
     batch.conf.increment_version();
-    for standing in [&mut batch.before, &mut batch.standing] {
-        (standing.has_qdevice, standing.options) = (false, batch.conf.quorum_options());
+    for membership in [&mut batch.before, &mut batch.after] {
+        (membership.has_qdevice, membership.options) = (false, batch.conf.quorum_options());
     }
     problems
 }
@@ -295,42 +295,42 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
 /// Returns the joining nodes in join order. Nodes that are already admitted come first, because no other node can be
 /// admitted until they are online. Nodes that request a specific node ID come next, so that the ID is not assigned to
 /// another node.
-fn join_order<'a>(request: &'a Request, standing: &MembershipState, decided: &Decisions) -> Vec<&'a DesiredNode> {
+fn join_order<'a>(request: &'a Request, membership: &MembershipState, decisions: &Decisions) -> Vec<&'a DesiredNode> {
     let mut nodes: Vec<&DesiredNode> = request
         .nodes
         .iter()
-        .filter(|node| !decided.contains_key(&node.name) && node.facts().is_some())
+        .filter(|node| !decisions.contains_key(&node.name) && node.facts().is_some())
         .collect();
     nodes.sort_by_key(|node| {
-        let is_listed = standing.nodes.iter().any(|listed| listed.name == node.name);
+        let is_listed = membership.nodes.iter().any(|entry| entry.name == node.name);
         (!is_listed, node.nodeid.is_none())
     });
     nodes
 }
 
-/// Returns the problems of the node itself that prevent its join. `with_guests` lists all joining nodes that have
+/// Returns the problems of the node itself that prevent its join. `nodes_with_guests` lists all joining nodes that have
 /// guests.
 fn joiner_problems(
     request: &Request,
     node: &DesiredNode,
     facts: &NodeFacts,
     primary: &DesiredNode,
-    with_guests: &str,
+    nodes_with_guests: &str,
 ) -> Vec<String> {
     let mut problems = Vec::new();
     if !facts.guests.is_empty() && !facts.is_in_transition() && !request.with_guests.contains(&node.name) {
         let guests: Vec<String> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
         problems.push(format!(
             "the node has guests ({}), and joining would replace their configuration: import them with -e \
-             pve_join_with_guests={with_guests}, or create the cluster on this node",
+             pve_join_with_guests={nodes_with_guests}, or create the cluster on this node",
             guests.join(", ")
         ));
     }
     let major = |version: Option<&str>| version.and_then(tools::packages::major);
-    if let (Some(own), Some(theirs)) = (major(node.version()), major(primary.version()))
-        && own != theirs
+    if let (Some(own_major), Some(primary_major)) = (major(node.version()), major(primary.version()))
+        && own_major != primary_major
     {
-        problems.push(format!("the node runs Proxmox VE {own}, but {:?} runs Proxmox VE {theirs}: upgrade the older node first", primary.name));
+        problems.push(format!("the node runs Proxmox VE {own_major}, but {:?} runs Proxmox VE {primary_major}: upgrade the older node first", primary.name));
     }
     problems
 }

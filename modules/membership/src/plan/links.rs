@@ -13,7 +13,7 @@ use super::{Request, refusal};
 
 /// Parses the `link_networks` option into link numbers and networks.
 pub(crate) fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
-    let read = |(number, network): (String, Value)| {
+    let parse_entry = |(number, network): (String, Value)| {
         let link = number.parse().ok().filter(|number| *number <= MAX_LINK);
         let link = link.with_context(|| {
             format!("option \"link_networks\" has the invalid link number {number:?}: use a number from 0 to {MAX_LINK}")
@@ -21,11 +21,11 @@ pub(crate) fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Resu
         let network = network.as_str().unwrap_or_default().parse();
         Ok((link, network.map_err(|error| anyhow!("option \"link_networks\": link {link}: {error:#}"))?))
     };
-    option.unwrap_or_default().into_iter().map(read).collect()
+    option.unwrap_or_default().into_iter().map(parse_entry).collect()
 }
 
 /// Assigns links to each node. Refuses a node that has no address, or more than one, in a link's network.
-pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
+pub(super) fn choose(request: &mut Request, decisions: &mut super::Decisions) {
     let networks = request.link_networks.clone();
     if networks.is_empty() {
         return;
@@ -34,12 +34,12 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
         match links_of(node, &networks) {
             Ok(links) => node.links = Some(links),
             Err(reason) => {
-                decided.insert(node.name.clone(), refusal(reason));
+                decisions.insert(node.name.clone(), refusal(reason));
             }
         }
     }
     // A node that could not be inspected has no known addresses, but a member's configuration may contain them.
-    let listed: Vec<(String, BTreeMap<u8, String>)> = request
+    let configured_links: Vec<(String, BTreeMap<u8, String>)> = request
         .nodes
         .iter()
         .filter_map(|node| node.facts()?.cluster.as_ref())
@@ -47,8 +47,8 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
         .flat_map(|cluster| cluster.nodes.iter().map(|node| (node.name.clone(), node.links.clone())))
         .collect();
     for node in request.nodes.iter_mut().filter(|node| node.facts().is_none()) {
-        if let Some((_, known)) = listed.iter().find(|(name, _)| *name == node.name) {
-            let links = known.iter().map(|(number, address)| DesiredLink {
+        if let Some((_, addresses)) = configured_links.iter().find(|(name, _)| *name == node.name) {
+            let links = addresses.iter().map(|(number, address)| DesiredLink {
                 number: *number,
                 address: address.clone(),
                 priority: None,
@@ -58,7 +58,8 @@ pub(super) fn choose(request: &mut Request, decided: &mut super::Decisions) {
     }
 }
 
-/// Returns the nodes whose link addresses are all known. If the inventory specifies the addresses, these are all nodes.
+/// Returns the nodes whose link addresses are all known. If the inventory specifies the addresses, that includes every
+/// node.
 pub(super) fn nodes_with_known_links(request: &Request) -> Vec<DesiredNode> {
     let is_known = |node: &&DesiredNode| {
         let links = node.addresses();
@@ -79,8 +80,8 @@ pub(super) fn missing_link0_note(cluster: &ClusterConfig) -> Option<String> {
     })
 }
 
-/// Returns a node's links, using its address in each of `networks`. A link that has an address in the inventory keeps
-/// it.
+/// Returns a node's links, using the node's address in each of `networks`. An address that the inventory specifies for
+/// a link takes precedence.
 pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result<Vec<DesiredLink>, String> {
     let mut links: Vec<DesiredLink> = node.links.clone().unwrap_or_default();
     // Link 0 on the node's own address is only a default, so a network for that link overrides it.
@@ -92,27 +93,27 @@ pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result
         if links.iter().any(|link| link.number == *number) {
             continue;
         }
-        let own: Vec<&str> = facts
+        let candidates: Vec<&str> = facts
             .addresses
             .iter()
-            .map(|own| own.address.as_str())
+            .map(|own_address| own_address.address.as_str())
             .filter(|address| network.contains(address))
             .collect();
-        match own.as_slice() {
+        match candidates.as_slice() {
             [address] => {
                 links.push(DesiredLink { number: *number, address: (*address).to_owned(), priority: None });
             }
             [] => {
-                let all: Vec<&str> = facts.addresses.iter().map(|own| own.address.as_str()).collect();
+                let all_addresses: Vec<&str> = facts.addresses.iter().map(|own_address| own_address.address.as_str()).collect();
                 return Err(format!(
                     "it has no address in {network}, the network of link {number} (its addresses are {}): configure \
                      an address in that network, or correct the network",
-                    all.join(", ")
+                    all_addresses.join(", ")
                 ));
             }
             several => {
                 return Err(format!(
-                    "it has several addresses in {network}, the network of link {number}: {}: specify which one to \
+                    "it has several addresses in {network}, the network of link {number} ({}): specify which one to \
                      use",
                     several.join(", ")
                 ));

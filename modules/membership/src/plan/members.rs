@@ -24,19 +24,19 @@ pub(super) struct Cluster<'a> {
     /// The votes and quorum that the primary reports.
     pub(super) quorum: Quorum,
     /// The offline nodes in the node list that this plan can bring online, which restores quorum.
-    pub(super) awaited: Vec<&'a str>,
+    pub(super) pending_nodes: Vec<&'a str>,
 }
 
 /// The result of searching the inspected nodes for the cluster.
-pub(super) enum Found<'a> {
-    Nothing,
+pub(super) enum Discovery<'a> {
+    NoCluster,
     Cluster(Cluster<'a>),
     /// At least one cluster exists, but no node can join it, for the given reason.
     Conflict(String),
 }
 
 impl Cluster<'_> {
-    pub(super) fn listed(&self, name: &str) -> Option<&ClusterNode> {
+    pub(super) fn entry(&self, name: &str) -> Option<&ClusterNode> {
         self.view.nodes.iter().find(|node| node.name == name)
     }
 
@@ -48,7 +48,7 @@ impl Cluster<'_> {
 }
 
 /// Finds the cluster, and refuses members whose corosync.conf differs from the primary's.
-pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'a> {
+pub(super) fn find<'a>(request: &'a Request, decisions: &mut Decisions) -> Discovery<'a> {
     let members: Vec<(&DesiredNode, &NodeFacts, &ClusterConfig)> = request
         .nodes
         .iter()
@@ -60,10 +60,10 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'
         })
         .collect();
     if members.is_empty() {
-        return Found::Nothing;
+        return Discovery::NoCluster;
     }
     if let Some(reason) = conflicting_clusters(&members) {
-        return Found::Conflict(reason);
+        return Discovery::Conflict(reason);
     }
     // A member without a certificate has not finished its own join.
     let is_quorate = |(_, facts, _): &&(&DesiredNode, &NodeFacts, &ClusterConfig)| {
@@ -77,47 +77,47 @@ pub(super) fn find<'a>(request: &'a Request, decided: &mut Decisions) -> Found<'
         .or_else(|| members.iter().find(|(_, facts, _)| facts.quorum.is_some()))
         .unwrap_or(&members[0]);
     let (primary, facts, view) = *chosen;
-    for (node, facts, other) in &members {
-        if facts.state == ClusterState::Member && other.digest != view.digest {
-            decided.entry(node.name.clone()).or_insert_with(|| {
+    for (node, facts, other_view) in &members {
+        if facts.state == ClusterState::Member && other_view.digest != view.digest {
+            decisions.entry(node.name.clone()).or_insert_with(|| {
                 refusal(format!(
                     "corosync.conf has version {} on this node, but {:?} has version {}: run again in a few seconds. \
                      If the versions still differ, run \"systemctl restart pve-cluster\" on the node with the lower \
                      version",
-                    other.config_version, primary.name, view.config_version
+                    other_view.config_version, primary.name, view.config_version
                 ))
             });
         }
     }
     let quorum = facts.quorum.clone().unwrap_or_default();
-    let awaited = awaited(request, view, &quorum);
-    Found::Cluster(Cluster { primary, facts, view, quorum, awaited })
+    let pending = find_pending_nodes(request, view, &quorum);
+    Discovery::Cluster(Cluster { primary, facts, view, quorum, pending_nodes: pending })
 }
 
 /// Returns the nodes that were admitted but have not finished joining, provided that no other node is offline.
-fn awaited<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Quorum) -> Vec<&'a str> {
+fn find_pending_nodes<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Quorum) -> Vec<&'a str> {
     let is_waiting = |node: &&DesiredNode| {
         node.facts().is_some_and(|facts| facts.cluster.is_none() || facts.is_in_transition())
     };
-    let missing = view.nodes.iter().filter(|listed| !quorum.members.contains(&listed.nodeid));
-    let found: Option<Vec<&str>> = missing
-        .map(|listed| {
-            let waiting = request.nodes.iter().filter(is_waiting).find(|node| node.name == listed.name)?;
-            difference(waiting, listed).is_none().then_some(waiting.name.as_str())
+    let missing = view.nodes.iter().filter(|entry| !quorum.members.contains(&entry.nodeid));
+    let names: Option<Vec<&str>> = missing
+        .map(|entry| {
+            let waiting = request.nodes.iter().filter(is_waiting).find(|node| node.name == entry.name)?;
+            difference(waiting, entry).is_none().then_some(waiting.name.as_str())
         })
         .collect();
-    found.unwrap_or_default()
+    names.unwrap_or_default()
 }
 
 /// Detects separate clusters with the same name, which have different CAs. Returns the reason for refusing them.
 fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
-    let mut authorities: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut nodes_by_ca: BTreeMap<&str, &str> = BTreeMap::new();
     for (node, facts, _) in members.iter().filter(|(_, facts, _)| facts.pmxcfs.mounted) {
         if let Some(fingerprint) = &facts.ca_fingerprint {
-            authorities.entry(fingerprint).or_insert(&node.name);
+            nodes_by_ca.entry(fingerprint).or_insert(&node.name);
         }
     }
-    let nodes: Vec<&str> = authorities.into_values().collect();
+    let nodes: Vec<&str> = nodes_by_ca.into_values().collect();
     (nodes.len() > 1).then(|| {
         format!(
             "{} are in different clusters with the same name (their CAs differ): keep one cluster, and dissolve the \
@@ -132,28 +132,28 @@ fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) 
 pub(super) fn decide(
     node: &DesiredNode,
     cluster: &Cluster<'_>,
-    decided: &mut Decisions,
+    decisions: &mut Decisions,
     notes: &mut Vec<String>,
 ) {
-    if decided.contains_key(&node.name) {
+    if decisions.contains_key(&node.name) {
         return;
     }
-    let listed = cluster.listed(&node.name);
-    let nothing = |reason: &str| Decision { action: Action::None, reason: reason.to_owned() };
-    let decision = match (node.facts(), listed) {
-        (None, Some(listed)) if listed.online == Some(true) => nothing("online member that was not checked"),
-        (None, Some(_)) => nothing("offline member that could not be checked"),
+    let entry = cluster.entry(&node.name);
+    let no_action = |reason: &str| Decision { action: Action::None, reason: reason.to_owned() };
+    let decision = match (node.facts(), entry) {
+        (None, Some(entry)) if entry.online == Some(true) => no_action("online member that was not checked"),
+        (None, Some(_)) => no_action("offline member that could not be checked"),
         (None, None) => {
             notes.push(format!("{} could not be checked: run again when it is reachable", node.name));
-            nothing("could not be checked: include it in another run when it is reachable")
+            no_action("could not be checked: include it in another run when it is reachable")
         }
         (Some(facts), _) if facts.is_in_transition() => return,
-        (Some(facts), Some(listed)) if facts.cluster.is_some() => {
-            if let Some(what) = difference(node, listed) {
-                let remedy = if links_match(node, listed) { "" } else { LINKS_REMEDY };
-                notes.push(format!("{}: {what}: the cluster is left unchanged{remedy}", node.name));
-            } else if let Some(what) = priority_difference(node, cluster.view) {
-                notes.push(format!("{}: {what}: the cluster is left unchanged{LINKS_REMEDY}", node.name));
+        (Some(facts), Some(entry)) if facts.cluster.is_some() => {
+            if let Some(mismatch) = difference(node, entry) {
+                let remedy = if links_match(node, entry) { "" } else { LINKS_REMEDY };
+                notes.push(format!("{}: {mismatch}: the cluster is left unchanged{remedy}", node.name));
+            } else if let Some(mismatch) = priority_difference(node, cluster.view) {
+                notes.push(format!("{}: {mismatch}: the cluster is left unchanged{LINKS_REMEDY}", node.name));
             }
             match facts.state {
                 ClusterState::Member if facts.fingerprint.is_none() && node.name != cluster.primary.name => {
@@ -163,9 +163,9 @@ pub(super) fn decide(
                             .to_owned(),
                     }
                 }
-                ClusterState::Member => nothing("already a member"),
-                _ if facts.pmxcfs.mounted && facts.quorum.is_some() && !cluster.awaited.is_empty() => {
-                    nothing(&format!("already a member, but has no quorum until {} is online", cluster.awaited.join(", ")))
+                ClusterState::Member => no_action("already a member"),
+                _ if facts.pmxcfs.mounted && facts.quorum.is_some() && !cluster.pending_nodes.is_empty() => {
+                    no_action(&format!("already a member, but has no quorum until {} is online", cluster.pending_nodes.join(", ")))
                 }
                 _ => refusal(no_quorum_reason(facts, cluster)),
             }
@@ -173,16 +173,16 @@ pub(super) fn decide(
         (Some(facts), None) if facts.entry_under_former_name().is_some() => refusal(format!(
             "the node was renamed: the cluster lists it as {:?} and stores its guests under that name. Run \
              sddc.pve.recover for instructions on restoring the name",
-            facts.entry_under_former_name().map_or("", |listed| &listed.name)
+            facts.entry_under_former_name().map_or("", |entry| &entry.name)
         )),
         (Some(facts), None) if facts.cluster.is_some() => refusal(format!(
-            "this node still has the cluster's configuration, but {:?} no longer lists it: run sddc.pve.rejoin -e \
-             pve_rejoin=NODE",
+            "this node still has the cluster's configuration, but is no longer in the node list of {:?}: run \
+             sddc.pve.rejoin -e pve_rejoin=NODE",
             cluster.primary.name
         )),
         _ => return,
     };
-    decided.insert(node.name.clone(), decision);
+    decisions.insert(node.name.clone(), decision);
 }
 
 fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
@@ -226,38 +226,38 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
 }
 
 /// Describes how a node's links, node ID or votes in the inventory differ from those in the cluster, if they do.
-pub(super) fn difference(node: &DesiredNode, listed: &ClusterNode) -> Option<String> {
-    if !links_match(node, listed) {
-        let (listed, wanted) = (&listed.links, node.addresses());
-        return Some(format!("its links are {listed:?} in the cluster, but {wanted:?} in the inventory"));
+pub(super) fn difference(node: &DesiredNode, entry: &ClusterNode) -> Option<String> {
+    if !links_match(node, entry) {
+        let (entry, desired) = (&entry.links, node.addresses());
+        return Some(format!("its links are {entry:?} in the cluster, but {desired:?} in the inventory"));
     }
-    if let Some(nodeid) = node.nodeid.filter(|nodeid| *nodeid != listed.nodeid) {
+    if let Some(nodeid) = node.nodeid.filter(|nodeid| *nodeid != entry.nodeid) {
         return Some(format!(
             "its node ID is {} in the cluster, but {nodeid} in the inventory",
-            listed.nodeid
+            entry.nodeid
         ));
     }
-    let votes = node.votes.filter(|votes| *votes != listed.votes)?;
-    Some(format!("it has {} votes in the cluster, but {votes} in the inventory", listed.votes))
+    let votes = node.votes.filter(|votes| *votes != entry.votes)?;
+    Some(format!("it has {} votes in the cluster, but {votes} in the inventory", entry.votes))
 }
 
 /// Whether the node has the same links in the inventory and in the cluster. A manually created cluster may use names as
 /// link addresses. The plan does not resolve them, so a name matches any address.
-fn links_match(node: &DesiredNode, listed: &ClusterNode) -> bool {
-    let wanted = node.addresses();
-    let is_match = |own: &String, listed: &String| listed.parse::<IpAddr>().is_err() || addresses_equal(own, listed);
-    wanted.len() == listed.links.len()
-        && listed
+fn links_match(node: &DesiredNode, entry: &ClusterNode) -> bool {
+    let desired = node.addresses();
+    let is_match = |desired_address: &String, entry: &String| entry.parse::<IpAddr>().is_err() || addresses_equal(desired_address, entry);
+    desired.len() == entry.links.len()
+        && entry
             .links
             .iter()
-            .all(|(number, address)| wanted.get(number).is_some_and(|own| is_match(own, address)))
+            .all(|(number, address)| desired.get(number).is_some_and(|desired_address| is_match(desired_address, address)))
 }
 
 fn priority_difference(node: &DesiredNode, cluster: &ClusterConfig) -> Option<String> {
     let links = CorosyncConf::parse(&cluster.text).ok()?.links();
-    node.links().iter().find_map(|own| {
-        let listed = links.iter().find(|link| link.number == own.number)?.priority.unwrap_or(0);
-        let wanted = own.priority.filter(|wanted| *wanted != listed)?;
-        Some(format!("link {} has priority {listed} in the cluster, but {wanted} in the inventory", own.number))
+    node.links().iter().find_map(|desired_link| {
+        let entry = links.iter().find(|link| link.number == desired_link.number)?.priority.unwrap_or(0);
+        let desired = desired_link.priority.filter(|desired| *desired != entry)?;
+        Some(format!("link {} has priority {entry} in the cluster, but {desired} in the inventory", desired_link.number))
     })
 }

@@ -9,7 +9,7 @@ mod joins;
 pub(crate) mod links;
 mod members;
 mod report;
-mod returning;
+mod outdated;
 
 use std::collections::BTreeMap;
 
@@ -42,11 +42,11 @@ pub enum Action {
 /// What happens to a removed quorum device after the joins.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
-pub enum Device {
+pub enum DeviceOutcome {
     /// The device is set up again.
-    Returns,
+    #[serde(rename = "returns")] Restored,
     /// The device stays removed, because it would be harmful with an odd number of votes.
-    Goes,
+    #[serde(rename = "goes")] Removed,
 }
 
 /// The action planned for a node, with the reason for it.
@@ -72,7 +72,7 @@ pub struct Request {
     /// The network of each link whose addresses are taken from the nodes instead of the inventory.
     pub link_networks: Vec<(u8, Network)>,
     /// The maximum number of nodes that join together. If unset, only quorum limits the number.
-    pub wave_limit: Option<usize>,
+    pub batch_limit: Option<usize>,
     /// Whether HA may be disarmed while quorum is at risk.
     pub may_disarm: bool,
     /// The nodes that may import their guests into the cluster.
@@ -91,23 +91,23 @@ pub struct Plan {
     /// The joining nodes, in the order in which they join.
     pub joins: Vec<String>,
     /// The joining nodes, grouped into batches. The nodes of a batch are admitted together and then started together.
-    pub waves: Vec<Vec<String>>,
+    pub batches: Vec<Vec<String>>,
     /// The requested nodes, with the links that were chosen for them.
     pub nodes: Vec<DesiredNode>,
     /// The members that are currently online, including those that are not in the inventory.
     pub members: Vec<String>,
     /// The members that are offline and remain so.
-    pub absent: Vec<String>,
+    pub offline_members: Vec<String>,
     /// The members that were offline while corosync.conf changed and will receive the current version.
-    pub behind: Vec<String>,
+    pub outdated_members: Vec<String>,
     /// Whether HA must be disarmed until the nodes have joined.
     pub disarms_ha: bool,
     /// The nodes that import their guests when they join.
     pub with_guests: Vec<String>,
     /// What happens to the quorum device after the joins, if it is removed for them.
-    pub device: Option<Device>,
+    pub device: Option<DeviceOutcome>,
     /// The lines that are removed from `quorum { }` before the nodes join.
-    pub outgrown: Vec<String>,
+    pub incompatible_options: Vec<String>,
     /// The votes and quorum before and after the creation of the cluster and each batch.
     pub forecast: Vec<Forecast>,
     /// The cluster's current configuration version, or 0 if there is no cluster.
@@ -129,7 +129,7 @@ impl Plan {
 
     /// Whether the plan changes anything.
     pub fn has_work(&self) -> bool {
-        !self.behind.is_empty() || self.has_joins()
+        !self.outdated_members.is_empty() || self.has_joins()
     }
 
     /// Whether the plan creates the cluster.
@@ -149,48 +149,48 @@ type Decisions = BTreeMap<String, Decision>;
 /// Computes the plan for a request.
 pub fn plan(request: &Request) -> Plan {
     let mut plan = Plan::default();
-    let mut decided = Decisions::new();
+    let mut decisions = Decisions::new();
     let mut request = request.clone();
-    links::choose(&mut request, &mut decided);
-    let unknown = resolve_node_names(&mut request).err();
+    links::choose(&mut request, &mut decisions);
+    let name_error = resolve_node_names(&mut request).err();
     let request = &request;
     let problems: Vec<String> = inventory::cluster_name_problem(&request.cluster_name)
         .into_iter()
         .chain(inventory::problems(&links::nodes_with_known_links(request)))
-        .chain(unknown)
+        .chain(name_error)
         .collect();
     if !problems.is_empty() {
         let reason = format!("the inventory is inconsistent: {}: correct it first", problems.join("; "));
-        refuse_all(request, &mut decided, &reason);
+        refuse_all(request, &mut decisions, &reason);
     }
     for node in &request.nodes {
         if let Some(reason) = node.facts().and_then(|facts| ineligibility_reason(request, node, facts)) {
-            decided.entry(node.name.clone()).or_insert(refusal(reason));
+            decisions.entry(node.name.clone()).or_insert(refusal(reason));
         }
     }
-    match members::find(request, &mut decided) {
-        members::Found::Cluster(cluster) => {
-            plan.behind = returning::decide(request, &cluster, &mut decided);
+    match members::find(request, &mut decisions) {
+        members::Discovery::Cluster(cluster) => {
+            plan.outdated_members = outdated::decide(request, &cluster, &mut decisions);
             for node in &request.nodes {
-                members::decide(node, &cluster, &mut decided, &mut plan.notes);
+                members::decide(node, &cluster, &mut decisions, &mut plan.notes);
             }
-            // These members failed at a late stage of their join. Completing it does not change the cluster.
-            let unfinished = decided.iter().filter(|(_, decision)| decision.action == Action::Join);
+            // The join of these members failed at a late stage. Completing the join does not change the cluster.
+            let unfinished = decisions.iter().filter(|(_, decision)| decision.action == Action::Join);
             for (name, _) in unfinished {
                 plan.joins.push(name.clone());
-                plan.waves.push(vec![name.clone()]);
+                plan.batches.push(vec![name.clone()]);
             }
             plan.notes.extend(links::missing_link0_note(cluster.view));
             plan.members = cluster.members();
             plan.primary = Some(cluster.primary.name.clone());
             plan.conf_before = cluster.view.text.clone();
             plan.config_version = cluster.view.config_version;
-            joins::plan_joins(request, &cluster, &mut decided, &mut plan);
+            joins::plan_joins(request, &cluster, &mut decisions, &mut plan);
         }
-        members::Found::Nothing => plan_creation(request, &mut decided, &mut plan),
-        members::Found::Conflict(reason) => refuse_all(request, &mut decided, &reason),
+        members::Discovery::NoCluster => plan_creation(request, &mut decisions, &mut plan),
+        members::Discovery::Conflict(reason) => refuse_all(request, &mut decisions, &reason),
     }
-    record_decisions(request, decided, &mut plan);
+    record_decisions(request, decisions, &mut plan);
     let without_info = |node: &DesiredNode| DesiredNode {
         version: node.version().map(str::to_owned),
         host: None,
@@ -203,7 +203,7 @@ pub fn plan(request: &Request) -> Plan {
 
 /// Returns the nodes that are not offline, with their links and the facts that preflight checks compare between nodes.
 pub fn peers(request: &Request, plan: &Plan) -> Vec<NodeWithFacts<ComparedFacts>> {
-    let peer = |node: &DesiredNode| {
+    let to_peer = |node: &DesiredNode| {
         let facts = request.nodes.iter().find(|requested| requested.name == node.name).and_then(DesiredNode::facts);
         let mut info = facts.cloned().map(ComparedFacts::from);
         // A joining node's keys are replaced by those of the primary.
@@ -212,21 +212,21 @@ pub fn peers(request: &Request, plan: &Plan) -> Vec<NodeWithFacts<ComparedFacts>
         }
         NodeWithFacts { node: node.clone(), info }
     };
-    plan.nodes.iter().filter(|node| !plan.absent.contains(&node.name)).map(peer).collect()
+    plan.nodes.iter().filter(|node| !plan.offline_members.contains(&node.name)).map(to_peer).collect()
 }
 
 /// Replaces each reference to a node in the request, such as a host name or an address, with the node name.
 fn resolve_node_names(request: &mut Request) -> Result<(), String> {
     let clusters = request.nodes.iter().filter_map(|node| node.facts()?.cluster.as_ref());
     let cluster = clusters.into_iter().find(|cluster| cluster.name == request.cluster_name);
-    let listed: Vec<ConfNode> =
+    let conf_nodes: Vec<ConfNode> =
         cluster.into_iter().flat_map(|cluster| cluster.nodes.iter().map(ClusterNode::to_conf_node)).collect();
     let primary = request.primary.iter_mut().map(|name| (name, "the preferred first node (pve_primary)"));
-    for (name, what) in
+    for (name, source) in
         primary.chain(request.with_guests.iter_mut().map(|name| (name, "pve_join_with_guests")))
     {
-        *name = inventory::hosts::find(name, &request.nodes, &listed)
-            .map_err(|reason| format!("{what}: {reason}"))?;
+        *name = inventory::hosts::find(name, &request.nodes, &conf_nodes)
+            .map_err(|reason| format!("{source}: {reason}"))?;
     }
     Ok(())
 }
@@ -263,26 +263,26 @@ fn ineligibility_reason(request: &Request, node: &DesiredNode, facts: &NodeFacts
 }
 
 /// Plans a new cluster. Called if none of the inspected nodes is a member.
-fn plan_creation(request: &Request, decided: &mut Decisions, plan: &mut Plan) {
-    let unknown: Vec<&str> =
+fn plan_creation(request: &Request, decisions: &mut Decisions, plan: &mut Plan) {
+    let unchecked: Vec<&str> =
         request.nodes.iter().filter(|node| node.facts().is_none()).map(|node| node.name.as_str()).collect();
-    if !unknown.is_empty() {
+    if !unchecked.is_empty() {
         let reason = format!(
             "no cluster is known, but {} could not be checked and may already belong to one: make every host \
              reachable and run on the whole group (without --limit), or remove the unchecked hosts from the group",
-            unknown.join(", ")
+            unchecked.join(", ")
         );
-        refuse_all(request, decided, &reason);
+        refuse_all(request, decisions, &reason);
         return;
     }
-    if !decided.is_empty() {
-        let refused: Vec<&str> = decided.keys().map(String::as_str).collect();
+    if !decisions.is_empty() {
+        let refused: Vec<&str> = decisions.keys().map(String::as_str).collect();
         let reason = format!(
             "the cluster will not be created, because {} cannot take part: see the reason given for each refused \
              node",
             refused.join(", ")
         );
-        refuse_all(request, decided, &reason);
+        refuse_all(request, decisions, &reason);
         return;
     }
     let Some(primary) = choose_creator(request) else { return };
@@ -292,7 +292,7 @@ fn plan_creation(request: &Request, decided: &mut Decisions, plan: &mut Plan) {
              or choose another first node (pve_primary)",
             primary.name
         );
-        refuse_all(request, decided, &reason);
+        refuse_all(request, decisions, &reason);
         return;
     }
     let conf = CorosyncConf::create(&NewCluster {
@@ -312,9 +312,9 @@ fn plan_creation(request: &Request, decided: &mut Decisions, plan: &mut Plan) {
         }
         false => "no cluster exists yet: will create it",
     };
-    decided.insert(primary.name.clone(), Decision { action: Action::Create, reason: reason.to_owned() });
+    decisions.insert(primary.name.clone(), Decision { action: Action::Create, reason: reason.to_owned() });
     plan.primary = Some(primary.name.clone());
-    joins::plan_joins_to_new_cluster(request, primary, conf, decided, plan);
+    joins::plan_joins_to_new_cluster(request, primary, conf, decisions, plan);
 }
 
 /// Whether an earlier run has an unfinished cluster creation on this node.
@@ -325,21 +325,21 @@ fn is_creating(node: &DesiredNode) -> bool {
     })
 }
 
-/// Chooses the node that creates the cluster. In order of preference, this is the node that is already creating it, the
-/// requested primary, the only node that has guests and may not import them, or the first node.
+/// Chooses the node that creates the cluster. The candidates, in order of preference, are: the node that is already
+/// creating it, the requested primary, the only node that has guests and may not import them, and the first node.
 fn choose_creator(request: &Request) -> Option<&DesiredNode> {
     let creating = request.nodes.iter().find(|node| is_creating(node));
     let preferred =
-        request.primary.as_ref().and_then(|wanted| request.nodes.iter().find(|node| node.name == *wanted));
+        request.primary.as_ref().and_then(|name| request.nodes.iter().find(|node| node.name == *name));
     let has_guests = |node: &&DesiredNode| {
         node.facts().is_some_and(|facts| !facts.guests.is_empty())
             && !request.with_guests.contains(&node.name)
     };
-    let with_guests = || {
-        let mut found = request.nodes.iter().filter(has_guests);
-        found.next().filter(|_| found.next().is_none())
+    let only_node_with_guests = || {
+        let mut candidates = request.nodes.iter().filter(has_guests);
+        candidates.next().filter(|_| candidates.next().is_none())
     };
-    creating.or(preferred).or_else(with_guests).or_else(|| request.nodes.first())
+    creating.or(preferred).or_else(only_node_with_guests).or_else(|| request.nodes.first())
 }
 
 fn refusal(reason: String) -> Decision {
@@ -347,17 +347,17 @@ fn refusal(reason: String) -> Decision {
 }
 
 /// Refuses every node that has no decision yet.
-fn refuse_all(request: &Request, decided: &mut Decisions, reason: &str) {
+fn refuse_all(request: &Request, decisions: &mut Decisions, reason: &str) {
     for node in &request.nodes {
-        decided.entry(node.name.clone()).or_insert_with(|| refusal(reason.to_owned()));
+        decisions.entry(node.name.clone()).or_insert_with(|| refusal(reason.to_owned()));
     }
 }
 
-fn record_decisions(request: &Request, mut decided: Decisions, plan: &mut Plan) {
+fn record_decisions(request: &Request, mut decisions: Decisions, plan: &mut Plan) {
     for node in &request.nodes {
         let undecided = || refusal("the plan has no decision for this node: please report this as a bug".to_owned());
         // A name that is listed twice gets only one decision.
-        if let Some(decision) = decided.remove(&node.name).or_else(|| {
+        if let Some(decision) = decisions.remove(&node.name).or_else(|| {
             let is_new = !plan.decisions.iter().any(|(name, _)| *name == node.name);
             is_new.then(undecided)
         }) {

@@ -10,7 +10,7 @@ pub fn lines(plan: &Plan) -> Vec<String> {
         .iter()
         .map(|(name, decision)| format!("{name:width$}  {:6}  {}", action_name(decision.action), decision.reason))
         .collect();
-    let mut waves = 0;
+    let mut batch_number = 0;
     for step in &plan.forecast {
         let quorum = match (step.action, step.quorate_meanwhile) {
             ("create", _) => String::new(),
@@ -20,18 +20,18 @@ pub fn lines(plan: &Plan) -> Vec<String> {
         let label = match step.action {
             "create" => format!("{} creates the cluster", step.nodes.join(", ")),
             _ => {
-                waves += 1;
+                batch_number += 1;
                 let verb = if step.nodes.len() == 1 { "joins" } else { "join together" };
-                format!("wave {waves}: {} {verb}", step.nodes.join(", "))
+                format!("batch {batch_number}: {} {verb}", step.nodes.join(", "))
             }
         };
-        lines.push(format!("{label}: {} -> {}{quorum}", votes(&step.before), votes(&step.after)));
+        lines.push(format!("{label}: {} -> {}{quorum}", format_votes(&step.before), format_votes(&step.after)));
     }
     lines.extend(plan.notes.iter().map(|note| format!("note: {note}")));
     lines
 }
 
-fn votes(votes: &Votes) -> String {
+fn format_votes(votes: &Votes) -> String {
     let failures = match votes.tolerated_failures {
         1 => "1 failure".to_owned(),
         count => format!("{count} failures"),

@@ -10,22 +10,22 @@ use tools::{pveproxy, ssh_keys, sshd};
 use super::{Context, Purpose};
 use crate::credential::authorized_keys;
 
-pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let own = context.facts.addresses.first().map_or("127.0.0.1", |own| own.address.as_str());
+pub(super) fn sshd_allows_root_login(context: &Context<'_>) -> anyhow::Result<Finding> {
+    let own_address = context.facts.addresses.first().map_or("127.0.0.1", |own_address| own_address.address.as_str());
     let peers: Vec<(&str, &str)> = context
         .peers()
         .filter(|peer| peer.address.parse::<IpAddr>().is_ok())
         .map(|peer| (peer.name.as_str(), peer.address.as_str()))
         .collect();
     // A node without peers checks a login from its own address instead.
-    let logins = if peers.is_empty() { vec![(context.facts.node.as_str(), own)] } else { peers };
+    let logins = if peers.is_empty() { vec![(context.facts.node.as_str(), own_address)] } else { peers };
     let mut problems: Vec<(String, Vec<&str>)> = Vec::new();
     for (name, address) in &logins {
-        let Some(settings) = sshd::settings(context.node, address, own)? else {
+        let Some(settings) = sshd::settings(context.node, address, own_address)? else {
             return Finding::skipped("sshd is not installed on this node");
         };
         let Some(problem) = login_problem(&settings) else { continue };
-        match problems.iter_mut().find(|(known, _)| *known == problem) {
+        match problems.iter_mut().find(|(existing, _)| *existing == problem) {
             Some((_, names)) => names.push(name),
             None => problems.push((problem, vec![name])),
         }
@@ -41,7 +41,7 @@ pub(super) fn sshd_lets_root_in(context: &Context<'_>) -> anyhow::Result<Finding
     let hint = "migrations log in as root, so allow root to log in with a key (PermitRootLogin prohibit-password, \
          PubkeyAuthentication yes, and root in AllowUsers if that is set), and leave AuthorizedKeysFile at its \
          default";
-    match context.wanted.method.as_deref() {
+    match context.requirements.method.as_deref() {
         Some("ssh" | "token") => Finding::failed(finding, hint),
         _ => Finding::warned(finding, hint),
     }
@@ -52,8 +52,8 @@ fn login_problem(settings: &sshd::Settings) -> Option<String> {
         return Some(format!("sshd is configured with {setting}"));
     }
     let is_default_file = |file: &String| file.ends_with(".ssh/authorized_keys");
-    let is_elsewhere = !settings.key_files.is_empty() && !settings.key_files.iter().any(is_default_file);
-    is_elsewhere.then(|| {
+    let uses_other_files = !settings.key_files.is_empty() && !settings.key_files.iter().any(is_default_file);
+    uses_other_files.then(|| {
         format!(
             "sshd reads root's keys only from {}, not from .ssh/authorized_keys",
             settings.key_files.join(" ")
@@ -61,34 +61,34 @@ fn login_problem(settings: &sshd::Settings) -> Option<String> {
     })
 }
 
-pub(super) fn root_keys_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn root_keys_stay_valid(context: &Context<'_>) -> anyhow::Result<Finding> {
     let path = root_keys::SHARED;
     if context.purpose == Purpose::Member {
-        return member_keys(context);
+        return check_member_keys(context);
     }
     let text = sshd::root_key_lines(context.node)?;
-    let own = root_keys::effective_lines(&text).into_iter().filter(|line| line.command.is_none());
-    let own: Vec<String> = own.filter_map(|line| ssh_keys::fingerprint_of(line.key)).collect();
-    let mut lost = Vec::new();
+    let own_keys = root_keys::effective_lines(&text).into_iter().filter(|line| line.command.is_none());
+    let own_keys: Vec<String> = own_keys.filter_map(|line| ssh_keys::fingerprint_of(line.key)).collect();
+    let mut restricted_keys = Vec::new();
     for peer in context.peers() {
-        // The keys of other joining nodes are not shared. The facts that a plan passes on have no state, and contain
-        // keys only for the primary.
+        // The keys of other joining nodes are not shared with the cluster. Facts that come from a plan have no cluster
+        // state, and contain keys only for the primary.
         let is_shared = |state| !matches!(state, ClusterState::Standalone | ClusterState::Leftovers);
         let Some(facts) = peer.facts().filter(|facts| is_shared(facts.state)) else { continue };
-        let forced = facts.forced_keys.iter().filter(|(key, _)| own.contains(key));
-        lost.extend(forced.map(|(key, line)| format!("{key}, in {path} line {line} on {}", peer.name)));
+        let forced = facts.forced_keys.iter().filter(|(key, _)| own_keys.contains(key));
+        restricted_keys.extend(forced.map(|(key, line)| format!("{key}, in {path} line {line} on {}", peer.name)));
     }
-    lost.dedup();
-    if lost.is_empty() {
-        return Finding::passed(format!("{} authorised keys for root remain valid", own.len()));
+    restricted_keys.dedup();
+    if restricted_keys.is_empty() {
+        return Finding::passed(format!("{} authorised keys for root remain valid", own_keys.len()));
     }
     Finding::failed(
-        format!("keys that allow root to log in to this node would be restricted to a forced command in the cluster: {}", lost.join("; ")),
+        format!("keys that allow root to log in to this node would be restricted to a forced command in the cluster: {}", restricted_keys.join("; ")),
         "remove that line, or remove the key from root's authorized_keys on this node and log in with another key",
     )
 }
 
-fn member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
+fn check_member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
     let shadows = authorized_keys::shadows(context.node)?;
     let lines: Vec<String> = shadows.iter().map(|shadow| shadow.line.to_string()).collect();
     if lines.is_empty() {
@@ -112,10 +112,10 @@ fn member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
 pub(super) fn api_open_to_nodes(context: &Context<'_>) -> anyhow::Result<Finding> {
     let access = pveproxy::access(context.node)?;
     let file = pveproxy::FILE;
-    let ip = |text: &str| text.parse::<IpAddr>().ok().filter(|address| !address.is_loopback());
-    let own: Vec<IpAddr> =
-        context.facts.name_addresses.iter().filter_map(|address| ip(address)).take(1).collect();
-    if let (Some(listen), Some(address)) = (access.listen, own.first())
+    let parse_address = |text: &str| text.parse::<IpAddr>().ok().filter(|address| !address.is_loopback());
+    let own_addresses: Vec<IpAddr> =
+        context.facts.name_addresses.iter().filter_map(|address| parse_address(address)).take(1).collect();
+    if let (Some(listen), Some(address)) = (access.listen, own_addresses.first())
         && listen != *address
     {
         return Finding::failed(
@@ -125,9 +125,9 @@ pub(super) fn api_open_to_nodes(context: &Context<'_>) -> anyhow::Result<Finding
             format!("remove LISTEN_IP from {file}, then run systemctl restart pveproxy"),
         );
     }
-    let peers = context.peers().filter_map(|peer| ip(&peer.address));
+    let peers = context.peers().filter_map(|peer| parse_address(&peer.address));
     let refused: Vec<IpAddr> =
-        own.into_iter().chain(peers).filter(|address| !access.allows(*address)).collect();
+        own_addresses.into_iter().chain(peers).filter(|address| !access.allows(*address)).collect();
     if refused.is_empty() {
         return Finding::passed("pveproxy accepts all nodes");
     }

@@ -33,11 +33,11 @@ pub(super) fn time_source_reachable(context: &Context<'_>) -> anyhow::Result<Fin
     }
 }
 
-pub(super) fn clock_agrees(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let own = context.wanted.nodes.iter().position(|node| node.name == context.wanted.own).unwrap_or(0);
-    let ring = context.wanted.nodes.iter().cycle().skip(own + 1);
+pub(super) fn clock_matches_peers(context: &Context<'_>) -> anyhow::Result<Finding> {
+    let own_index = context.requirements.nodes.iter().position(|node| node.name == context.requirements.own_name).unwrap_or(0);
+    let ring = context.requirements.nodes.iter().cycle().skip(own_index + 1);
     let peers: Vec<(&str, IpAddr)> = ring
-        .take(context.wanted.nodes.len().saturating_sub(1))
+        .take(context.requirements.nodes.len().saturating_sub(1))
         .filter_map(|peer| Some((peer.name.as_str(), peer.address.parse().ok()?)))
         .collect();
     clocks::compare(context.node, &peers)

@@ -15,7 +15,7 @@ pub(super) const IN_TRANSITION: &str =
     "an earlier run left an operation unfinished: the next step will attach to it or roll it back first";
 
 pub(super) fn cluster_name_valid(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let name = &context.wanted.cluster_name;
+    let name = &context.requirements.cluster_name;
     match inventory::cluster_name_problem(name) {
         None => Finding::passed(format!("{name:?}")),
         Some(problem) => Finding::failed(problem, "change cluster_name"),
@@ -23,35 +23,35 @@ pub(super) fn cluster_name_valid(context: &Context<'_>) -> anyhow::Result<Findin
 }
 
 pub(super) fn inventory_consistent(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let mut findings = inventory::problems(&context.wanted.nodes);
+    let mut problems = inventory::problems(&context.requirements.nodes);
     let mut seen = BTreeSet::new();
-    let names = context.wanted.named.iter().filter(|name| name.parse::<IpAddr>().is_err());
+    let names = context.requirements.unresolved_nodes.iter().filter(|name| name.parse::<IpAddr>().is_err());
     for name in names.map(|name| inventory::node_name(name).to_ascii_lowercase()) {
-        findings.extend((!seen.insert(name.clone())).then(|| format!("two nodes have the name {name:?}")));
+        problems.extend((!seen.insert(name.clone())).then(|| format!("two nodes have the name {name:?}")));
     }
-    if findings.is_empty() {
-        return Finding::passed(format!("{} nodes", context.wanted.nodes.len()));
+    if problems.is_empty() {
+        return Finding::passed(format!("{} nodes", context.requirements.nodes.len()));
     }
-    Finding::failed(findings.join("; "), "correct the inventory")
+    Finding::failed(problems.join("; "), "correct the inventory")
 }
 
 pub(super) fn versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = &context.facts.version else { return Finding::skipped("Proxmox VE is not installed") };
-    let known: Vec<(&str, &str)> =
+    let Some(own_version) = &context.facts.version else { return Finding::skipped("Proxmox VE is not installed") };
+    let peer_versions: Vec<(&str, &str)> =
         context.peers().filter_map(|peer| Some((peer.name.as_str(), peer.version()?))).collect();
-    if known.is_empty() {
+    if peer_versions.is_empty() {
         return Finding::skipped("the other nodes' versions are not known");
     }
-    let others: Vec<String> = known
+    let mismatches: Vec<String> = peer_versions
         .iter()
-        .filter(|(_, version)| major(version) != Some(own.major))
+        .filter(|(_, version)| major(version) != Some(own_version.major))
         .map(|(name, version)| format!("{name} runs {version}"))
         .collect();
-    if others.is_empty() {
-        return Finding::passed(format!("{} other nodes also run version {}", known.len(), own.major));
+    if mismatches.is_empty() {
+        return Finding::passed(format!("{} other nodes also run version {}", peer_versions.len(), own_version.major));
     }
     Finding::failed(
-        format!("this node runs {}, but {}", own.manager, others.join(", ")),
+        format!("this node runs {}, but {}", own_version.manager, mismatches.join(", ")),
         "run sddc.pve.upgrade first, because mixed major versions are supported only during an upgrade",
     )
 }
@@ -59,41 +59,41 @@ pub(super) fn versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
 pub(super) fn not_in_foreign_cluster(context: &Context<'_>) -> anyhow::Result<Finding> {
     match &context.facts.cluster {
         None => Finding::passed("the node is not in a cluster"),
-        Some(cluster) if cluster.name == context.wanted.cluster_name => {
+        Some(cluster) if cluster.name == context.requirements.cluster_name => {
             Finding::passed(format!("the node is in cluster {:?}", cluster.name))
         }
         Some(cluster) => Finding::failed(
-            format!("the node is in cluster {:?}, not {:?}", cluster.name, context.wanted.cluster_name),
+            format!("the node is in cluster {:?}, not {:?}", cluster.name, context.requirements.cluster_name),
             "correct cluster_name or the inventory, or remove the node from its cluster first",
         ),
     }
 }
 
 pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = context.own() else {
+    let Some(own_node) = context.own_node() else {
         return Finding::skipped("this node is not one of the requested nodes");
     };
-    let views: Vec<&NodeFacts> = context.peers().filter_map(DesiredNode::facts).collect();
-    let mut is_known = false;
-    for cluster in views.iter().filter_map(|view| view.cluster.as_ref()) {
-        if cluster.name != context.wanted.cluster_name || context.purpose == Purpose::Member {
+    let peer_facts: Vec<&NodeFacts> = context.peers().filter_map(DesiredNode::facts).collect();
+    let mut has_member_facts = false;
+    for cluster in peer_facts.iter().filter_map(|facts| facts.cluster.as_ref()) {
+        if cluster.name != context.requirements.cluster_name || context.purpose == Purpose::Member {
             continue;
         }
-        is_known = true;
-        for listed in &cluster.nodes {
-            let is_same_name = listed.name == own.name;
-            if is_same_name && listed.online != Some(true) && links_match(own, listed) {
+        has_member_facts = true;
+        for entry in &cluster.nodes {
+            let is_same_name = entry.name == own_node.name;
+            if is_same_name && entry.online != Some(true) && links_match(own_node, entry) {
                 // The entry belongs to this node's own unfinished join, which will be completed.
                 continue;
             }
-            let taken =
-                own.links().into_iter().find(|link| listed.links.values().any(|a| addresses_equal(a, &link.address)));
-            match taken {
+            let conflicting_link =
+                own_node.links().into_iter().find(|link| entry.links.values().any(|address| addresses_equal(address, &link.address)));
+            match conflicting_link {
                 _ if is_same_name => {
                     return Finding::failed(
                         format!(
                             "cluster {:?} already has a different node named {:?}",
-                            cluster.name, own.name
+                            cluster.name, own_node.name
                         ),
                         "rename this node, or remove the old one from the cluster",
                     );
@@ -102,7 +102,7 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
                     return Finding::failed(
                         format!(
                             "this node's address {} is already used by {:?} in cluster {:?}",
-                            link.address, listed.name, cluster.name
+                            link.address, entry.name, cluster.name
                         ),
                         "give this node a unique address",
                     );
@@ -111,18 +111,18 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
             }
         }
     }
-    match is_known {
+    match has_member_facts {
         true => Finding::passed("the node's name and addresses are not in use in the cluster"),
         false => Finding::skipped("no facts are available from any member"),
     }
 }
 
-fn links_match(own: &DesiredNode, listed: &ClusterNode) -> bool {
-    let links = own.addresses();
-    links.len() == listed.links.len()
+fn links_match(own_node: &DesiredNode, entry: &ClusterNode) -> bool {
+    let links = own_node.addresses();
+    links.len() == entry.links.len()
         && links
             .iter()
-            .all(|(number, address)| listed.links.get(number).is_some_and(|known| addresses_equal(known, address)))
+            .all(|(number, address)| entry.links.get(number).is_some_and(|entry_address| addresses_equal(entry_address, address)))
 }
 
 pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -138,31 +138,31 @@ pub(super) fn no_guests(context: &Context<'_>) -> anyhow::Result<Finding> {
         anyhow::ensure!(context.facts.pmxcfs.mounted, "cannot list the guests, because /etc/pve is not mounted");
         return Finding::passed("no guests");
     }
-    let list: Vec<String> = guests.iter().map(|guest| format!("{} ({})", guest.vmid, guest.kind)).collect();
-    if context.wanted.with_guests {
-        return Finding::passed(format!("the node's guests will be imported: {}", list.join(", ")));
+    let descriptions: Vec<String> = guests.iter().map(|guest| format!("{} ({})", guest.vmid, guest.kind)).collect();
+    if context.requirements.with_guests {
+        return Finding::passed(format!("the node's guests will be imported: {}", descriptions.join(", ")));
     }
     Finding::failed(
-        format!("the node has guests: {}", list.join(", ")),
-        "import the guests (pve_join_with_guests, or the module option with_guests), or create the cluster on this \
-         node",
+        format!("the node has guests: {}", descriptions.join(", ")),
+        "import the guests (pve_join_with_guests, or the module option \"with_guests\"), or create the cluster on \
+         this node",
     )
 }
 
-pub(super) fn no_remnants(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn no_leftovers(context: &Context<'_>) -> anyhow::Result<Finding> {
     if context.purpose == Purpose::Member {
         return Finding::skipped("the node is a member");
     }
     if context.facts.is_in_transition() {
         return Finding::skipped(IN_TRANSITION);
     }
-    let remnants = &context.facts.leftovers;
-    if remnants.is_empty() {
+    let leftovers = &context.facts.leftovers;
+    if leftovers.is_empty() {
         return Finding::passed("no leftovers from an earlier cluster");
     }
-    let list: Vec<String> =
-        remnants.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
-    Finding::failed(list.join("; "), formats::facts::leftover_remedy(remnants))
+    let descriptions: Vec<String> =
+        leftovers.iter().map(|leftover| format!("{}: {}", leftover.path, leftover.detail)).collect();
+    Finding::failed(descriptions.join("; "), formats::facts::leftover_remedy(leftovers))
 }
 
 pub(super) fn corosync_not_running(context: &Context<'_>) -> anyhow::Result<Finding> {

@@ -33,18 +33,18 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
     };
     for peer in context.peers() {
         if let Ok(source) = peer.address.parse::<IpAddr>() {
-            let interface = context.own().and_then(|own| interface_of(context, &own.address));
+            let interface = context.own_node().and_then(|own_node| interface_of(context, &own_node.address));
             let packet = |port| Packet { protocol: "tcp", port, source, interface: interface.clone() };
             REQUIRED_PORTS.into_iter().for_each(|port| evaluate(packet(port), &peer.name));
             for ports in OPTIONAL_PORTS {
                 let dropped = ports.filter(|port| filter.evaluate(&packet(*port)) == Decision::Dropped);
-                closed_optional.extend(format_ranges(dropped).into_iter().map(|run| format!("tcp {run} from {}", peer.name)));
+                closed_optional.extend(format_ranges(dropped).into_iter().map(|range| format!("tcp {range} from {}", peer.name)));
             }
         }
         for (number, address) in peer.addresses() {
             let Ok(source) = address.parse() else { continue };
-            let own = context.own().and_then(|own| own.addresses().remove(&number));
-            let interface = own.and_then(|own| interface_of(context, &own));
+            let own_address = context.own_node().and_then(|own_node| own_node.addresses().remove(&number));
+            let interface = own_address.and_then(|address| interface_of(context, &address));
             let port = FIRST_PORT + u16::from(number);
             evaluate(Packet { protocol: "udp", port, source, interface }, &peer.name);
         }
@@ -69,25 +69,25 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
 
 /// Formats ascending numbers as single values and ranges, such as `5900` or `5900-5999`.
 fn format_ranges(numbers: impl Iterator<Item = u16>) -> Vec<String> {
-    let mut runs: Vec<(u16, u16)> = Vec::new();
+    let mut ranges: Vec<(u16, u16)> = Vec::new();
     for number in numbers {
-        match runs.last_mut() {
+        match ranges.last_mut() {
             Some((_, last)) if *last + 1 == number => *last = number,
-            _ => runs.push((number, number)),
+            _ => ranges.push((number, number)),
         }
     }
     let format_range = |(first, last)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
-    runs.into_iter().map(format_range).collect()
+    ranges.into_iter().map(format_range).collect()
 }
 
 fn interface_of(context: &Context<'_>, address: &str) -> Option<String> {
-    let own = context.facts.addresses.iter().find(|own| addresses_equal(&own.address, address));
-    own.map(|own| own.interface.clone())
+    let own_address = context.facts.addresses.iter().find(|own_address| addresses_equal(&own_address.address, address));
+    own_address.map(|own_address| own_address.interface.clone())
 }
 
-fn abbreviated_list(all: &[String]) -> String {
-    let shown = all[..all.len().min(6)].join(", ");
-    if all.len() > 6 { format!("{shown} and {} more", all.len() - 6) } else { shown }
+fn abbreviated_list(items: &[String]) -> String {
+    let shown = items[..items.len().min(6)].join(", ");
+    if items.len() > 6 { format!("{shown} and {} more", items.len() - 6) } else { shown }
 }
 
 pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -101,11 +101,11 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
         return Finding::passed("pve-firewall is enabled and accepts incoming packets by default");
     }
     // The built-in cluster rule covers only UDP ports 5404 and 5405, but link N uses port 5405 + N.
-    let links = context.own().map(|own| own.addresses().into_keys().collect::<Vec<_>>()).unwrap_or_default();
+    let links = context.own_node().map(|own_node| own_node.addresses().into_keys().collect::<Vec<_>>()).unwrap_or_default();
     let is_closed = |link: &u8| {
-        let from: Vec<String> = context.peers().filter_map(|peer| peer.addresses().remove(link)).collect();
+        let sources: Vec<String> = context.peers().filter_map(|peer| peer.addresses().remove(link)).collect();
         let port = FIRST_PORT + u16::from(*link);
-        !is_port_open(&cluster, port, &from) && !is_port_open(&host, port, &from)
+        !is_port_open(&cluster, port, &sources) && !is_port_open(&host, port, &sources)
     };
     let closed: Vec<u8> = links.into_iter().filter(|link| *link > 0 && is_closed(link)).collect();
     if closed.is_empty() {
@@ -128,11 +128,11 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
 /// Whether rules that precede those of pve-firewall accept the other nodes' packets on these links.
 fn is_accepted_earlier(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bool> {
     let Some(filter) = Filter::read(context.node, context.timeout)? else { return Ok(false) };
-    let own = context.own().map(|own| own.addresses()).unwrap_or_default();
+    let own_addresses = context.own_node().map(|own_node| own_node.addresses()).unwrap_or_default();
     let is_accepted = |link: &u8, peer: &DesiredNode| {
         let source = peer.addresses().remove(link).and_then(|address| address.parse().ok());
         source.is_none_or(|source| {
-            let interface = own.get(link).and_then(|own| interface_of(context, own));
+            let interface = own_addresses.get(link).and_then(|address| interface_of(context, address));
             let port = FIRST_PORT + u16::from(*link);
             filter.evaluate(&Packet { protocol: "udp", port, source, interface }) == Decision::Accepted
         })
@@ -144,24 +144,24 @@ fn is_accepted_earlier(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bo
 
 /// Whether a rule in the file opens a UDP port to all of these addresses. Aliases and IP sets are not resolved, and are
 /// assumed to contain the addresses.
-fn is_port_open(text: &str, port: u16, from: &[String]) -> bool {
+fn is_port_open(text: &str, port: u16, sources: &[String]) -> bool {
     let rules = text.lines().map(str::trim).filter(|line| line.starts_with("IN ACCEPT"));
     rules.into_iter().any(|rule| {
         let words: Vec<&str> = rule.split_whitespace().collect();
-        let value = |flag: &str| words.iter().position(|word| *word == flag).and_then(|at| words.get(at + 1));
+        let value = |flag: &str| words.iter().position(|word| *word == flag).and_then(|index| words.get(index + 1));
         let value = |name: &str| value(&format!("-{name}")).or_else(|| value(&format!("--{name}")));
         let is_udp = value("p").or_else(|| value("proto")).is_none_or(|protocol| *protocol == "udp");
         let ports = value("dport").map(|ports| {
-            ports.split(',').any(|part| {
-                let (first, last) = part.split_once(':').unwrap_or((part, part));
-                let is_from = first.parse::<u16>().is_ok_and(|first| first <= port);
-                is_from && last.parse::<u16>().is_ok_and(|last| port <= last)
+            ports.split(',').any(|item| {
+                let (first, last) = item.split_once(':').unwrap_or((item, item));
+                let is_above_start = first.parse::<u16>().is_ok_and(|first| first <= port);
+                is_above_start && last.parse::<u16>().is_ok_and(|last| port <= last)
             })
         });
-        let is_from = value("source").is_none_or(|list| {
+        let matches_sources = value("source").is_none_or(|list| {
             let parts = || list.split(',').map(parse_network);
-            from.iter().all(|address| parts().any(|part| part.is_none_or(|part| part.contains(address))))
+            sources.iter().all(|address| parts().any(|item| item.is_none_or(|item| item.contains(address))))
         });
-        is_udp && is_from && ports.unwrap_or(true)
+        is_udp && matches_sources && ports.unwrap_or(true)
     })
 }

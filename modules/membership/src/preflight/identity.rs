@@ -11,11 +11,11 @@ use tools::cloud_init::{self, Setting};
 
 use super::Context;
 
-fn known_peers<'a>(context: &'a Context<'_>) -> Vec<(&'a DesiredNode, &'a NodeFacts)> {
+fn peers_with_facts<'a>(context: &'a Context<'_>) -> Vec<(&'a DesiredNode, &'a NodeFacts)> {
     context.peers().filter_map(|peer| Some((peer, peer.facts()?))).collect()
 }
 
-pub(super) fn hostname_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn hostname_persists(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(text) = context.node.read("/etc/hostname")? else {
         return Finding::skipped("/etc/hostname does not exist");
     };
@@ -29,7 +29,7 @@ pub(super) fn hostname_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn hosts_file_persists(context: &Context<'_>) -> anyhow::Result<Finding> {
     let Some(config) = cloud_init::read(context.node)? else {
         return Finding::skipped("cloud-init does not run on this node");
     };
@@ -41,11 +41,11 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
     };
     if let Some(setting) = cloud_init::managed_hosts(&config) {
         let template = context.node.read("/etc/cloud/templates/hosts.debian.tmpl")?.unwrap_or_default();
-        let is_in_template = |node: &DesiredNode| template.split_whitespace().any(|word| word == node.address);
-        let nodes = &context.wanted.nodes;
+        let is_in_template = |node: &DesiredNode| template.split_whitespace().any(|field| field == node.address);
+        let nodes = &context.requirements.nodes;
         // A template that contains all nodes is a valid alternative to disabling the setting.
-        let has_all = setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_template);
-        if !has_all {
+        let template_has_all_nodes = setting.value != "localhost" && !nodes.is_empty() && nodes.iter().all(is_in_template);
+        if !template_has_all_nodes {
             return Finding::failed(
                 format!(
                     "cloud-init rewrites /etc/hosts at boot (manage_etc_hosts: {} in {}), which maps the node's name \
@@ -69,15 +69,15 @@ pub(super) fn hosts_kept(context: &Context<'_>) -> anyhow::Result<Finding> {
 /// that the node's name resolved to when pmxcfs started (pve-cluster, `.members`).
 pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> {
     let facts = context.facts;
-    let Some(listed) =
+    let Some(entry) =
         facts.cluster.as_ref().and_then(|conf| conf.nodes.iter().find(|node| node.name == facts.node))
     else {
         return Finding::skipped("the node is not in a cluster");
     };
-    let is_own = |address: &str| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
+    let is_own_address = |address: &str| facts.addresses.iter().any(|own_address| addresses_equal(&own_address.address, address));
     // A ring address that is a name is resolved by corosync and is not checked here.
-    let is_missing = |address: &str| address.parse::<std::net::IpAddr>().is_ok() && !is_own(address);
-    if let Some((link, address)) = listed.links.iter().find(|(_, address)| is_missing(address)) {
+    let is_missing = |address: &str| address.parse::<std::net::IpAddr>().is_ok() && !is_own_address(address);
+    if let Some((link, address)) = entry.links.iter().find(|(_, address)| is_missing(address)) {
         return Finding::failed(
             format!(
                 "corosync.conf uses {address} for link {link} of this node, but no interface has that address"
@@ -88,12 +88,12 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
             ),
         );
     }
-    let Some(current) = facts.name_addresses.iter().find(|address| is_own(address)) else {
+    let Some(current) = facts.name_addresses.iter().find(|address| is_own_address(address)) else {
         return Finding::skipped("the node's name does not resolve to any of its addresses");
     };
-    let is_known =
+    let matches_name =
         |candidate: &&String| facts.name_addresses.iter().any(|address| addresses_equal(address, candidate));
-    if let Some(candidate) = facts.pmxcfs.address.as_ref().filter(|candidate| !is_known(candidate)) {
+    if let Some(candidate) = facts.pmxcfs.address.as_ref().filter(|candidate| !matches_name(candidate)) {
         return Finding::failed(
             format!("pmxcfs announces this node at {candidate}, but its name resolves to {current}"),
             "run systemctl restart pve-cluster, then pvecm updatecerts --force and systemctl reload-or-restart \
@@ -112,96 +112,96 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     }
 }
 
-pub(super) fn local_directory_own(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn local_directory_matches_name(context: &Context<'_>) -> anyhow::Result<Finding> {
     if !context.facts.pmxcfs.mounted {
         return Finding::skipped("/etc/pve is not mounted");
     }
-    let own = &context.facts.node;
+    let own_name = &context.facts.node;
     let hint = "run systemctl restart pve-cluster, then pvecm updatecerts --force, and move any files that remain under the \
          old name";
     let local = context.node.path("/etc/pve/local");
     let link = std::fs::read_link(local)?;
-    let points_to = link.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    if points_to != *own {
+    let target_name = link.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    if target_name != *own_name {
         return Finding::failed(
-            format!("/etc/pve/local points to the directory of {points_to:?}, but the node is named {own:?}"),
+            format!("/etc/pve/local points to the directory of {target_name:?}, but the node is named {own_name:?}"),
             hint,
         );
     }
-    match context.node.exists(&format!("/etc/pve/nodes/{own}")) {
-        true => Finding::passed(format!("/etc/pve/local points to the directory of {own:?}")),
-        false => Finding::failed(format!("/etc/pve/nodes/{own} does not exist"), hint),
+    match context.node.exists(&format!("/etc/pve/nodes/{own_name}")) {
+        true => Finding::passed(format!("/etc/pve/local points to the directory of {own_name:?}")),
+        false => Finding::failed(format!("/etc/pve/nodes/{own_name} does not exist"), hint),
     }
 }
 
 pub(super) fn machine_id_unique(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = context.facts.machine_id.as_deref().filter(|id| !id.is_empty()) else {
+    let Some(own_id) = context.facts.machine_id.as_deref().filter(|id| !id.is_empty()) else {
         return Finding::failed("the node has no /etc/machine-id", "systemd-machine-id-setup");
     };
-    let known = known_peers(context);
-    if known.is_empty() {
+    let peers = peers_with_facts(context);
+    if peers.is_empty() {
         return Finding::skipped("no facts are available from the other nodes");
     }
-    let same: Vec<&str> = known
+    let clones: Vec<&str> = peers
         .iter()
-        .filter(|(_, facts)| facts.machine_id.as_deref() == Some(own))
+        .filter(|(_, facts)| facts.machine_id.as_deref() == Some(own_id))
         .map(|(peer, _)| peer.name.as_str())
         .collect();
-    if same.is_empty() {
-        return Finding::passed(format!("the machine ID differs from those of {} other nodes", known.len()));
+    if clones.is_empty() {
+        return Finding::passed(format!("the machine ID differs from those of {} other nodes", peers.len()));
     }
     Finding::failed(
-        format!("{} has the same /etc/machine-id, so one node is a clone of the other", same.join(", ")),
+        format!("{} has the same /etc/machine-id, so one node is a clone of the other", clones.join(", ")),
         "on the clone, run rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup, generate new \
          SSH host keys, and reboot",
     )
 }
 
 pub(super) fn addresses_unique(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = context.own() else {
+    let Some(own_node) = context.own_node() else {
         return Finding::skipped("this node is not one of the requested nodes");
     };
-    let known = known_peers(context);
-    if known.is_empty() {
+    let peers = peers_with_facts(context);
+    if peers.is_empty() {
         return Finding::skipped("no facts are available from the other nodes");
     }
-    let mut mine: Vec<String> = own.addresses().into_values().chain([own.address.clone()]).collect();
-    mine.sort();
-    mine.dedup();
-    let mut taken = Vec::new();
-    for (peer, facts) in &known {
+    let mut own_addresses: Vec<String> = own_node.addresses().into_values().chain([own_node.address.clone()]).collect();
+    own_addresses.sort();
+    own_addresses.dedup();
+    let mut conflicts = Vec::new();
+    for (peer, facts) in &peers {
         if facts.node == context.facts.node {
-            taken.push(format!("{} also has the host name {:?}", peer.name, facts.node));
+            conflicts.push(format!("{} also has the host name {:?}", peer.name, facts.node));
         }
-        for address in &mine {
-            if let Some(theirs) = facts.addresses.iter().find(|theirs| addresses_equal(&theirs.address, address)) {
-                taken.push(format!("{address} is also configured on {} of {}", theirs.interface, peer.name));
+        for address in &own_addresses {
+            if let Some(peer_address) = facts.addresses.iter().find(|peer_address| addresses_equal(&peer_address.address, address)) {
+                conflicts.push(format!("{address} is also configured on {} of {}", peer_address.interface, peer.name));
             }
         }
     }
-    if taken.is_empty() {
-        return Finding::passed(format!("the node's name and {} addresses are unique", mine.len()));
+    if conflicts.is_empty() {
+        return Finding::passed(format!("the node's name and {} addresses are unique", own_addresses.len()));
     }
-    Finding::failed(taken.join("; "), "give each node a unique name and unique addresses")
+    Finding::failed(conflicts.join("; "), "give each node a unique name and unique addresses")
 }
 
-pub(super) fn known_hosts_agree(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let known = known_peers(context);
-    if known.is_empty() {
+pub(super) fn known_hosts_match(context: &Context<'_>) -> anyhow::Result<Finding> {
+    let peers = peers_with_facts(context);
+    if peers.is_empty() {
         return Finding::skipped("the other nodes' host keys are not known");
     }
-    let identities: Vec<Identity> = known.iter().map(|(peer, facts)| Identity::new(peer, facts)).collect();
+    let identities: Vec<Identity> = peers.iter().map(|(peer, facts)| Identity::new(peer, facts)).collect();
     let mut problems = Vec::new();
     for path in known_hosts::FILES {
         let content = context.node.read_bytes(path)?.unwrap_or_default();
-        let Some(found) = known_hosts::repair(&content, &identities) else { continue };
-        for conflict in found.conflicts {
+        let Some(repair) = known_hosts::repair(&content, &identities) else { continue };
+        for conflict in repair.conflicts {
             problems.push(format!("{path} contains a different {} key for {}", conflict.algorithm, conflict.node));
         }
     }
     problems.dedup();
     if problems.is_empty() {
-        return Finding::passed(format!("no conflicting host keys are stored for {} nodes", known.len()));
+        return Finding::passed(format!("no conflicting host keys are stored for {} nodes", peers.len()));
     }
     Finding::failed(
         problems.join("; "),

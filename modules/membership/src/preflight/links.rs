@@ -17,10 +17,10 @@ const MAX_INTERFACE_DEPTH: usize = 4;
 
 /// Returns this node's links whose addresses are configured locally, each with its address.
 fn local_links<'a>(context: &'a Context<'_>) -> Vec<(DesiredLink, &'a Address)> {
-    let links = context.own().map(formats::inventory::DesiredNode::links).unwrap_or_default();
-    let own =
-        |link: &DesiredLink| context.facts.addresses.iter().find(|own| addresses_equal(&own.address, &link.address));
-    links.into_iter().filter_map(|link| Some((own(&link)?, link))).map(|(own, link)| (link, own)).collect()
+    let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
+    let own_address =
+        |link: &DesiredLink| context.facts.addresses.iter().find(|own_address| addresses_equal(&own_address.address, &link.address));
+    links.into_iter().filter_map(|link| Some((own_address(&link)?, link))).map(|(own_address, link)| (link, own_address)).collect()
 }
 
 pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -29,24 +29,24 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
         return Finding::skipped("no link uses an address of this node");
     }
     let mut problems = Vec::new();
-    for (link, own) in &links {
-        let state = match interface_state(context.node, &own.interface)? {
+    for (link, own_address) in &links {
+        let state = match interface_state(context.node, &own_address.interface)? {
             InterfaceState::Up => continue,
             InterfaceState::Absent => "does not exist",
             InterfaceState::Down => "is down",
             InterfaceState::NoCarrier => "has no carrier",
         };
-        problems.push(format!("interface {} of link {} {state}", own.interface, link.number));
+        problems.push(format!("interface {} of link {} {state}", own_address.interface, link.number));
     }
     let hint =
         "bring the interface up (run \"ifup\" or connect its cable), or correct the links in the inventory";
     if !problems.is_empty() {
         return Finding::failed(problems.join(", "), hint);
     }
-    for (index, (link, own)) in links.iter().enumerate() {
-        if let Some((other, _)) = links[..index].iter().find(|(_, other)| other.interface == own.interface) {
+    for (index, (link, own_address)) in links.iter().enumerate() {
+        if let Some((other, _)) = links[..index].iter().find(|(_, other)| other.interface == own_address.interface) {
             let finding =
-                format!("links {} and {} share interface {}", other.number, link.number, own.interface);
+                format!("links {} and {} share interface {}", other.number, link.number, own_address.interface);
             return Finding::warned(
                 finding,
                 "move one link to a separate interface and network, or omit the second link, because it would fail \
@@ -55,7 +55,7 @@ pub(super) fn link_interfaces(context: &Context<'_>) -> anyhow::Result<Finding> 
         }
     }
     let names: Vec<String> =
-        links.iter().map(|(link, own)| format!("link {} on {}", link.number, own.interface)).collect();
+        links.iter().map(|(link, own_address)| format!("link {} on {}", link.number, own_address.interface)).collect();
     Finding::passed(names.join(", "))
 }
 
@@ -65,18 +65,18 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("no link uses an address of this node");
     }
     let mut problems = Vec::new();
-    for (link, own) in &links {
-        let Some(network) = Network::containing(&own.address, own.prefix) else { continue };
+    for (link, own_address) in &links {
+        let Some(network) = Network::containing(&own_address.address, own_address.prefix) else { continue };
         for other in &context.facts.addresses {
-            let is_same_address = addresses_equal(&other.address, &own.address);
-            if is_same_address && other.interface != own.interface {
-                problems.push(format!("address {} of link {} is also configured on {}", own.address, link.number, other.interface));
+            let is_same_address = addresses_equal(&other.address, &own_address.address);
+            if is_same_address && other.interface != own_address.interface {
+                problems.push(format!("address {} of link {} is also configured on {}", own_address.address, link.number, other.interface));
             // An interface gets several IPv6 addresses automatically. A second link in the network is reported by
             // link-networks.
             } else if !is_same_address
                 && network.contains(&other.address)
                 && !other.address.contains(':')
-                && !links.iter().any(|(_, of_link)| addresses_equal(&of_link.address, &other.address))
+                && !links.iter().any(|(_, link_address)| addresses_equal(&link_address.address, &other.address))
             {
                 problems.push(format!(
                     "address {} on {} is also in {network}, the network of link {}",
@@ -88,7 +88,7 @@ pub(super) fn link_addresses(context: &Context<'_>) -> anyhow::Result<Finding> {
     if problems.is_empty() {
         return Finding::passed(format!("each of the {} links has exactly one address on this node", links.len()));
     }
-    // PVE/QemuServer/StateFile.pm, `get_migration_ip`
+    // See `get_migration_ip` in PVE/QemuServer/StateFile.pm.
     Finding::warned(
         problems.join("; "),
         "keep only one address per link network on the node, because Proxmox VE cannot migrate over a network in \
@@ -102,19 +102,19 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("no link uses an address of this node");
     }
     let mut problems = Vec::new();
-    for (link, own) in &links {
-        let Some(network) = Network::containing(&own.address, own.prefix) else { continue };
+    for (link, own_address) in &links {
+        let Some(network) = Network::containing(&own_address.address, own_address.prefix) else { continue };
         for peer in context.peers() {
-            if let Some(theirs) =
-                peer.addresses().get(&link.number).filter(|theirs| !network.contains(theirs))
+            if let Some(peer_address) =
+                peer.addresses().get(&link.number).filter(|peer_address| !network.contains(peer_address))
             {
-                problems.push(format!("link {} of {} has the address {theirs}, which is outside {network}", link.number, peer.name));
+                problems.push(format!("link {} of {} has the address {peer_address}, which is outside {network}", link.number, peer.name));
             }
         }
-        let twin = links
+        let same_network = links
             .iter()
             .find(|(other, address)| other.number < link.number && network.contains(&address.address));
-        if let Some((other, _)) = twin {
+        if let Some((other, _)) = same_network {
             problems
                 .push(format!("links {} and {} are in the same network {network}", other.number, link.number));
         }
@@ -127,17 +127,17 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (mut problems, mut count) = (Vec::new(), 0);
-    for (link, own) in local_links(context) {
-        let Some(mtu) = own.mtu else { continue };
+    for (link, own_address) in local_links(context) {
+        let Some(mtu) = own_address.mtu else { continue };
         for peer in context.peers() {
             let (Some(facts), Some(address)) = (peer.facts(), peer.addresses().remove(&link.number)) else {
                 continue;
             };
-            let theirs = facts.addresses.iter().find(|theirs| addresses_equal(&theirs.address, &address));
-            let Some(theirs) = theirs.and_then(|theirs| theirs.mtu) else { continue };
+            let peer_address = facts.addresses.iter().find(|candidate| addresses_equal(&candidate.address, &address));
+            let Some(peer_mtu) = peer_address.and_then(|address| address.mtu) else { continue };
             count += 1;
-            if theirs != mtu {
-                problems.push(format!("link {} has MTU {mtu} on this node, but {theirs} on {}", link.number, peer.name));
+            if peer_mtu != mtu {
+                problems.push(format!("link {} has MTU {mtu} on this node, but {peer_mtu} on {}", link.number, peer.name));
             }
         }
     }
@@ -150,18 +150,18 @@ pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
     Finding::failed(problems.join("; "), "set the same MTU on all interfaces in a network")
 }
 
-pub(super) fn bonds_suit(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn bond_modes_suitable(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (mut problems, mut bonds) = (Vec::new(), Vec::new());
-    for (link, own) in local_links(context) {
-        for bond in underlying_bonds(context, &own.interface, MAX_INTERFACE_DEPTH)? {
-            let file = |leaf: &str| -> anyhow::Result<String> {
-                let text = context.node.read(&format!("/sys/class/net/{bond}/bonding/{leaf}"))?;
+    for (link, own_address) in local_links(context) {
+        for bond in underlying_bonds(context, &own_address.interface, MAX_INTERFACE_DEPTH)? {
+            let read_setting = |setting: &str| -> anyhow::Result<String> {
+                let text = context.node.read(&format!("/sys/class/net/{bond}/bonding/{setting}"))?;
                 Ok(text.unwrap_or_default().split_whitespace().next().unwrap_or_default().to_owned())
             };
-            let mode = file("mode")?;
+            let mode = read_setting("mode")?;
             if UNSUITABLE_BOND_MODES.contains(&mode.as_str()) {
                 problems.push(format!("link {} is on {bond} with mode {mode}", link.number));
-            } else if mode == "802.3ad" && file("lacp_rate")? == "slow" {
+            } else if mode == "802.3ad" && read_setting("lacp_rate")? == "slow" {
                 problems.push(format!("link {} is on {bond} with the slow LACP rate", link.number));
             }
             bonds.push(bond);
@@ -187,17 +187,17 @@ fn underlying_bonds(context: &Context<'_>, name: &str, depth: usize) -> anyhow::
     if context.node.exists(&format!("{dir}/bonding/mode")) {
         return Ok(vec![name.to_owned()]);
     }
-    let mut below = context.node.list(&format!("{dir}/brif"))?;
-    let lower = context.node.list(&dir)?;
-    below.extend(lower.iter().filter_map(|entry| entry.strip_prefix("lower_").map(str::to_owned)));
-    below.sort();
-    below.dedup();
-    let mut found = Vec::new();
-    for port in below.iter().filter(|_| depth > 0) {
-        found.extend(underlying_bonds(context, port, depth - 1)?);
+    let mut lower_interfaces = context.node.list(&format!("{dir}/brif"))?;
+    let entries = context.node.list(&dir)?;
+    lower_interfaces.extend(entries.iter().filter_map(|entry| entry.strip_prefix("lower_").map(str::to_owned)));
+    lower_interfaces.sort();
+    lower_interfaces.dedup();
+    let mut bonds = Vec::new();
+    for port in lower_interfaces.iter().filter(|_| depth > 0) {
+        bonds.extend(underlying_bonds(context, port, depth - 1)?);
     }
-    found.dedup();
-    Ok(found)
+    bonds.dedup();
+    Ok(bonds)
 }
 
 pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -210,23 +210,23 @@ pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Findi
     if preparation::link_probe::unit::is_running(context.node) {
         return Finding::skipped("the ports are used by a link probe, which stops when corosync needs them");
     }
-    let links = context.own().map(formats::inventory::DesiredNode::links).unwrap_or_default();
-    let wanted: Vec<u16> = links.iter().map(|link| FIRST_PORT + u16::from(link.number)).collect();
-    let mut taken = Vec::new();
+    let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
+    let required_ports: Vec<u16> = links.iter().map(|link| FIRST_PORT + u16::from(link.number)).collect();
+    let mut used_ports = Vec::new();
     for file in ["/proc/net/udp", "/proc/net/udp6"] {
         let text = context.node.read(file)?.unwrap_or_default();
         // Each line starts with `sl local_address`. The address and port are in hexadecimal (proc_net(5)).
-        let local = text.lines().skip(1).filter_map(|line| line.split_whitespace().nth(1));
-        let ports = local.filter_map(|address| u16::from_str_radix(address.rsplit(':').next()?, 16).ok());
-        taken.extend(ports.filter(|port| wanted.contains(port)));
+        let local_addresses = text.lines().skip(1).filter_map(|line| line.split_whitespace().nth(1));
+        let ports = local_addresses.filter_map(|address| u16::from_str_radix(address.rsplit(':').next()?, 16).ok());
+        used_ports.extend(ports.filter(|port| required_ports.contains(port)));
     }
-    taken.sort();
-    taken.dedup();
-    if taken.is_empty() {
-        return Finding::passed(format!("the UDP ports are free: {}", format_ports(&wanted)));
+    used_ports.sort();
+    used_ports.dedup();
+    if used_ports.is_empty() {
+        return Finding::passed(format!("the UDP ports are free: {}", format_ports(&required_ports)));
     }
     Finding::failed(
-        format!("UDP ports are already in use on this node: {}", format_ports(&taken)),
+        format!("UDP ports are already in use on this node: {}", format_ports(&used_ports)),
         "find the program with \"ss -ulpn\" and stop it, because corosync needs port 5405 plus the link number",
     )
 }

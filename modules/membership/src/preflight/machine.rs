@@ -6,10 +6,10 @@ use tools::{apt, packages};
 
 use super::Context;
 
-/// The paths to which a cluster writes on its own: its database, the journals and the task list.
+/// The paths that a cluster writes to during normal operation, for its database, the journals and the task list.
 const WRITABLE_PATHS: [&str; 3] = ["/", "/var/lib/pve-cluster", "/var/log"];
 /// Free space in KiB below which the check fails, because the node cannot keep working for long. Below `LOW_SPACE_KIB`,
-/// it only warns.
+/// the check only warns.
 const MIN_SPACE_KIB: u64 = 100 << 10;
 const LOW_SPACE_KIB: u64 = 1 << 20;
 
@@ -45,9 +45,9 @@ pub(super) fn disk_space(context: &Context<'_>) -> anyhow::Result<Finding> {
         })
         .collect();
     anyhow::ensure!(!free.is_empty(), "df did not list any file system: {}", output.tail());
-    let (mount_point, left) = free.into_iter().min_by_key(|(_, left)| *left).unwrap_or(("/", 0));
-    let finding = format!("{} MiB left on {mount_point}", left >> 10);
-    match left {
+    let (mount_point, free_kib) = free.into_iter().min_by_key(|(_, free_kib)| *free_kib).unwrap_or(("/", 0));
+    let finding = format!("{} MiB left on {mount_point}", free_kib >> 10);
+    match free_kib {
         0..MIN_SPACE_KIB => {
             Finding::failed(finding, "free up disk space, because pmxcfs cannot write its database to a full disk")
         }
@@ -65,17 +65,17 @@ pub(super) fn no_pending_upgrade(context: &Context<'_>) -> anyhow::Result<Findin
         );
     }
     let release = context.node.read("/etc/os-release")?.unwrap_or_default();
-    let own = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
-    let Some(own) = own.map(|word| word.trim_matches('"')).and_then(release_index) else {
+    let installed = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
+    let Some(installed) = installed.map(|codename| codename.trim_matches('"')).and_then(release_index) else {
         return Finding::skipped("the Debian release is not known");
     };
     let sources = apt::sources(context.node)?;
     let suites = sources.iter().flat_map(|source| &source.suites);
-    let newer: Vec<&str> = suites.filter_map(|suite| release_index(suite)).filter(|it| *it > own).map(release_name).collect();
+    let newer: Vec<&str> = suites.filter_map(|suite| release_index(suite)).filter(|index| *index > installed).map(release_name).collect();
     match newer.first() {
-        None => Finding::passed(format!("the packages are from Debian {}", release_name(own))),
+        None => Finding::passed(format!("the packages are from Debian {}", release_name(installed))),
         Some(newer) => Finding::warned(
-            format!("the repositories are for Debian {newer}, but the node runs {}", release_name(own)),
+            format!("the repositories are for Debian {newer}, but the node runs {}", release_name(installed)),
             "finish upgrading the node first, or revert the repositories",
         ),
     }
@@ -89,8 +89,8 @@ fn release_index(suite: &str) -> Option<usize> {
     RELEASES.iter().position(|release| *release == base)
 }
 
-fn release_name(rank: usize) -> &'static str {
-    RELEASES[rank]
+fn release_name(index: usize) -> &'static str {
+    RELEASES[index]
 }
 
 /// Checks that APT can read its sources. A single unreadable source prevents all installations and updates.
@@ -98,8 +98,8 @@ pub(super) fn apt_usable(context: &Context<'_>) -> anyhow::Result<Finding> {
     let count = apt::sources(context.node)?.len();
     match apt::sources_error(context.node, context.timeout)? {
         None => Finding::passed(format!("APT can read all {count} package sources")),
-        Some(why) => Finding::failed(
-            format!("APT cannot read its package sources: {why}"),
+        Some(reason) => Finding::failed(
+            format!("APT cannot read its package sources: {reason}"),
             "correct the reported entry in /etc/apt, then run apt-get update",
         ),
     }
@@ -107,8 +107,8 @@ pub(super) fn apt_usable(context: &Context<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn subscription(context: &Context<'_>) -> anyhow::Result<Finding> {
     let has_subscription = apt::has_subscription(context.node)?;
-    let enterprise = apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
-    match (has_subscription, enterprise) {
+    let uses_enterprise_repository = apt::sources(context.node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
+    match (has_subscription, uses_enterprise_repository) {
         (true, _) => Finding::passed("the node has a subscription"),
         (false, true) => Finding::failed(
             "the enterprise repository is enabled, but APT cannot read it without a subscription",
@@ -119,18 +119,18 @@ pub(super) fn subscription(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-pub(super) fn repositories_set(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let all = apt::sources(context.node)?;
-    let pve_uris: Vec<&str> = all
+pub(super) fn repository_configured(context: &Context<'_>) -> anyhow::Result<Finding> {
+    let sources = apt::sources(context.node)?;
+    let pve_uris: Vec<&str> = sources
         .iter()
         .flat_map(|source| &source.uris)
         .map(String::as_str)
         .filter(|address| address.contains("proxmox.com") && address.contains("/pve"))
         .collect();
     match pve_uris.first() {
-        Some(first) => Finding::passed(format!("{} repositories are enabled, and Proxmox VE packages come from {first}", all.len())),
+        Some(first) => Finding::passed(format!("{} repositories are enabled, and Proxmox VE packages come from {first}", sources.len())),
         None => Finding::failed(
-            format!("none of the {} repositories provides Proxmox VE, so it receives no updates", all.len()),
+            format!("none of the {} repositories provides Proxmox VE, so it receives no updates", sources.len()),
             "add the enterprise or the no-subscription repository, and use the same one on all nodes",
         ),
     }

@@ -13,7 +13,7 @@ use crate::credential::ticket;
 /// corosync-keygen and Proxmox VE are in this range.
 const KEY_SIZES: std::ops::RangeInclusive<usize> = 128..=4096;
 
-pub(super) fn authkey_fits(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn authkey_size_valid(context: &Context<'_>) -> anyhow::Result<Finding> {
     if context.purpose != Purpose::Member {
         return Finding::skipped("the node is not a member yet");
     }
@@ -57,7 +57,7 @@ pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {
     }
 }
 
-pub(super) fn ha_quiet(context: &Context<'_>) -> anyhow::Result<Finding> {
+pub(super) fn ha_inactive(context: &Context<'_>) -> anyhow::Result<Finding> {
     context.facts.ensure_known(&["ha"])?;
     let ha = &context.facts.ha;
     let resources = ha.resources.join(", ");
@@ -86,7 +86,7 @@ fn has_joining_nodes(context: &Context<'_>) -> bool {
                 || member.links.values().any(|address| address == name)
         })
     };
-    context.peers().map(|peer| &peer.name).chain(&context.wanted.named).any(|name| !is_member(name.as_str()))
+    context.peers().map(|peer| &peer.name).chain(&context.requirements.unresolved_nodes).any(|name| !is_member(name.as_str()))
 }
 
 pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
@@ -104,62 +104,62 @@ pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn root_enabled(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(method) = context.wanted.method.as_deref() else {
+    let Some(method) = context.requirements.method.as_deref() else {
         return Finding::skipped("the join method is not known");
     };
     if !matches!(method, "api" | "expect" | "auto" | "ticket") {
-        return Finding::skipped(format!("method {method} does not log in as root@pam"));
+        return Finding::skipped(format!("the join method \"{method}\" does not log in as root@pam"));
     }
     if context.purpose == Purpose::Join {
         return Finding::skipped("applies only to members that admit nodes");
     }
-    let listed = || context.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let is_joining = context.peers().any(|peer| !listed().any(|member| member.name == peer.name));
+    let members = || context.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let is_joining = context.peers().any(|peer| !members().any(|member| member.name == peer.name));
     match &context.facts.root_pam_problem {
         None => Finding::passed("root@pam is enabled"),
         Some(_) if !is_joining => Finding::skipped("no node is about to join"),
         Some(problem) => {
-            Finding::failed(format!("{problem}, but method {method} logs in as this user"), ticket::ENABLE_ROOT)
+            Finding::failed(format!("{problem}, but the join method \"{method}\" logs in as this user"), ticket::ENABLE_ROOT)
         }
     }
 }
 
 pub(super) fn root_without_second_factor(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(method) = context.wanted.method.as_deref() else {
+    let Some(method) = context.requirements.method.as_deref() else {
         return Finding::skipped("the join method is not known");
     };
     if !matches!(method, "api" | "expect" | "auto") {
-        return Finding::skipped(format!("method {method} does not use a password"));
+        return Finding::skipped(format!("the join method \"{method}\" does not use a password"));
     }
     if context.purpose == Purpose::Join {
         return Finding::skipped("applies only to members that admit nodes");
     }
-    let used = ticket::second_factors(context.node)?;
-    if used.is_empty() {
+    let factors = ticket::second_factors(context.node)?;
+    if factors.is_empty() {
         return Finding::passed("root@pam has no second factor");
     }
     Finding::failed(
-        format!("root@pam has a second factor ({}), which method {method} cannot provide", used.join(", ")),
-        "use method brokered or ticket, neither of which needs a password",
+        format!("root@pam has a second factor ({}), which the join method \"{method}\" cannot provide", factors.join(", ")),
+        "use the join method \"brokered\" or \"ticket\", neither of which needs a password",
     )
 }
 
 pub(super) fn package_versions_match(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = &context.facts.version else { return Finding::skipped("Proxmox VE is not installed") };
+    let Some(own_versions) = &context.facts.version else { return Finding::skipped("Proxmox VE is not installed") };
     let (mut differing, mut count) = (Vec::new(), 0);
     for peer in context.peers() {
-        let Some(theirs) = peer.facts().and_then(|facts| facts.version.as_ref()) else { continue };
+        let Some(peer_versions) = peer.facts().and_then(|facts| facts.version.as_ref()) else { continue };
         count += 1;
         let pairs = [
-            ("pve-manager", Some(&own.manager), Some(&theirs.manager)),
-            ("pve-cluster", own.pve_cluster.as_ref(), theirs.pve_cluster.as_ref()),
-            ("corosync", own.corosync.as_ref(), theirs.corosync.as_ref()),
+            ("pve-manager", Some(&own_versions.manager), Some(&peer_versions.manager)),
+            ("pve-cluster", own_versions.pve_cluster.as_ref(), peer_versions.pve_cluster.as_ref()),
+            ("corosync", own_versions.corosync.as_ref(), peer_versions.corosync.as_ref()),
         ];
-        for (package, mine, other) in pairs {
-            if let (Some(mine), Some(other)) = (mine, other)
-                && mine != other
+        for (package, own_version, peer_version) in pairs {
+            if let (Some(own_version), Some(peer_version)) = (own_version, peer_version)
+                && own_version != peer_version
             {
-                differing.push(format!("{package} is {mine} on this node, but {other} on {}", peer.name));
+                differing.push(format!("{package} is {own_version} on this node, but {peer_version} on {}", peer.name));
             }
         }
     }

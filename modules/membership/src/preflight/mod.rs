@@ -36,7 +36,7 @@ pub enum Purpose {
 
 /// A file that must have specific content.
 #[derive(Clone, Debug, serde::Deserialize)]
-pub struct WantedFile {
+pub struct RequiredFile {
     /// The path of the file.
     pub path: String,
     /// The SHA-256 digest of the expected content, in hexadecimal.
@@ -45,15 +45,15 @@ pub struct WantedFile {
 
 /// The desired state that the node is checked against, and the selection of checks.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct Requirements {
     /// The name of the cluster.
     pub cluster_name: String,
     /// The cluster's nodes whose addresses are known.
     pub nodes: Vec<DesiredNode>,
     /// The nodes that were specified only by a name or an address.
-    pub named: Vec<String>,
+    pub unresolved_nodes: Vec<String>,
     /// This node's name in `nodes`.
-    pub own: String,
+    pub own_name: String,
     /// The bridges that must be up.
     pub bridges: Vec<String>,
     /// The TCP ports that must be reachable on every other node.
@@ -61,7 +61,7 @@ pub struct Wanted {
     /// The packages that must be installed.
     pub packages: Vec<String>,
     /// The files that must have specific content.
-    pub files: Vec<WantedFile>,
+    pub files: Vec<RequiredFile>,
     /// The join method, if known.
     pub method: Option<String>,
     /// Whether this node imports its guests into the cluster.
@@ -80,24 +80,24 @@ pub struct Wanted {
 struct Context<'a> {
     node: &'a Node,
     facts: &'a NodeFacts,
-    wanted: &'a Wanted,
+    requirements: &'a Requirements,
     purpose: Purpose,
     /// The timeout for each command and connection.
     timeout: Duration,
 }
 
 impl Context<'_> {
-    fn own(&self) -> Option<&DesiredNode> {
-        self.wanted.nodes.iter().find(|node| node.name == self.wanted.own)
+    fn own_node(&self) -> Option<&DesiredNode> {
+        self.requirements.nodes.iter().find(|node| node.name == self.requirements.own_name)
     }
 
     fn peers(&self) -> impl Iterator<Item = &DesiredNode> {
-        self.wanted.nodes.iter().filter(|node| node.name != self.wanted.own)
+        self.requirements.nodes.iter().filter(|node| node.name != self.requirements.own_name)
     }
 
     /// Whether the check was explicitly requested in `only`.
     fn is_requested(&self, id: &str) -> bool {
-        self.wanted.only.as_ref().is_some_and(|only| only.iter().any(|wanted| wanted == id))
+        self.requirements.only.as_ref().is_some_and(|only| only.iter().any(|requested| requested == id))
     }
 }
 
@@ -106,18 +106,18 @@ impl Context<'_> {
 pub fn run(
     node: &Node,
     facts: &NodeFacts,
-    wanted: &Wanted,
+    requirements: &Requirements,
     purpose: Purpose,
     timeout: Duration,
 ) -> anyhow::Result<Vec<Finding>> {
-    let selection = Selection { only: wanted.only.as_deref(), skip: &wanted.skip, ignore: &wanted.ignore };
+    let selection = Selection { only: requirements.only.as_deref(), skip: &requirements.skip, ignore: &requirements.ignore };
     selection.ensure_known(CHECKS)?;
-    let context = Context { node, facts, wanted, purpose, timeout };
+    let context = Context { node, facts, requirements, purpose, timeout };
     let mut findings = match node.is_sequential() {
         true => selection.run(CHECKS, &context),
         false => selection.run_in_parallel(CHECKS, &context),
     };
-    for finding in findings.iter_mut().filter(|finding| wanted.advisory.contains(&finding.id.as_str())) {
+    for finding in findings.iter_mut().filter(|finding| requirements.advisory.contains(&finding.id.as_str())) {
         finding.severity = Severity::Warning;
     }
     Ok(findings)

@@ -13,26 +13,26 @@ use tools::network::{InterfaceState, interface_state};
 
 use super::{Context, Purpose};
 
-/// Timeout for a connection to a peer. It is longer than a healthy network ever needs, yet short enough for a cluster
-/// in which every peer is down.
+/// Timeout for a connection to a peer. It is longer than a healthy network ever needs, yet short enough to be tolerable
+/// when every peer is down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (node, wanted) = (&context.facts.node, &context.wanted.own);
-    if context.wanted.nodes.is_empty() {
+    let (node, expected_name) = (&context.facts.node, &context.requirements.own_name);
+    if context.requirements.nodes.is_empty() {
         return Finding::skipped("no nodes were specified");
     }
-    if node != wanted {
+    if node != expected_name {
         return Finding::failed(
-            format!("the host name is {node:?}, but the inventory names the node {wanted:?}"),
+            format!("the host name is {node:?}, but the inventory names the node {expected_name:?}"),
             "change one of the two names, and note that a node cannot be renamed once it is in a cluster",
         );
     }
-    let named = &context.wanted.named;
-    match context.own() {
-        Some(_) if !named.is_empty() && context.peers().next().is_none() && !named.contains(node) => {
+    let unresolved_nodes = &context.requirements.unresolved_nodes;
+    match context.own_node() {
+        Some(_) if !unresolved_nodes.is_empty() && context.peers().next().is_none() && !unresolved_nodes.contains(node) => {
             Finding::warned(
-                format!("node {node:?} is not one of {}", named.join(", ")),
+                format!("node {node:?} is not one of {}", unresolved_nodes.join(", ")),
                 "a cluster identifies its nodes by host name, so pass the host names to pve_cluster_validate",
             )
         }
@@ -42,39 +42,39 @@ pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding
 }
 
 pub(super) fn own_name_resolves(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (name, found) = (&context.facts.node, &context.facts.name_addresses);
-    let address = context.own().map_or("ADDRESS", |own| own.address.as_str());
+    let (name, resolved) = (&context.facts.node, &context.facts.name_addresses);
+    let address = context.own_node().map_or("ADDRESS", |own_node| own_node.address.as_str());
     let hint = format!("add \"{address} {name}\" to /etc/hosts, and remove the name from the line for 127.0.1.1");
-    if found.is_empty() {
+    if resolved.is_empty() {
         return Finding::failed(format!("{name:?} does not resolve"), hint);
     }
-    if let Some(loopback) = found.iter().find(|address| is_loopback(address)) {
+    if let Some(loopback) = resolved.iter().find(|address| is_loopback(address)) {
         return Finding::failed(format!("{name:?} resolves to the loopback address {loopback}"), hint);
     }
-    let is_own = |address: &&String| {
-        let bare = address.split('%').next().unwrap_or_default();
-        context.facts.addresses.iter().any(|own| addresses_equal(&own.address, bare))
+    let is_own_address = |address: &&String| {
+        let without_zone = address.split('%').next().unwrap_or_default();
+        context.facts.addresses.iter().any(|local| addresses_equal(&local.address, without_zone))
     };
-    match found.iter().find(is_own) {
-        Some(own) => Finding::passed(format!("{name:?} resolves to {own}")),
+    match resolved.iter().find(is_own_address) {
+        Some(local) => Finding::passed(format!("{name:?} resolves to {local}")),
         None => Finding::failed(
-            format!("{name:?} resolves to {}, which is not an address of this node", found.join(", ")),
+            format!("{name:?} resolves to {}, which is not an address of this node", resolved.join(", ")),
             hint,
         ),
     }
 }
 
 pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let nodes = &context.wanted.nodes;
+    let nodes = &context.requirements.nodes;
     if nodes.is_empty() {
         return Finding::skipped("no nodes were specified");
     }
-    let answers =
+    let results =
         context.node.parallel_map(nodes, NETWORK_CONCURRENCY, |node| resolution_problem(context, &node.name, &node.address));
     let (mut problems, mut is_unreachable) = (Vec::new(), false);
-    for answer in answers {
-        let Some(ResolutionProblem { text, is_address_unresolved: is_of_address }) = answer? else { continue };
-        is_unreachable |= is_of_address;
+    for result in results {
+        let Some(ResolutionProblem { text, is_address_unresolved }) = result? else { continue };
+        is_unreachable |= is_address_unresolved;
         problems.push(text);
     }
     let hint = "add all nodes to /etc/hosts, as sddc.pve.node_prepare does";
@@ -92,25 +92,25 @@ struct ResolutionProblem {
 }
 
 fn resolution_problem(context: &Context<'_>, name: &str, address: &str) -> anyhow::Result<Option<ResolutionProblem>> {
-    let found = names::resolve(context.node, name, context.timeout)?;
-    let wanted = match address.parse::<IpAddr>() {
+    let resolved = names::resolve(context.node, name, context.timeout)?;
+    let expected = match address.parse::<IpAddr>() {
         Ok(_) => vec![address.to_owned()],
         Err(_) => names::resolve(context.node, address, context.timeout)?,
     };
-    let text = if wanted.is_empty() {
+    let text = if expected.is_empty() {
         Some(format!("the address {address:?} of {name:?} does not resolve"))
-    } else if found.is_empty() {
+    } else if resolved.is_empty() {
         Some(format!("{name:?} does not resolve"))
-    } else if found.iter().any(|found| wanted.iter().any(|wanted| addresses_equal(found, wanted))) {
+    } else if resolved.iter().any(|resolved| expected.iter().any(|expected| addresses_equal(resolved, expected))) {
         None
     } else {
-        Some(format!("{name:?} resolves to {} instead of {}", found.join(", "), wanted.join(", ")))
+        Some(format!("{name:?} resolves to {} instead of {}", resolved.join(", "), expected.join(", ")))
     };
-    Ok(text.map(|text| ResolutionProblem { text, is_address_unresolved: wanted.is_empty() }))
+    Ok(text.map(|text| ResolutionProblem { text, is_address_unresolved: expected.is_empty() }))
 }
 
 pub(super) fn bridge_up(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let bridges = &context.wanted.bridges;
+    let bridges = &context.requirements.bridges;
     if bridges.is_empty() {
         return Finding::skipped("no bridges are required");
     }
@@ -130,12 +130,12 @@ pub(super) fn bridge_up(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn links_local(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let Some(own) = context.own() else {
+    let Some(own_node) = context.own_node() else {
         return Finding::skipped("this node is not one of the requested nodes");
     };
-    let links = own.links();
+    let links = own_node.links();
     let is_foreign =
-        |address: &str| !context.facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
+        |address: &str| !context.facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
     let foreign: Vec<String> = links
         .iter()
         .filter(|link| is_foreign(&link.address))
@@ -144,7 +144,7 @@ pub(super) fn links_local(context: &Context<'_>) -> anyhow::Result<Finding> {
     if foreign.is_empty() {
         return Finding::passed(format!("{} links use addresses of this node", links.len()));
     }
-    let local: Vec<&str> = context.facts.addresses.iter().map(|own| own.address.as_str()).collect();
+    let local: Vec<&str> = context.facts.addresses.iter().map(|local| local.address.as_str()).collect();
     Finding::failed(
         format!("{}, but this node only has {}", foreign.join(", "), local.join(", ")),
         "correct the links in the inventory, or configure the address on the node. Otherwise corosync would form an \
@@ -156,7 +156,7 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
     let (unit, name) = (firewall::UNIT, "sddc-pve-firewall");
     let units = tools::services::query(context.node, &[name], context.timeout)?;
     let state = units.get(name).cloned().unwrap_or_default();
-    let hint = "sddc.pve.node_prepare installs and starts it";
+    let hint = "run sddc.pve.node_prepare, which installs and starts it";
     if !state.is_installed() {
         if firewall::is_managed_by_pve_firewall(context.node)? {
             return Finding::passed(
@@ -191,29 +191,29 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
         let address = match peer.address.parse::<IpAddr>() {
             Ok(ip) => Some(ip),
             Err(_) => {
-                let found = names::resolve(context.node, &peer.address, context.timeout)?;
-                found.first().and_then(|address| address.parse().ok())
+                let resolved = names::resolve(context.node, &peer.address, context.timeout)?;
+                resolved.first().and_then(|address| address.parse().ok())
             }
         };
         let Some(ip) = address else {
             anyhow::bail!("the address {:?} of {:?} does not resolve", peer.address, peer.name)
         };
         targets
-            .extend(context.wanted.ports.iter().map(|port| (peer.name.as_str(), SocketAddr::new(ip, *port))));
+            .extend(context.requirements.ports.iter().map(|port| (peer.name.as_str(), SocketAddr::new(ip, *port))));
     }
     // Nodes that are specified only by name are not resolved. The name may not resolve, or may not resolve to the
     // address that the join uses.
-    let is_certain = !targets.is_empty();
-    for (name, ip) in context.wanted.named.iter().filter_map(|name| Some((name, name.parse().ok()?))) {
-        targets.extend(context.wanted.ports.iter().map(|port| (name.as_str(), SocketAddr::new(ip, *port))));
+    let has_known_addresses = !targets.is_empty();
+    for (name, ip) in context.requirements.unresolved_nodes.iter().filter_map(|name| Some((name, name.parse().ok()?))) {
+        targets.extend(context.requirements.ports.iter().map(|port| (name.as_str(), SocketAddr::new(ip, *port))));
     }
     if targets.is_empty() {
         return Finding::skipped("there are no other nodes or no ports to check");
     }
-    let limit = CONNECT_TIMEOUT.min(context.timeout);
+    let timeout = CONNECT_TIMEOUT.min(context.timeout);
     let failures = context.node.parallel_map(&targets, NETWORK_CONCURRENCY, |(name, address)| {
-        let error = context.node.connect(*address, limit).err()?;
-        Some(format!("{name} {address}: {}", describe_connect_error(&error, limit)))
+        let error = context.node.connect(*address, timeout).err()?;
+        Some(format!("{name} {address}: {}", describe_connect_error(&error, timeout)))
     });
     let failures: Vec<String> = failures.into_iter().flatten().collect();
     if failures.is_empty() {
@@ -224,18 +224,18 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
              allow the port",
         _ => "start the service (ssh, pveproxy) on that node, or open the port in the firewalls between the nodes",
     };
-    if is_certain {
+    if has_known_addresses {
         Finding::failed(failures.join("; "), hint)
     } else {
         Finding::warned(failures.join("; "), hint)
     }
 }
 
-fn describe_connect_error(error: &std::io::Error, limit: Duration) -> String {
+fn describe_connect_error(error: &std::io::Error, timeout: Duration) -> String {
     match error.kind() {
         std::io::ErrorKind::ConnectionRefused => "refused".to_owned(),
         std::io::ErrorKind::TimedOut | std::io::ErrorKind::WouldBlock => {
-            format!("no response within {} s", limit.as_secs_f32())
+            format!("no response within {} s", timeout.as_secs_f32())
         }
         _ => error.to_string().to_lowercase(),
     }

@@ -16,7 +16,7 @@ pub(super) fn running_as_root(context: &Context<'_>) -> anyhow::Result<Finding> 
     // The line lists the real, effective, saved and file system user IDs (proc_pid_status(5)).
     match ids.and_then(|ids| ids.split_whitespace().nth(1)) {
         Some("0") => Finding::passed("runs as root"),
-        Some(uid) => Finding::failed(format!("runs as user id {uid}"), "run the module as root, for example with become"),
+        Some(uid) => Finding::failed(format!("runs as user ID {uid}"), "run the module as root, for example with become"),
         None => anyhow::bail!("/proc/self/status does not contain a user ID"),
     }
 }
@@ -46,13 +46,13 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
 }
 
 pub(super) fn packages_installed(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let wanted = &context.wanted.packages;
-    if wanted.is_empty() {
+    let required = &context.requirements.packages;
+    if required.is_empty() {
         return Finding::skipped("no packages are required");
     }
-    let missing = packages::missing(context.node, wanted)?;
+    let missing = packages::missing(context.node, required)?;
     if missing.is_empty() {
-        return Finding::passed(format!("{} packages are installed", wanted.len()));
+        return Finding::passed(format!("{} packages are installed", required.len()));
     }
     Finding::failed(
         format!("not installed: {}", missing.join(", ")),
@@ -61,7 +61,7 @@ pub(super) fn packages_installed(context: &Context<'_>) -> anyhow::Result<Findin
 }
 
 pub(super) fn files_current(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let files = &context.wanted.files;
+    let files = &context.requirements.files;
     if files.is_empty() {
         return Finding::skipped("no files are required");
     }
@@ -78,7 +78,7 @@ pub(super) fn files_current(context: &Context<'_>) -> anyhow::Result<Finding> {
     if differing.is_empty() {
         return Finding::passed(format!("{} files are correct", files.len()));
     }
-    Finding::failed(differing.join(", "), "sddc.pve.node_prepare writes these files")
+    Finding::failed(differing.join(", "), "run sddc.pve.node_prepare, which writes these files")
 }
 
 pub(super) fn pmxcfs_running(context: &Context<'_>) -> anyhow::Result<Finding> {

@@ -74,7 +74,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "repositories",
         "A Proxmox VE package repository is enabled.",
         "Add the enterprise or the no-subscription repository. Use the same one on all nodes.",
-        machine::repositories_set,
+        machine::repository_configured,
     ),
     Check::warning(
         "subscription",
@@ -100,7 +100,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
          tickets. A definite difference of 1 second or more is a warning. The APIs report their time in \
          whole seconds.",
         "Configure the same time servers on all nodes, and restart chrony.",
-        clock::clock_agrees,
+        clock::clock_matches_peers,
     ),
     Check::error(
         "cluster-name-valid",
@@ -124,7 +124,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "hostname-kept",
         "The host name will be the same after a reboot.",
         "Set the correct name with `hostnamectl set-hostname`.",
-        identity::hostname_kept,
+        identity::hostname_persists,
     ),
     Check::warning(
         "hosts-kept",
@@ -132,14 +132,14 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
          C(preserve_hostname)).",
         "Set `manage_etc_hosts: false` and `preserve_hostname: true` in the cloud-init configuration, or \
          disable cloud-init.",
-        identity::hosts_kept,
+        identity::hosts_file_persists,
     ),
     Check::error(
         "local-directory-own",
         "C(/etc/pve/local) points to the directory for the node's current name, not for a previous one.",
         "Restart `pve-cluster`, run `pvecm updatecerts --force`, and move any files that remain under the \
          old name.",
-        identity::local_directory_own,
+        identity::local_directory_matches_name,
     ),
     Check::error(
         "machine-id-unique",
@@ -178,14 +178,14 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "known-hosts-agree",
         "No known_hosts file contains an SSH host key for a node that differs from the node's actual key.",
         "Find out why the key changed, then run `trust`. On a standalone node, use `ssh-keygen -R`.",
-        identity::known_hosts_agree,
+        identity::known_hosts_match,
     ),
     Check::error(
         "sshd-lets-root-in",
         "Root can log in with an SSH key. A failure is only a warning if the join method does not need this.",
         "Set `PermitRootLogin prohibit-password`, add root to any `AllowUsers`, and leave \
          `AuthorizedKeysFile` at its default.",
-        access::sshd_lets_root_in,
+        access::sshd_allows_root_login,
     ),
     Check::error(
         "root-keys-kept",
@@ -193,7 +193,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
          C(/etc/pve/priv/authorized_keys) first, so none of the keys may be restricted to a forced command \
          in that file.",
         "Remove the line given in the message, or log in with another key.",
-        access::root_keys_kept,
+        access::root_keys_stay_valid,
     ),
     Check::error(
         "api-open-to-nodes",
@@ -242,7 +242,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "bonds-suit",
         "Bonds that carry links use a mode that is suitable for corosync, and LACP bonds use the fast rate.",
         "Use active-backup, or LACP with the fast rate on both ends.",
-        links::bonds_suit,
+        links::bond_modes_suitable,
     ),
     Check::error(
         "corosync-ports-free",
@@ -300,7 +300,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "authkey-fits",
         "On a member, the corosync key has a size that corosync accepts.",
         "Copy `/etc/corosync/authkey` from another member, with mode 0400.",
-        membership::authkey_fits,
+        membership::authkey_size_valid,
     ),
     Check::error(
         "no-qdevice",
@@ -315,7 +315,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
          node.",
         "Set `pve_ha_disarm=true` when the second node joins. If a joining node had HA resources, configure \
          them again after the join.",
-        membership::ha_quiet,
+        membership::ha_inactive,
     ),
     Check::warning(
         "no-replication",
@@ -360,7 +360,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "The node has no leftovers from an earlier cluster or an unfinished join.",
         "If a run was interrupted, repeat it. Otherwise run `recover`, which reports the leftovers and how \
          to remove them.",
-        cluster::no_remnants,
+        cluster::no_leftovers,
     ),
     Check::error(
         "corosync-not-running",

@@ -12,7 +12,7 @@ use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::{NodeWithFacts, DesiredNode};
 use host::https::Fingerprint;
-use membership::plan::Device;
+use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
 use preparation::prepare::Repository;
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ pub(crate) struct Plan {
     /// Whether corosync.conf has quorum options that must be removed before nodes join.
     pub is_outgrown: bool,
     /// Set if the quorum device is removed before the first batch.
-    pub device: Option<Device>,
+    pub device: Option<DeviceOutcome>,
     /// The batches of joining nodes, in order. The nodes of one batch join together.
     pub waves: Vec<Vec<String>>,
     /// All nodes in the inventory.

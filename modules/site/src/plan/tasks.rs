@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ansible_module::Failure;
 use health::validate::workload_checks;
-use membership::plan::Device;
+use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ struct Tasks<'a> {
     first: Option<&'a str>,
     primary: Option<&'a str>,
     waves: &'a [Vec<String>],
-    device: Option<Device>,
+    device: Option<DeviceOutcome>,
     with_guests: Vec<&'a str>,
     has_failed_join: bool,
     needs_password: Vec<&'a str>,

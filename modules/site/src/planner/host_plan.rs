@@ -74,7 +74,7 @@ impl Context<'_> {
             variables: cluster.cloned(),
             standing: ObservedState::of(&host.inspection.facts),
             unsettled: cluster.and_then(|_| UnfinishedOperation::of(&host.inspection)),
-            is_behind: decided.behind.contains(name),
+            is_behind: decided.outdated_members.contains(name),
             with_guests: decided.with_guests.contains(name),
             runs_script: preparation.is_some() && host.inspection.is_script_due,
             preparation,

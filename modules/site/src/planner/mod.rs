@@ -72,7 +72,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
     }
     let mut expected = Vec::new();
     for name in
-        decided.members.iter().chain(decided.decisions.iter().map(|(name, _)| name)).chain(&decided.absent)
+        decided.members.iter().chain(decided.decisions.iter().map(|(name, _)| name)).chain(&decided.offline_members)
     {
         expected.extend((!expected.contains(name)).then(|| name.clone()));
     }
@@ -84,9 +84,9 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         is_creating: decided.is_creating(),
         is_probed: decided.has_joins() && !step.is_check && parts.len() > 1 && parts.iter().all(is_probed),
         device: decided.device,
-        is_outgrown: !decided.outgrown.is_empty(),
+        is_outgrown: !decided.incompatible_options.is_empty(),
         absent: decided
-            .absent
+            .offline_members
             .iter()
             .filter(|name| hosts.iter().all(|host| host.name != **name))
             .cloned()
@@ -97,7 +97,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         } else {
             Vec::new()
         },
-        facts: nodes.iter().filter(|_| !decided.behind.is_empty()).map(NodeWithFacts::from_node).collect(),
+        facts: nodes.iter().filter(|_| !decided.outdated_members.is_empty()).map(NodeWithFacts::from_node).collect(),
         tolerated_failures: decided.forecast.last().map(|last| last.after.tolerated_failures),
         passed,
         hosts: parts.iter().map(|part| part.host.clone()).collect(),
@@ -105,7 +105,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Fields, Failure> {
         parts,
         expected,
         primary: decided.primary,
-        waves: decided.waves,
+        waves: decided.batches,
     };
     let mut result = plan.into_fields(step.args.run_id.as_deref())?;
     result.extend((!shown.is_empty()).then(|| ("shown".to_owned(), shown.join("\n").into())));

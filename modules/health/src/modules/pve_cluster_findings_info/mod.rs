@@ -67,7 +67,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     shown.push(msg.clone());
     let outcome = Outcome::unchanged(msg).with("ok", errors == 0).with("findings", &problems);
     let outcome = outcome.with("checks", checks(&seen)).with("passed", passed(&seen));
-    let outcome = outcome.with_fields(pve_inventory_info::fields_of(&hosts, &nodes));
+    let outcome = outcome.with_fields(pve_inventory_info::result_fields(&hosts, &nodes));
     Ok(if args.report_only { outcome } else { outcome.with("shown", shown.join("\n")) })
 }
 

@@ -48,14 +48,14 @@ fn fields(request: &Request, plan: &Plan) -> Map<String, Value> {
         "plan": decisions,
         "primary": plan.primary,
         "joins": plan.joins,
-        "waves": plan.waves,
+        "waves": plan.batches,
         "nodes": plan.nodes,
         "peers": plan::peers(request, plan),
         "members": plan.members,
-        "absent": plan.absent,
-        "behind": plan.behind,
+        "absent": plan.offline_members,
+        "behind": plan.outdated_members,
         "disarms_ha": plan.disarms_ha,
-        "outgrown": plan.outgrown,
+        "outgrown": plan.incompatible_options,
         "forecast": plan.forecast,
         "notes": plan.notes,
         "config_version": plan.config_version,
@@ -66,23 +66,23 @@ fn fields(request: &Request, plan: &Plan) -> Map<String, Value> {
 
 fn summary(request: &Request, plan: &Plan) -> String {
     let name = &request.cluster_name;
-    let with = |action: Action| -> Vec<&str> {
-        let chosen = plan.decisions.iter().filter(|(_, decision)| decision.action == action);
-        chosen.map(|(name, _)| name.as_str()).collect()
+    let nodes_with = |action: Action| -> Vec<&str> {
+        let matching = plan.decisions.iter().filter(|(_, decision)| decision.action == action);
+        matching.map(|(name, _)| name.as_str()).collect()
     };
-    let (refused, creates) = (with(Action::Refuse), with(Action::Create));
+    let (refused, creates) = (nodes_with(Action::Refuse), nodes_with(Action::Create));
     let mut parts = Vec::new();
     parts.extend(creates.first().map(|creator| format!("{creator} creates {name:?}")));
     if !plan.joins.is_empty() {
         let verb = if plan.joins.len() == 1 { "joins" } else { "join" };
-        let waves: Vec<String> = plan.waves.iter().map(|wave| wave.join(", ")).collect();
-        parts.push(format!("{} {verb}", waves.join(", then ")));
+        let batches: Vec<String> = plan.batches.iter().map(|batch| batch.join(", ")).collect();
+        parts.push(format!("{} {verb}", batches.join(", then ")));
     }
     if !refused.is_empty() {
         parts.push(format!("refused: {}", refused.join(", ")));
     }
-    if !plan.behind.is_empty() {
-        parts.push(format!("the current corosync.conf will be copied to {}", plan.behind.join(", ")));
+    if !plan.outdated_members.is_empty() {
+        parts.push(format!("the current corosync.conf will be copied to {}", plan.outdated_members.join(", ")));
     }
     if parts.is_empty() {
         return format!("cluster {name:?} needs no changes: {}", plan.members.join(", "));
@@ -108,7 +108,7 @@ fn current_state(plan: &Plan) -> String {
         _ => format!("{name}: {}\n", decision.reason),
     };
     let mut text: String = plan.decisions.iter().map(|(name, decision)| line(name, decision)).collect();
-    text.push_str(&votes(plan.forecast.first().map(|step| step.before)));
+    text.push_str(&format_votes(plan.forecast.first().map(|step| step.before)));
     text
 }
 
@@ -118,17 +118,17 @@ fn planned_state(plan: &Plan) -> String {
     let line = |name: &str, decision: &Decision| match decision.action {
         Action::Create => format!("{name}: creates the cluster\n"),
         Action::Join => {
-            let wave = plan.waves.iter().position(|wave| wave.iter().any(|other| other == name)).unwrap_or(0);
-            format!("{name}: joins through {primary} in wave {}\n", wave + 1)
+            let batch = plan.batches.iter().position(|batch| batch.iter().any(|other| other == name)).unwrap_or(0);
+            format!("{name}: joins through {primary} in batch {}\n", batch + 1)
         }
         _ => format!("{name}: {}\n", decision.reason),
     };
     let mut text: String = plan.decisions.iter().map(|(name, decision)| line(name, decision)).collect();
-    text.push_str(&votes(plan.forecast.last().map(|step| step.after)));
+    text.push_str(&format_votes(plan.forecast.last().map(|step| step.after)));
     text
 }
 
-fn votes(votes: Option<Votes>) -> String {
+fn format_votes(votes: Option<Votes>) -> String {
     let Votes { online_votes, expected_votes, quorum, tolerated_failures } = votes.unwrap_or_default();
     format!(
         "votes: {online_votes} of {expected_votes}, quorum {quorum}, tolerated failures: {tolerated_failures}\n"
@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    fn fresh(name: &str) -> Value {
+    fn fresh_node(name: &str) -> Value {
         let address = format!("10.88.0.1{}", name.trim_start_matches("pve"));
         let info = gather(&Fake::standalone(name, &address).node(), Duration::from_secs(1));
         json!({"name": name, "address": address, "info": info})
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn plan_for_fresh_nodes_is_reported_in_fields_and_message() {
         let (call, node, fake) =
-            call(json!({"cluster_name": "oracle", "nodes": [fresh("pve1"), fresh("pve2")]}));
+            call(json!({"cluster_name": "oracle", "nodes": [fresh_node("pve1"), fresh_node("pve2")]}));
         let result = harness::fields(run_module(run, &node, &call));
         assert_eq!(result["msg"], "pve1 creates \"oracle\"; pve2 joins");
         assert_eq!(
@@ -173,10 +173,10 @@ mod tests {
             "after": {"online_votes": 2, "expected_votes": 2, "quorum": 2, "tolerated_failures": 0}});
         assert_eq!(result["waves"], json!([["pve2"]]));
         let links = json!([{"number": 0, "address": "10.88.0.12"}]);
-        let args = json!({"cluster_name": "oracle", "nodes": [fresh("pve2")], "link_networks": {"0": "10.88.0.0/24"}});
-        let chosen = harness::fields(run_module(run, &node, &invocation(&MODULE, args)));
+        let args = json!({"cluster_name": "oracle", "nodes": [fresh_node("pve2")], "link_networks": {"0": "10.88.0.0/24"}});
+        let with_networks = harness::fields(run_module(run, &node, &invocation(&MODULE, args)));
         assert_eq!(
-            chosen["nodes"],
+            with_networks["nodes"],
             json!([{"name": "pve2", "address": "10.88.0.12", "links": links,
             "version": "9.1.10"}])
         );
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn check_mode_diff_shows_the_joins_and_corosync_conf() {
-        let nodes = json!([fresh("pve1"), fresh("pve2"), fresh("pve3")]);
+        let nodes = json!([fresh_node("pve1"), fresh_node("pve2"), fresh_node("pve3")]);
         let (mut call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
         call.check_mode = true;
         let outcome = run_module(run, &node, &call).unwrap();
@@ -200,7 +200,7 @@ mod tests {
         );
         assert_eq!(
             text(&outcome.diff[0].after),
-            "pve1: creates the cluster\npve2: joins through pve1 in wave 1\npve3: joins through pve1 in wave \
+            "pve1: creates the cluster\npve2: joins through pve1 in batch 1\npve3: joins through pve1 in batch \
              1\nvotes: 3 of 3, quorum 2, tolerated failures: 1\n"
         );
         assert_eq!(text(&outcome.diff[1].before), "");
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn refusal_fails_with_all_reasons_and_still_returns_the_plan() {
-        let nodes = json!([fresh("pve1"), {"name": "pve2", "address": "10.88.0.12", "info": null}]);
+        let nodes = json!([fresh_node("pve1"), {"name": "pve2", "address": "10.88.0.12", "info": null}]);
         let (call, node, _fake) = call(json!({"cluster_name": "oracle", "nodes": nodes}));
         let result = harness::fields(run_module(run, &node, &call));
         assert_eq!(result["failed"], true);

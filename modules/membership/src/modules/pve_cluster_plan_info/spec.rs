@@ -63,7 +63,7 @@ impl TryFrom<Args> for Request {
             link_networks: links::parse_networks(args.link_networks)?,
             with_guests: args.with_guests,
             may_pause_device: args.pause_qdevice,
-            wave_limit: args.wave_limit,
+            batch_limit: args.wave_limit,
             may_disarm: args.disarm_ha,
         })
     }
@@ -109,11 +109,11 @@ const TABLE: Spec = Spec {
             "Refuses nodes that belong to another cluster, have guests or have leftovers from an earlier cluster. \
              Also refuses conflicting names, addresses and node IDs, links that the cluster does not have, and any \
              join while the cluster has no quorum or has a quorum device.",
-            "Groups the joining nodes into batches, called waves. With E expected votes and O online votes, at most \
-             2 O - E - 1 votes are admitted together, so that the members stay quorate until the new nodes are \
-             online. This gives waves of 2, 2, 4 and 8 nodes. The only exception to the rule is the second node of a \
-             cluster.",
-            "Predicts the votes, the quorum and the number of tolerated node failures before and after each wave, \
+            "Groups the joining nodes into batches, which are returned in RV(waves). With E expected votes and O \
+             online votes, at most 2 O - E - 1 votes are admitted together, so that the members stay quorate until \
+             the new nodes are online. This gives batches of 2, 2, 4 and 8 nodes. The only exception to the rule is \
+             the second node of a cluster.",
+            "Predicts the votes, the quorum and the number of tolerated node failures before and after each batch, \
              gives advice, and shows the resulting corosync.conf.",
         ],
     )
@@ -180,9 +180,9 @@ const RETURNS: &[Ret] = &[
          use O(sddc.pve.pve_cluster_member#module:state=prepared) to remove them."])
         .elements(Kind::Str)
         .sample(r#"["two_node: 1"]"#),
-    Ret::new("forecast", Kind::List, &["The votes before and after the creation of the cluster and each wave, and whether the cluster stays quorate \
-         from the admission until the new nodes are online. C(tolerated_failures) is the number of nodes that can \
-         fail, regardless of which nodes they are."])
+    Ret::new("forecast", Kind::List, &["The votes before and after the creation of the cluster and each batch, and whether the cluster stays \
+         quorate from the admission until the new nodes are online. C(tolerated_failures) is the number of nodes that \
+         can fail, regardless of which nodes they are."])
         .elements(Kind::Dict)
         .sample(
             r#"[{"nodes": ["node2"], "action": "join", "quorate_meanwhile": false,

@@ -24,26 +24,26 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     let steps = Steps::start(node);
     let hosts = hosts(args.hosts)?;
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let listed = configured_nodes(&hosts, &args.cluster_name);
-    let (mut found, mut unknown, mut refused) = (Map::new(), Map::new(), Vec::new());
+    let conf_nodes = configured_nodes(&hosts, &args.cluster_name);
+    let (mut found, mut unknown, mut errors) = (Map::new(), Map::new(), Vec::new());
     for requested in args.find.unwrap_or_default() {
-        match hosts::find(&requested, &nodes, &listed) {
+        match hosts::find(&requested, &nodes, &conf_nodes) {
             Ok(name) => {
-                refused.extend(membership_problem(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
+                errors.extend(membership_problem(&name, &nodes, &args.cluster_name).filter(|_| args.must_be_members));
                 found.insert(requested, name.into());
             }
             Err(reason) if args.may_be_gone && is_name(&requested) => {
                 unknown.insert(node_name(&requested).to_owned(), reason.into());
                 found.insert(requested.clone(), node_name(&requested).into());
             }
-            Err(reason) => refused.push(reason),
+            Err(reason) => errors.push(reason),
         }
     }
-    if !refused.is_empty() {
-        return Err(Failure::new(refused.join("; ")));
+    if !errors.is_empty() {
+        return Err(Failure::new(errors.join("; ")));
     }
     Ok(Outcome::unchanged(format!("{} nodes", nodes.len()))
-        .with_fields(fields_of(&hosts, &nodes))
+        .with_fields(result_fields(&hosts, &nodes))
         .with("found", found)
         .with("unknown", unknown)
         .with("elapsed", steps.elapsed(node)))
@@ -59,26 +59,26 @@ pub fn hosts(entries: Vec<spec::HostEntry>) -> Result<Vec<Host>, Failure> {
 }
 
 /// Returns the result fields that list the nodes and map between hosts and nodes.
-pub fn fields_of(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
+pub fn result_fields(hosts: &[Host], nodes: &[DesiredNode]) -> Value {
     // Not every module accepts the inventory host name as part of a node, so it is returned separately.
-    let plain: Vec<DesiredNode> = nodes.iter().map(|node| DesiredNode { host: None, ..node.clone() }).collect();
+    let without_host: Vec<DesiredNode> = nodes.iter().map(|node| DesiredNode { host: None, ..node.clone() }).collect();
     let pairs = || hosts.iter().zip(nodes);
     let node_of: Map<String, Value> = pairs().map(|(host, node)| (host.host.clone(), json!(node))).collect();
     let name_of: Map<String, Value> =
         pairs().map(|(host, node)| (host.host.clone(), node.name.clone().into())).collect();
     let host_of: Map<String, Value> =
         pairs().rev().map(|(host, node)| (node.name.clone(), host.host.clone().into())).collect();
-    json!({ "nodes": plain, "node_of": node_of, "name_of": name_of, "host_of": host_of })
+    json!({ "nodes": without_host, "node_of": node_of, "name_of": name_of, "host_of": host_of })
 }
 
 /// Returns the reason why a node cannot currently act as a member, if there is one.
 fn membership_problem(name: &str, nodes: &[DesiredNode], cluster_name: &str) -> Option<String> {
-    let why = match nodes.iter().find(|node| node.name == name).and_then(DesiredNode::facts) {
+    let problem = match nodes.iter().find(|node| node.name == name).and_then(DesiredNode::facts) {
         Some(facts) if facts.state == ClusterState::Member => return None,
         Some(_) => format!("is not a quorate member of {cluster_name}"),
         None => "is unreachable".to_owned(),
     };
-    Some(format!("{name} {why}, so nothing was changed: run sddc.pve.recover to diagnose the problem"))
+    Some(format!("{name} {problem}, so nothing was changed: run sddc.pve.recover to diagnose the problem"))
 }
 
 /// Whether the text is a valid node name or host name, rather than an address.
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn hosts_are_converted_to_nodes_and_mapped_in_both_directions() {
         let result = call(json!({"cluster_name": "prod", "hosts": hosts(), "find": ["PVE2"]}));
-        let link = |last: u8| json!([{"number": 0, "address": format!("10.88.0.1{last}")}]);
+        let link = |last_digit: u8| json!([{"number": 0, "address": format!("10.88.0.1{last_digit}")}]);
         assert_eq!(
             result["nodes"],
             json!([
@@ -164,9 +164,9 @@ mod tests {
             message.starts_with("there is no node \"pve9.home.example\": the nodes are pve1 (10.88.0.11 of"),
             "{message}"
         );
-        for none in ["10.88.0.99", "../..", ""] {
+        for invalid_name in ["10.88.0.99", "../..", ""] {
             let result =
-                call(json!({"cluster_name": "prod", "hosts": hosts(), "find": [none], "may_be_gone": true}));
+                call(json!({"cluster_name": "prod", "hosts": hosts(), "find": [invalid_name], "may_be_gone": true}));
             assert!(result["msg"].as_str().unwrap().starts_with("there is no node"), "{result:?}");
         }
     }

@@ -56,9 +56,9 @@ pub struct HostEntry {
 
 /// Returns an error message if the host's node ID or number of votes is invalid.
 pub fn number_problem(host: &HostEntry) -> Option<String> {
-    let invalid = |name: &str, text: &Option<String>, least: u32| {
-        let text = text.as_ref().filter(|text| !text.parse::<u32>().is_ok_and(|number| number >= least))?;
-        Some(format!("host {:?} has {name}={text}: specify a whole number of at least {least}", host.host))
+    let invalid = |name: &str, text: &Option<String>, minimum: u32| {
+        let text = text.as_ref().filter(|text| !text.parse::<u32>().is_ok_and(|number| number >= minimum))?;
+        Some(format!("host {:?} has {name}={text}: specify a whole number of at least {minimum}", host.host))
     };
     invalid("pve_nodeid", &host.nodeid, 1).or_else(|| invalid("pve_votes", &host.votes, 0))
 }

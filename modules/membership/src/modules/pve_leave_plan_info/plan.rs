@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::spec::Args;
-use crate::plan::Device;
+use crate::plan::DeviceOutcome;
 use crate::qdevice;
 
 const CEPH_CHECK: &str = "ceph-services";
@@ -38,7 +38,7 @@ pub(super) struct Plan {
     #[serde(rename = "foreseen")] cleared_by_separation: Vec<&'static str>,
     removal_ignores: Vec<String>,
     separation_ignores: Vec<&'static str>,
-    device: Option<Device>,
+    device: Option<DeviceOutcome>,
     disarm: bool,
     #[serde(rename = "lifetime")] disarm_seconds: u64,
 }
@@ -124,7 +124,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
 
 /// Decides what happens to a quorum device, which must be removed before nodes leave. If the other nodes need its vote,
 /// it is kept, and the removal is then refused.
-fn plan_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) -> anyhow::Result<Option<Device>> {
+fn plan_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) -> anyhow::Result<Option<DeviceOutcome>> {
     let (leaving, staying): (Vec<_>, Vec<_>) =
         cluster.nodes.iter().partition(|node| leaving_names.contains(&node.name));
     let online = || cluster.nodes.iter().filter(|node| node.online == Some(true));
@@ -148,7 +148,7 @@ fn plan_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) 
     );
     let final_nodes = if args.returns { cluster.nodes.iter().collect() } else { staying };
     let is_still_useful = qdevice::is_useful(&Vec::from_iter(final_nodes.into_iter().map(ClusterNode::to_conf_node)));
-    Ok(Some(if is_still_useful { Device::Returns } else { Device::Goes }))
+    Ok(Some(if is_still_useful { DeviceOutcome::Restored } else { DeviceOutcome::Removed }))
 }
 
 /// Returns the number of seconds for which HA is disarmed, for work that may take up to `work_seconds`.

@@ -13,7 +13,7 @@ use module_support::steps::Steps;
 use observe::gather::gather;
 use serde_json::json;
 
-use crate::preflight::{self, Purpose, Wanted};
+use crate::preflight::{self, Purpose, Requirements};
 use spec::Args;
 
 /// The module's specification and entry point.
@@ -23,15 +23,15 @@ pub static MODULE: Module =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let limit = Duration::from_secs(args.timeout);
-    let facts = steps.run(node, "gather facts", || gather(node, limit));
+    let timeout = Duration::from_secs(args.timeout);
+    let facts = steps.run(node, "gather facts", || gather(node, timeout));
     let purpose = purpose(args.purpose.value, &facts, &args.cluster_name);
     let is_report_only = args.report_only;
-    let own = args.node.clone().unwrap_or_else(|| facts.node.clone());
-    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own, &facts);
+    let own_name = args.node.clone().unwrap_or_else(|| facts.node.clone());
+    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, &facts);
     let advisory = if nodes.has_only_names { advisory_checks(&args) } else { Vec::new() };
-    let wanted = Wanted { own, nodes: nodes.described, named: nodes.named, advisory, ..args.into() };
-    let checks = steps.run(node, "check", || preflight::run(node, &facts, &wanted, purpose, limit))?;
+    let requirements = Requirements { own_name, nodes: nodes.with_address, unresolved_nodes: nodes.without_address, advisory, ..args.into() };
+    let checks = steps.run(node, "check", || preflight::run(node, &facts, &requirements, purpose, timeout))?;
 
     let fatal = fatal_lines(&checks);
     let ok = fatal.is_empty();
@@ -39,7 +39,7 @@ pub fn run(node: &Node, mut args: Args, _is_check: bool) -> Result<Outcome, Fail
     if !is_report_only {
         steps.warnings = warning_lines(&checks);
     }
-    let fields = json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &wanted.cluster_name) });
+    let fields = json!({ "checks": checks, "ok": ok, "is_member": is_member(&facts, &requirements.cluster_name) });
     let result = match ok || is_report_only {
         true => Ok(Outcome::unchanged(msg).with_fields(fields)),
         false => Err(Failure::new(msg).with_fields(fields)),
@@ -60,9 +60,9 @@ fn is_member(facts: &NodeFacts, cluster_name: &str) -> bool {
 /// Returns the checks that only warn, because they were not explicitly requested and a cluster can be formed even if
 /// they fail.
 fn advisory_checks(args: &Args) -> Vec<&'static str> {
-    let by_default = [(args.bridges.is_given, "bridge-up"), (args.purpose.is_given, "no-guests")];
-    let by_default = by_default.into_iter().filter(|(is_given, _)| !is_given).map(|(_, id)| id);
-    by_default.chain(["time-synchronised"]).collect()
+    let defaulted = [(args.bridges.is_given, "bridge-up"), (args.purpose.is_given, "no-guests")];
+    let defaulted = defaulted.into_iter().filter(|(is_given, _)| !is_given).map(|(_, id)| id);
+    defaulted.chain(["time-synchronised"]).collect()
 }
 
 fn summary(facts: &NodeFacts, checks: &[Finding], fatal: &[String]) -> String {
@@ -91,17 +91,17 @@ mod tests {
 
     use super::*;
 
-    fn args(extra: Value) -> Value {
+    fn args(extra_args: Value) -> Value {
         let mut args = json!({
             "cluster_name": "prod",
             "nodes": [{"name": "pve1", "address": "10.88.0.11", "links": [{"number": 0, "address": "10.88.0.11"}]}],
         });
-        args.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
+        args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         args
     }
 
-    fn call(fake: &Fake, extra: Value) -> serde_json::Map<String, Value> {
-        fields(run_module(run, &fake.node(), &invocation(&MODULE, args(extra))))
+    fn call(fake: &Fake, extra_args: Value) -> serde_json::Map<String, Value> {
+        fields(run_module(run, &fake.node(), &invocation(&MODULE, args(extra_args))))
     }
 
     fn status<'a>(result: &'a serde_json::Map<String, Value>, id: &str) -> &'a str {
@@ -167,9 +167,9 @@ mod tests {
         assert_eq!(status(&result, "packages-installed"), "failed");
     }
 
-    fn call_minimal(fake: &Fake, more: Value) -> serde_json::Map<String, Value> {
+    fn call_minimal(fake: &Fake, extra_args: Value) -> serde_json::Map<String, Value> {
         let mut args = json!({"cluster_name": "prod"});
-        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     }
 
@@ -203,12 +203,12 @@ mod tests {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         let described =
             json!([{"name": "pve1", "address": "10.88.0.11"}, {"name": "pve2", "address": "10.88.0.12"}]);
-        for (more, warning) in [
+        for (extra_args, warning) in [
             (json!({"nodes": described, "ports": []}), "\"pve2\" does not resolve"),
             (json!({"nodes": ["node1", "node2"]}), "node \"pve1\" is not one of node1, node2"),
             (json!({"nodes": ["pve1", "10.88.0.12"]}), "10.88.0.12:22: refused"),
         ] {
-            let result = call_minimal(&fake, more);
+            let result = call_minimal(&fake, extra_args);
             assert_eq!(result["ok"], true, "{}", result["msg"]);
             assert!(result["warnings"][0].as_str().unwrap().contains(warning), "{:?}", result["warnings"]);
         }
@@ -226,16 +226,16 @@ mod tests {
         for id in ["time-synchronised", "bridge-up", "no-guests"] {
             assert!(result["warnings"].to_string().contains(id), "{id}: {}", result["warnings"]);
         }
-        let fails = |more: Value, id: &str| {
-            let msg = call_minimal(&fake, more)["msg"].to_string();
+        let assert_fails = |extra_args: Value, id: &str| {
+            let msg = call_minimal(&fake, extra_args)["msg"].to_string();
             assert!(msg.contains(&format!("[ERROR {id}]")), "{msg}");
         };
-        fails(json!({"purpose": "join"}), "no-guests");
-        fails(json!({"bridges": ["vmbr0"]}), "bridge-up");
-        fails(args(json!({})), "no-guests");
-        fails(json!({"nodes": ["pve1", "pve2.a.example", "pve2.b.example"]}), "inventory-consistent");
+        assert_fails(json!({"purpose": "join"}), "no-guests");
+        assert_fails(json!({"bridges": ["vmbr0"]}), "bridge-up");
+        assert_fails(args(json!({})), "no-guests");
+        assert_fails(json!({"nodes": ["pve1", "pve2.a.example", "pve2.b.example"]}), "inventory-consistent");
         fake.machine().names.insert("pve1".into(), vec!["127.0.1.1".into()]);
-        fails(json!({}), "own-name-resolves");
+        assert_fails(json!({}), "own-name-resolves");
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Normalises the `nodes` option, which may contain full descriptions, names or addresses, or may be omitted. Missing
-//! details of this node are taken from its facts. Pure.
+//! details of this node are taken from its facts. The code is pure.
 
 use formats::facts::NodeFacts;
 use formats::inventory::{DesiredLink, DesiredNode, node_name};
@@ -9,15 +9,15 @@ use formats::network::addresses_equal;
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     /// The nodes that have an address, and this node.
-    pub described: Vec<DesiredNode>,
+    pub with_address: Vec<DesiredNode>,
     /// The names or addresses of the remaining nodes, including this node if it was specified that way.
-    pub named: Vec<String>,
+    pub without_address: Vec<String>,
     /// Whether no node was specified with an address field or links.
     pub has_only_names: bool,
 }
 
-/// Groups the requested nodes and fills in the details of this node. `own` is this node's name in the list.
-pub(super) fn complete(requested: Vec<DesiredNode>, own: &str, facts: &NodeFacts) -> Nodes {
+/// Groups the requested nodes and fills in the details of this node. `own_name` is this node's name in the list.
+pub(super) fn complete(requested: Vec<DesiredNode>, own_name: &str, facts: &NodeFacts) -> Nodes {
     let mut nodes = Nodes::default();
     let is_local = |address: &str| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
     let mut own_address = None;
@@ -26,26 +26,26 @@ pub(super) fn complete(requested: Vec<DesiredNode>, own: &str, facts: &NodeFacts
             node.address = node.links().first().map(|link| link.address.clone()).unwrap_or_default();
         }
         if !node.address.is_empty() {
-            nodes.described.push(node);
+            nodes.with_address.push(node);
         } else if is_local(&node.name) {
             own_address = Some(node.name);
-            nodes.named.push(own.to_owned());
-        } else if node_name(&node.name).eq_ignore_ascii_case(own) {
-            nodes.named.push(own.to_owned());
+            nodes.without_address.push(own_name.to_owned());
+        } else if node_name(&node.name).eq_ignore_ascii_case(own_name) {
+            nodes.without_address.push(own_name.to_owned());
         } else {
-            nodes.named.push(node.name);
+            nodes.without_address.push(node.name);
         }
     }
-    nodes.has_only_names = nodes.described.is_empty();
-    if nodes.has_only_names || nodes.named.iter().any(|name| name == own) {
+    nodes.has_only_names = nodes.with_address.is_empty();
+    if nodes.has_only_names || nodes.without_address.iter().any(|name| name == own_name) {
         let address = facts.name_addresses.iter().find(|address| is_local(address)).cloned().or(own_address);
-        let this = |address| DesiredNode {
-            name: own.to_owned(),
+        let this_node = |address| DesiredNode {
+            name: own_name.to_owned(),
             address,
             links: configured_links(facts),
             ..DesiredNode::default()
         };
-        nodes.described.extend(address.map(this));
+        nodes.with_address.extend(address.map(this_node));
     }
     nodes
 }
@@ -53,10 +53,10 @@ pub(super) fn complete(requested: Vec<DesiredNode>, own: &str, facts: &NodeFacts
 /// Returns a member's links from corosync.conf, or `None` if a link address is a name, which is left to corosync to
 /// resolve.
 fn configured_links(facts: &NodeFacts) -> Option<Vec<DesiredLink>> {
-    let listed = facts.cluster.as_ref()?.nodes.iter().find(|node| node.name == facts.node)?;
+    let entry = facts.cluster.as_ref()?.nodes.iter().find(|node| node.name == facts.node)?;
     let link = |(number, address): (&u8, &String)| {
         address.parse::<std::net::IpAddr>().ok()?;
         Some(DesiredLink { number: *number, address: address.clone(), priority: None })
     };
-    listed.links.iter().map(link).collect()
+    entry.links.iter().map(link).collect()
 }

@@ -10,7 +10,7 @@ use module_support::shared_spec::{
 };
 use serde::{Deserialize, Deserializer};
 
-use crate::preflight::{Purpose, Wanted, WantedFile};
+use crate::preflight::{Purpose, Requirements, RequiredFile};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -49,7 +49,7 @@ pub struct Args {
     pub packages: Vec<String>,
     /// The files that must have specific content.
     #[option(kind = Dict, options = FILE, default = [])]
-    pub files: Vec<WantedFile>,
+    pub files: Vec<RequiredFile>,
     /// The checks whose failure is only reported as a warning. The mandatory checks V(not-in-foreign-cluster),
     /// V(no-name-clash) and V(no-guests) protect data and cannot be ignored.
     #[option(default = [])]
@@ -68,11 +68,11 @@ pub struct Args {
     pub timeout: u64,
 }
 
-impl From<Args> for Wanted {
+impl From<Args> for Requirements {
     fn from(args: Args) -> Self {
         Self {
             cluster_name: args.cluster_name,
-            own: args.node.unwrap_or_default(),
+            own_name: args.node.unwrap_or_default(),
             bridges: args.bridges.value,
             ports: args.ports,
             packages: args.packages,

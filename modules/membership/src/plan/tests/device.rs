@@ -13,7 +13,7 @@ fn with_device(joiners: &[&str]) -> Request {
 #[test]
 fn device_is_removed_for_joins_and_restored_only_for_an_even_node_count() {
     for (joiners, device) in
-        [(&["pve3"][..], Some(Device::Goes)), (&["pve3", "pve4"], Some(Device::Returns)), (&[], None)]
+        [(&["pve3"][..], Some(DeviceOutcome::Removed)), (&["pve3", "pve4"], Some(DeviceOutcome::Restored)), (&[], None)]
     {
         let plan = plan(&with_device(joiners));
         assert_eq!((plan.refusals(), plan.device, plan.joins.len()), (vec![], device, joiners.len()));
@@ -35,7 +35,7 @@ fn device_is_not_removed_if_a_member_is_missing_or_could_be_fenced() {
 }
 
 #[test]
-fn listed_node_imports_its_guests_and_the_unlisted_one_creates_the_cluster() {
+fn node_in_with_guests_imports_its_guests_and_the_other_creates_the_cluster() {
     let with_guest = |name: &str| {
         let mut node = fresh(name);
         node.info.as_mut().unwrap().guests.push(Guest { vmid: 100, kind: "qemu".to_owned() });
@@ -70,7 +70,7 @@ fn each_refusal_lists_all_nodes_whose_guests_must_be_imported() {
 
 #[test]
 fn link_missing_from_the_inventory_is_kept_regardless_of_the_node_address() {
-    for (links, is_noted) in
+    for (links, expects_note) in
         [(serde_json::json!([]), false), (serde_json::json!([{"number": 0, "address": "10.90.0.11"}]), true)]
     {
         let mut request = with_device(&[]);
@@ -79,20 +79,20 @@ fn link_missing_from_the_inventory_is_kept_regardless_of_the_node_address() {
         request.nodes[0] =
             inventory::hosts::nodes(&[serde_json::from_value(host).unwrap()], "oracle").remove(0);
         let notes = plan(&request).notes;
-        assert_eq!(notes.iter().any(|note| note.starts_with("pve1")), is_noted, "{notes:?}");
+        assert_eq!(notes.iter().any(|note| note.starts_with("pve1")), expects_note, "{notes:?}");
     }
 }
 
 #[test]
 fn differing_links_or_priorities_refer_to_the_links_playbook() {
-    for (address, priority, is_named) in
+    for (address, priority, expects_note) in
         [("10.88.0.11", None, false), ("10.88.0.11", Some(5), true), ("10.90.0.11", None, true)]
     {
         let mut request = with_device(&[]);
         let link = formats::inventory::DesiredLink { number: 0, address: address.to_owned(), priority };
         request.nodes[0].links = Some(vec![link]);
-        let is_noted =
+        let is_links_note =
             |note: &String| note.starts_with("pve1") && note.ends_with("To change its links, run sddc.pve.links");
-        assert_eq!(plan(&request).notes.iter().any(is_noted), is_named, "{address} {priority:?}");
+        assert_eq!(plan(&request).notes.iter().any(is_links_note), expects_note, "{address} {priority:?}");
     }
 }

@@ -11,11 +11,11 @@ use super::*;
 mod device;
 mod links;
 mod votes;
-mod waves;
+mod batches;
 
 const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
-fn gathered(fake: &Fake) -> Option<Box<NodeFacts>> {
+fn gather_facts(fake: &Fake) -> Option<Box<NodeFacts>> {
     Some(Box::new(gather(&fake.node(), Duration::from_secs(1))))
 }
 
@@ -28,7 +28,7 @@ fn node(name: &str, info: Option<Box<NodeFacts>>) -> DesiredNode {
 }
 
 fn fresh(name: &str) -> DesiredNode {
-    node(name, gathered(&Fake::standalone(name, &address(name))))
+    node(name, gather_facts(&Fake::standalone(name, &address(name))))
 }
 
 fn member(name: &str, conf: &str, online: Option<&[&str]>) -> DesiredNode {
@@ -40,15 +40,15 @@ fn member(name: &str, conf: &str, online: Option<&[&str]>) -> DesiredNode {
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../base/fake/samples/certificates/chain.pem")),
     );
     // Running any command makes the fake pmxcfs show the new state.
-    gathered(&fake);
-    node(name, gathered(&fake))
+    gather_facts(&fake);
+    node(name, gather_facts(&fake))
 }
 
 /// Returns the node with an additional address on its first interface.
 fn with_address(mut node: DesiredNode, address: &str) -> DesiredNode {
     let facts = node.info.as_mut().unwrap();
-    let own = formats::facts::Address { address: address.to_owned(), ..facts.addresses[0].clone() };
-    facts.addresses.push(own);
+    let extra_address = formats::facts::Address { address: address.to_owned(), ..facts.addresses[0].clone() };
+    facts.addresses.push(extra_address);
     node
 }
 
@@ -73,7 +73,7 @@ fn actions(plan: &Plan) -> Vec<Action> {
 }
 
 fn reason<'a>(plan: &'a Plan, name: &str) -> &'a str {
-    &plan.decisions.iter().find(|(known, _)| known == name).unwrap().1.reason
+    &plan.decisions.iter().find(|(node_name, _)| node_name == name).unwrap().1.reason
 }
 
 use Action::{Create, Join, None as Nothing, Refuse};
@@ -98,7 +98,7 @@ fn first_of_three_fresh_nodes_creates_the_cluster_and_the_others_join() {
             "pve3  join    not in a cluster: will join",
             "pve1 creates the cluster: 0 of 0 votes, quorum 0, survives 0 failures -> 1 of 1 votes, quorum 1, \
              survives 0 failures",
-            "wave 1: pve2, pve3 join together: 1 of 1 votes, quorum 1, survives 0 failures -> 3 of 3 votes, quorum \
+            "batch 1: pve2, pve3 join together: 1 of 1 votes, quorum 1, survives 0 failures -> 3 of 3 votes, quorum \
              2, survives 1 failure, without quorum until pve2 or pve3 is online",
             "note: the cluster has only one link, so every node loses quorum if that network fails: add a second \
              link on a separate network (sddc.pve.links)",
@@ -111,7 +111,7 @@ fn complete_cluster_needs_no_changes() {
     let conf = golden::file_in(THREE_NODE_CONF);
     let plan = plan(&request(["pve1", "pve2", "pve3"].map(|name| member(name, &conf, None)).into()));
     assert_eq!(actions(&plan), [Nothing, Nothing, Nothing]);
-    assert!(!plan.has_work() && plan.forecast.is_empty() && plan.waves.is_empty());
+    assert!(!plan.has_work() && plan.forecast.is_empty() && plan.batches.is_empty());
     assert_eq!((plan.members.len(), plan.config_version), (3, 3));
     assert_eq!(plan.conf_after, plan.conf_before);
 }
@@ -154,9 +154,9 @@ fn unreachable_host_does_not_block_joins_to_an_existing_cluster() {
 
 #[test]
 fn node_in_another_cluster_is_refused_and_prevents_creation() {
-    let mut wanted = request(vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), fresh("pve2")]);
-    wanted.cluster_name = "prod".to_owned();
-    let plan = plan(&wanted);
+    let mut plan_request = request(vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), fresh("pve2")]);
+    plan_request.cluster_name = "prod".to_owned();
+    let plan = plan(&plan_request);
     assert_eq!(actions(&plan), [Refuse, Refuse]);
     assert!(reason(&plan, "pve1").starts_with("the node belongs to cluster \"oracle\": correct cluster_name"));
     assert_eq!(
@@ -168,7 +168,7 @@ fn node_in_another_cluster_is_refused_and_prevents_creation() {
 #[test]
 fn two_clusters_with_the_same_name_are_detected() {
     let other = Fake::member("pve2", "10.88.0.12", &conf_without(&["pve1", "pve3"]));
-    let nodes = vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), node("pve2", gathered(&other))];
+    let nodes = vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), node("pve2", gather_facts(&other))];
     let plan = plan(&request(nodes));
     assert_eq!(actions(&plan), [Refuse, Refuse]);
     assert!(reason(&plan, "pve1").contains("different clusters with the same name"));
@@ -177,19 +177,19 @@ fn two_clusters_with_the_same_name_are_detected() {
 #[test]
 fn conflicts_are_refused_with_a_remedy() {
     let conf = golden::file_in(THREE_NODE_CONF);
-    let one = member("pve1", &conf, None);
-    let refused = |joiner: DesiredNode| {
-        let plan = plan(&request(vec![one.clone(), joiner]));
+    let pve1 = member("pve1", &conf, None);
+    let refusal_reason = |joiner: DesiredNode| {
+        let plan = plan(&request(vec![pve1.clone(), joiner]));
         assert_eq!(actions(&plan), [Nothing, Refuse], "{:?}", plan.decisions);
         plan.decisions[1].1.reason.clone()
     };
     // The name belongs to an online member.
-    let text = refused(fresh("pve3"));
+    let text = refusal_reason(fresh("pve3"));
     assert!(text.contains("a different host is already online in the cluster as \"pve3\""), "{text}");
     // The address belongs to a member.
     let mut joiner = with_address(fresh("pve4"), "10.88.0.12");
     joiner.address = "10.88.0.12".to_owned();
-    let text = refused(joiner);
+    let text = refusal_reason(joiner);
     assert!(
         text.contains("address 10.88.0.12 of link 0 of \"pve4\" is that of link 0 of \"pve2\""),
         "{text}"
@@ -198,21 +198,21 @@ fn conflicts_are_refused_with_a_remedy() {
     let mut joiner = fresh("pve4");
     joiner.address = "10.88.0.19".to_owned();
     assert_eq!(
-        refused(joiner),
+        refusal_reason(joiner),
         "link 0 is 10.88.0.19, which the node does not have: it has 10.88.0.14: correct the address in the inventory, or \
          configure it"
     );
     // The node ID is already taken.
-    let text = refused(DesiredNode { nodeid: Some(2), ..fresh("pve4") });
+    let text = refusal_reason(DesiredNode { nodeid: Some(2), ..fresh("pve4") });
     assert!(text.contains("node id 2 of \"pve4\" is taken by \"pve2\""), "{text}");
 }
 
 #[test]
 fn admitted_node_that_is_offline_blocks_joins_but_not_a_rerun() {
-    let one = || member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2"]));
-    let rerun = plan(&request(vec![one(), unreachable_node("pve3")]));
+    let pve1 = || member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2"]));
+    let rerun = plan(&request(vec![pve1(), unreachable_node("pve3")]));
     assert_eq!(actions(&rerun), [Nothing, Nothing]);
-    let joining = plan(&request(vec![one(), fresh("pve4")]));
+    let joining = plan(&request(vec![pve1(), fresh("pve4")]));
     assert_eq!(actions(&joining), [Nothing, Refuse]);
     assert!(reason(&joining, "pve4").contains("pve3 listed and never online: finish that join"));
 }
@@ -224,7 +224,7 @@ fn admitted_node_that_never_came_online_joins_first() {
     assert_eq!(actions(&plan), [Nothing, Join, Join]);
     assert_eq!(plan.joins, ["pve3", "pve4"]);
     assert_eq!(reason(&plan, "pve3"), "was admitted but never came online: will complete its join");
-    assert_eq!(plan.waves, [["pve3"], ["pve4"]]);
+    assert_eq!(plan.batches, [["pve3"], ["pve4"]]);
     let (before, after) = (plan.forecast[0].before, plan.forecast[0].after);
     assert_eq!((before.expected_votes, before.online_votes), (3, 2));
     assert_eq!((after.expected_votes, after.online_votes), (3, 3));
@@ -233,9 +233,9 @@ fn admitted_node_that_never_came_online_joins_first() {
 
 #[test]
 fn reinstalled_former_member_is_reported_as_such() {
-    let mut one = member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2"]));
-    one.info.as_mut().unwrap().cluster.as_mut().unwrap().nodes[2].has_certificate = true;
-    let plan = plan(&request(vec![one, fresh("pve3")]));
+    let mut pve1 = member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2"]));
+    pve1.info.as_mut().unwrap().cluster.as_mut().unwrap().nodes[2].has_certificate = true;
+    let plan = plan(&request(vec![pve1, fresh("pve3")]));
     assert_eq!(actions(&plan), [Nothing, Join]);
     assert_eq!(
         reason(&plan, "pve3"),
@@ -264,22 +264,22 @@ fn join_that_finishes_while_facts_are_gathered_is_not_a_name_clash() {
 
 #[test]
 fn interrupted_join_of_the_second_node_is_completed_despite_lost_quorum() {
-    let one = member("pve1", &conf_without(&["pve3"]), Some(&[]));
-    let completed = plan(&request(vec![one.clone(), fresh("pve2")]));
+    let pve1 = member("pve1", &conf_without(&["pve3"]), Some(&[]));
+    let completed = plan(&request(vec![pve1.clone(), fresh("pve2")]));
     assert_eq!((actions(&completed), completed.primary.as_deref()), (vec![Nothing, Join], Some("pve1")));
     assert_eq!(reason(&completed, "pve1"), "already a member, but has no quorum until pve2 is online");
     let (before, after) = (completed.forecast[0].before, completed.forecast[0].after);
     assert_eq!((before.online_votes, before.quorum, after.online_votes), (1, 2, 2));
-    let with_third = plan(&request(vec![one, fresh("pve2"), fresh("pve3")]));
+    let with_third = plan(&request(vec![pve1, fresh("pve2"), fresh("pve3")]));
     assert_eq!((actions(&with_third), with_third.joins.len()), (vec![Nothing, Join, Join], 2));
 }
 
 #[test]
 fn member_without_a_certificate_completes_its_join() {
     let conf = conf_without(&["pve3"]);
-    let mut late = member("pve1", &conf, None);
-    late.info.as_mut().unwrap().fingerprint = None;
-    let plan = plan(&request(vec![late, member("pve2", &conf, None)]));
+    let mut without_certificate = member("pve1", &conf, None);
+    without_certificate.info.as_mut().unwrap().fingerprint = None;
+    let plan = plan(&request(vec![without_certificate, member("pve2", &conf, None)]));
     assert_eq!((actions(&plan), plan.primary.as_deref()), (vec![Join, Nothing], Some("pve2")));
     assert_eq!((plan.joins.as_slice(), plan.config_version), (&["pve1".to_owned()][..], 3));
 }
@@ -301,17 +301,17 @@ fn plan_attaches_to_a_running_creation_instead_of_treating_it_as_a_cluster() {
 
 #[test]
 fn joining_node_with_leftovers_or_guests_is_refused_with_a_remedy() {
-    let one = || member("pve1", &conf_without(&["pve2", "pve3"]), None);
+    let pve1 = || member("pve1", &conf_without(&["pve2", "pve3"]), None);
     let mut joiner = fresh("pve2");
     joiner.info.as_mut().unwrap().guests = vec![Guest { vmid: 100, kind: "qemu".into() }];
-    let guests = plan(&request(vec![one(), joiner]));
-    assert_eq!(actions(&guests), [Nothing, Refuse]);
-    assert!(reason(&guests, "pve2").starts_with("the node has guests (100), and joining would replace"));
+    let with_guests = plan(&request(vec![pve1(), joiner]));
+    assert_eq!(actions(&with_guests), [Nothing, Refuse]);
+    assert!(reason(&with_guests, "pve2").starts_with("the node has guests (100), and joining would replace"));
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/corosync/authkey", "key");
-    let remnants = plan(&request(vec![one(), node("pve2", gathered(&fake))]));
-    assert_eq!(actions(&remnants), [Nothing, Refuse]);
-    assert!(reason(&remnants, "pve2").ends_with(formats::facts::SEPARATE_NODE_REMEDY));
+    let with_leftovers = plan(&request(vec![pve1(), node("pve2", gather_facts(&fake))]));
+    assert_eq!(actions(&with_leftovers), [Nothing, Refuse]);
+    assert!(reason(&with_leftovers, "pve2").ends_with(formats::facts::SEPARATE_NODE_REMEDY));
 }
 
 #[test]
@@ -324,13 +324,13 @@ fn the_only_node_with_guests_creates_the_cluster() {
 
 #[test]
 fn preferred_primary_creates_the_cluster_or_admits_nodes() {
-    let mut wanted = request(vec![fresh("pve1"), fresh("pve2")]);
-    wanted.primary = Some("pve2".to_owned());
-    assert_eq!(actions(&plan(&wanted)), [Join, Create]);
+    let mut plan_request = request(vec![fresh("pve1"), fresh("pve2")]);
+    plan_request.primary = Some("pve2".to_owned());
+    assert_eq!(actions(&plan(&plan_request)), [Join, Create]);
     let conf = conf_without(&["pve3"]);
-    let mut wanted = request(vec![member("pve1", &conf, None), member("pve2", &conf, None)]);
-    wanted.primary = Some("pve2".to_owned());
-    assert_eq!(plan(&wanted).primary.as_deref(), Some("pve2"));
+    let mut plan_request = request(vec![member("pve1", &conf, None), member("pve2", &conf, None)]);
+    plan_request.primary = Some("pve2".to_owned());
+    assert_eq!(plan(&plan_request).primary.as_deref(), Some("pve2"));
 }
 
 #[test]
@@ -347,9 +347,9 @@ fn joins_are_refused_without_quorum_and_offline_members_are_listed() {
 
 #[test]
 fn temporary_loss_of_quorum_is_refused_while_ha_could_fence() {
-    let mut one = member("pve1", &conf_without(&["pve2", "pve3"]), None);
-    one.info.as_mut().unwrap().ha.active = true;
-    let plan = plan(&request(vec![one, fresh("pve2")]));
+    let mut pve1 = member("pve1", &conf_without(&["pve2", "pve3"]), None);
+    pve1.info.as_mut().unwrap().ha.active = true;
+    let plan = plan(&request(vec![pve1, fresh("pve2")]));
     assert_eq!(actions(&plan), [Nothing, Refuse]);
     assert!(reason(&plan, "pve2").starts_with("high availability is active"));
 }
@@ -361,22 +361,22 @@ fn ha_is_disarmed_if_allowed_and_quorum_is_at_risk() {
         node.info.as_mut().unwrap().ha = ha;
         node
     };
-    let planned = |nodes: Vec<DesiredNode>| plan(&Request { may_disarm: true, ..request(nodes) });
-    let alone = || member("pve1", &conf_without(&["pve2", "pve3"]), None);
+    let plan_with_disarm = |nodes: Vec<DesiredNode>| plan(&Request { may_disarm: true, ..request(nodes) });
+    let single_member = || member("pve1", &conf_without(&["pve2", "pve3"]), None);
     for active in [true, false] {
-        for (first, action) in [(alone(), Nothing), (fresh("pve1"), Create)] {
-            let plan = planned(vec![with_ha(first, active), fresh("pve2"), fresh("pve3")]);
+        for (first, action) in [(single_member(), Nothing), (fresh("pve1"), Create)] {
+            let plan = plan_with_disarm(vec![with_ha(first, active), fresh("pve2"), fresh("pve3")]);
             assert_eq!(actions(&plan), [action, Join, Join]);
             let notes = plan.notes.iter().filter(|note| note.contains("will be disarmed until")).count();
             assert!(plan.disarms_ha && notes == 1, "{:?}", plan.notes);
         }
     }
-    assert!(!planned(vec![alone(), fresh("pve2")]).disarms_ha, "HA is not in use");
-    let three = member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2", "pve3"]));
-    assert!(!planned(vec![with_ha(three, true), fresh("pve4")]).disarms_ha, "the other members keep quorum");
+    assert!(!plan_with_disarm(vec![single_member(), fresh("pve2")]).disarms_ha, "HA is not in use");
+    let member_of_three = member("pve1", &golden::file_in(THREE_NODE_CONF), Some(&["pve2", "pve3"]));
+    assert!(!plan_with_disarm(vec![with_ha(member_of_three, true), fresh("pve4")]).disarms_ha, "the other members keep quorum");
 }
 
-/// The joining node's corosync is running and its vote counts, but it stops if the join is rolled back.
+/// The joining node's corosync is running and its vote counts, but corosync stops if the join is rolled back.
 #[test]
 fn interrupted_join_that_may_be_rolled_back_also_puts_quorum_at_risk() {
     let conf = conf_without(&["pve3"]);
@@ -395,8 +395,8 @@ fn interrupted_join_that_may_be_rolled_back_also_puts_quorum_at_risk() {
 
 #[test]
 fn requested_node_id_is_not_assigned_to_another_node() {
-    let wanted = DesiredNode { nodeid: Some(2), ..fresh("pve3") };
-    let plan = plan(&request(vec![fresh("pve1"), fresh("pve2"), wanted]));
+    let with_nodeid = DesiredNode { nodeid: Some(2), ..fresh("pve3") };
+    let plan = plan(&request(vec![fresh("pve1"), fresh("pve2"), with_nodeid]));
     assert_eq!(
         (actions(&plan), plan.joins.clone()),
         (vec![Create, Join, Join], vec!["pve3".into(), "pve2".into()])
@@ -407,18 +407,18 @@ fn requested_node_id_is_not_assigned_to_another_node() {
 
 #[test]
 fn inconsistent_inventory_refuses_all_nodes() {
-    let mut twin = fresh("pve2");
-    twin.address = "10.88.0.11".to_owned();
-    let plan = plan(&request(vec![fresh("pve1"), twin]));
+    let mut same_address = fresh("pve2");
+    same_address.address = "10.88.0.11".to_owned();
+    let plan = plan(&request(vec![fresh("pve1"), same_address]));
     assert_eq!(actions(&plan), [Refuse, Refuse]);
     assert!(reason(&plan, "pve1").starts_with("the inventory is inconsistent: address 10.88.0.11"));
 }
 
 #[test]
 fn host_whose_name_differs_from_the_inventory_is_refused() {
-    let mut other = fresh("pve1");
-    other.name = "pve2".to_owned();
-    let plan = plan(&request(vec![other]));
+    let mut misnamed = fresh("pve1");
+    misnamed.name = "pve2".to_owned();
+    let plan = plan(&request(vec![misnamed]));
     assert_eq!(
         reason(&plan, "pve2"),
         "the host calls itself \"pve1\", the inventory calls it \"pve2\": correct its name there (pve_node_name)"

@@ -23,26 +23,26 @@ fn established_member(name: &str, conf: &str, online: &[&str]) -> DesiredNode {
         "/etc/pve/pve-root-ca.pem",
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../base/fake/samples/certificates/chain.pem")),
     );
-    for listed in CorosyncConf::parse(conf).unwrap().nodes() {
-        let path = formats::pmxcfs::certificate_path(&listed.name);
+    for entry in CorosyncConf::parse(conf).unwrap().nodes() {
+        let path = formats::pmxcfs::certificate_path(&entry.name);
         if !fake.path(&path).exists() {
             fake.write(&path, "certificate");
         }
     }
-    gathered(&fake);
-    node(name, gathered(&fake))
+    gather_facts(&fake);
+    node(name, gather_facts(&fake))
 }
 
 #[test]
 fn third_node_removes_the_two_node_option() {
-    let two = conf(2, "  two_node: 1\n  wait_for_all: 0\n");
+    let two_node_conf = conf(2, "  two_node: 1\n  wait_for_all: 0\n");
     let plan = plan(&request(vec![
-        established_member("pve1", &two, &["pve2"]),
-        established_member("pve2", &two, &["pve1"]),
+        established_member("pve1", &two_node_conf, &["pve2"]),
+        established_member("pve2", &two_node_conf, &["pve1"]),
         fresh("pve3"),
     ]));
     assert_eq!(
-        (actions(&plan), plan.outgrown.as_slice()),
+        (actions(&plan), plan.incompatible_options.as_slice()),
         (vec![Nothing, Nothing, Join], &["two_node: 1".to_owned()][..])
     );
     let expected = conf(3, "  wait_for_all: 0\n").replace("config_version: 5", "config_version: 6");
@@ -50,7 +50,7 @@ fn third_node_removes_the_two_node_option() {
     assert_eq!(
         lines(&plan)[3..5],
         [
-            "wave 1: pve3 joins: 2 of 2 votes, quorum 1, survives 1 failure -> 3 of 3 votes, quorum 2, survives 1 \
+            "batch 1: pve3 joins: 2 of 2 votes, quorum 1, survives 1 failure -> 3 of 3 votes, quorum 2, survives 1 \
              failure, quorate throughout",
             "note: \"two_node: 1\" will be removed from corosync.conf before pve3 is admitted: with more than two \
              nodes, every partition of the cluster would have quorum",
@@ -60,12 +60,12 @@ fn third_node_removes_the_two_node_option() {
 
 #[test]
 fn two_node_option_causes_a_warning() {
-    let two = conf(2, "  two_node: 1\n");
-    let plan = plan(&request(vec![established_member("pve1", &two, &["pve2"]), established_member("pve2", &two, &["pve1"])]));
-    assert!(plan.outgrown.is_empty() && plan.conf_after == two);
+    let two_node_conf = conf(2, "  two_node: 1\n");
+    let plan = plan(&request(vec![established_member("pve1", &two_node_conf, &["pve2"]), established_member("pve2", &two_node_conf, &["pve1"])]));
+    assert!(plan.incompatible_options.is_empty() && plan.conf_after == two_node_conf);
     assert!(
         plan.notes[0]
-            .starts_with("two nodes with two_node: 1 both keep quorum if they lose contact with each other"),
+            .starts_with("with \"two_node: 1\", both nodes keep quorum if they lose contact with each other"),
         "{:?}",
         plan.notes
     );
@@ -73,21 +73,21 @@ fn two_node_option_causes_a_warning() {
 
 #[test]
 fn node_joins_while_a_member_is_offline_and_that_member_is_reported() {
-    let four = conf(4, "");
+    let four_node_conf = conf(4, "");
     let online = ["pve1", "pve2", "pve3"];
-    let mut nodes: Vec<DesiredNode> = online.iter().map(|name| established_member(name, &four, &online)).collect();
+    let mut nodes: Vec<DesiredNode> = online.iter().map(|name| established_member(name, &four_node_conf, &online)).collect();
     nodes.extend([unreachable_node("pve4"), fresh("pve5")]);
     let plan = plan(&request(nodes.clone()));
     assert_eq!(actions(&plan), [Nothing, Nothing, Nothing, Nothing, Join]);
     assert_eq!(
-        (plan.absent.as_slice(), plan.forecast[0].quorate_meanwhile),
+        (plan.offline_members.as_slice(), plan.forecast[0].quorate_meanwhile),
         (&["pve4".to_owned()][..], true)
     );
-    assert!(plan.notes[0].starts_with("the joins change corosync.conf with pve4 not online. A member with the old file cannot rejoin and disrupts \
-         the others: run sddc.pve.site as soon"), "{:?}", plan.notes);
+    assert!(plan.notes[0].starts_with("the joins change corosync.conf while these members are offline: pve4. A member with the old file cannot \
+         rejoin and disrupts the others: run sddc.pve.site as soon"), "{:?}", plan.notes);
     // Admitting a second node in the same batch would cost quorum until it is online.
     nodes.push(fresh("pve6"));
-    assert_eq!(super::plan(&request(nodes)).waves, [["pve5"], ["pve6"]]);
+    assert_eq!(super::plan(&request(nodes)).batches, [["pve5"], ["pve6"]]);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn returning_member_with_an_outdated_configuration_gets_the_current_one() {
     nodes.push(established_member("pve4", &older, &[]));
     let returned = plan(&request(nodes.clone()));
     assert_eq!(
-        (actions(&returned), returned.behind.as_slice()),
+        (actions(&returned), returned.outdated_members.as_slice()),
         (vec![Nothing; 5], &["pve4".to_owned()][..])
     );
     assert_eq!(
@@ -108,26 +108,26 @@ fn returning_member_with_an_outdated_configuration_gets_the_current_one() {
     );
     assert!(returned.has_work() && !returned.has_joins());
     nodes[4].info.as_mut().unwrap().ha.active = true;
-    let armed = plan(&request(nodes));
-    assert_eq!((actions(&armed)[4], armed.behind.len()), (Refuse, 0));
+    let with_active_ha = plan(&request(nodes));
+    assert_eq!((actions(&with_active_ha)[4], with_active_ha.outdated_members.len()), (Refuse, 0));
 }
 
 #[test]
 fn join_is_refused_if_forming_a_new_membership_would_take_too_long_for_ha() {
-    let slow = conf(2, "").replace("token_coefficient: 125", "token_coefficient: 20000");
+    let slow_conf = conf(2, "").replace("token_coefficient: 125", "token_coefficient: 20000");
     let mut nodes = vec![
-        established_member("pve1", &slow, &["pve1", "pve2"]),
-        established_member("pve2", &slow, &["pve1", "pve2"]),
+        established_member("pve1", &slow_conf, &["pve1", "pve2"]),
+        established_member("pve2", &slow_conf, &["pve1", "pve2"]),
         fresh("pve3"),
     ];
-    let is_named = |text: &str| text.contains("with 3 nodes corosync needs 50 s");
-    let noted = plan(&request(nodes.clone()));
-    assert_eq!(actions(&noted)[2], Join);
-    assert!(noted.notes.iter().any(|note| is_named(note)), "{:?}", noted.notes);
+    let mentions_timeout = |text: &str| text.contains("with 3 nodes corosync needs 50 s");
+    let without_ha = plan(&request(nodes.clone()));
+    assert_eq!(actions(&without_ha)[2], Join);
+    assert!(without_ha.notes.iter().any(|note| mentions_timeout(note)), "{:?}", without_ha.notes);
     nodes[0].info.as_mut().unwrap().ha.active = true;
     let refused = plan(&request(nodes));
     assert!(
-        actions(&refused)[2] == Refuse && is_named(reason(&refused, "pve3")),
+        actions(&refused)[2] == Refuse && mentions_timeout(reason(&refused, "pve3")),
         "{}",
         reason(&refused, "pve3")
     );

@@ -25,10 +25,10 @@ fn key_restricted_to_a_forced_command_in_the_cluster_is_reported() {
         "the join removes the line that cloud-init wrote"
     );
 
-    let forced = |state: ClusterState| {
-        move |fake: &Fake, wanted: &mut Wanted| {
+    let with_forced_command = |state: ClusterState| {
+        move |fake: &Fake, requirements: &mut Requirements| {
             fake.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAkey1 desk\n");
-            let facts = wanted.nodes[1].info.as_mut().unwrap();
+            let facts = requirements.nodes[1].info.as_mut().unwrap();
             facts.state = state;
             facts.forced_keys = BTreeMap::from([(tools::ssh_keys::fingerprint_of("AAAAkey1").unwrap(), 3)]);
         }
@@ -37,30 +37,30 @@ fn key_restricted_to_a_forced_command_in_the_cluster_is_reported() {
         "keys that allow root to log in to this node would be restricted to a forced command in the cluster: {KEY}, \
          in /etc/pve/priv/authorized_keys line 3 on pve2"
     );
-    assert_reports(forced(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
-    // The facts that a plan passes on have no state.
-    assert_reports(forced(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
-    assert_passes(forced(ClusterState::Standalone), "root-keys-kept", Purpose::Join);
+    assert_reports(with_forced_command(ClusterState::Member), "root-keys-kept", Severity::Error, &finding);
+    // Facts that come from a plan have no cluster state.
+    assert_reports(with_forced_command(ClusterState::NotInstalled), "root-keys-kept", Severity::Error, &finding);
+    assert_passes(with_forced_command(ClusterState::Standalone), "root-keys-kept", Purpose::Join);
 }
 
 #[test]
 fn pveproxy_settings_that_reject_nodes_are_reported() {
     let hint = |text: &'static str| {
-        let (fake, wanted) = healthy();
+        let (fake, requirements) = healthy();
         fake.write(PROXY, text);
-        check(&fake, &wanted).remove("api-open-to-nodes").unwrap().hint
+        check(&fake, &requirements).remove("api-open-to-nodes").unwrap().hint
     };
-    let office = "ALLOW_FROM=\"192.0.2.0/28\"\nDENY_FROM=\"all\"\n";
+    let office_only = "ALLOW_FROM=\"192.0.2.0/28\"\nDENY_FROM=\"all\"\n";
     let finding =
         "pveproxy rejects the node addresses 10.88.0.11, 10.88.0.12, 10.88.0.13 (see /etc/default/pveproxy)";
-    assert_reports(move |fake, _| fake.write(PROXY, office), "api-open-to-nodes", Severity::Error, finding);
+    assert_reports(move |fake, _| fake.write(PROXY, office_only), "api-open-to-nodes", Severity::Error, finding);
     assert_eq!(
-        hint(office),
+        hint(office_only),
         "set ALLOW_FROM=\"192.0.2.0/28,10.88.0.11,10.88.0.12,10.88.0.13\" in /etc/default/pveproxy, then run \
          systemctl restart pveproxy"
     );
     assert!(hint("DENY_FROM=all\nPOLICY=deny\n").contains("and make sure that DENY_FROM matches none of them"));
-    let listen = |fake: &Fake, _: &mut Wanted| fake.write(PROXY, "LISTEN_IP=192.0.2.7\n");
+    let listen = |fake: &Fake, _: &mut Requirements| fake.write(PROXY, "LISTEN_IP=192.0.2.7\n");
     let finding = "the API listens only on 192.0.2.7, but the nodes connect to 10.88.0.11 (LISTEN_IP in /etc/default/pveproxy)";
     assert_reports(listen, "api-open-to-nodes", Severity::Error, finding);
 }
@@ -72,12 +72,12 @@ fn cloud_init_settings_that_reset_names_are_reported() {
     let finding = "cloud-init rewrites /etc/hosts at boot (manage_etc_hosts: localhost in /etc/cloud/cloud.cfg), which maps \
          the node's name to 127.0.1.1 and prevents pve-cluster from starting";
     let managed =
-        |fake: &Fake, _: &mut Wanted| fake.write(CONFIG, format!("manage_etc_hosts: localhost\n{MODULES}"));
+        |fake: &Fake, _: &mut Requirements| fake.write(CONFIG, format!("manage_etc_hosts: localhost\n{MODULES}"));
     assert_reports(managed, "hosts-kept", Severity::Warning, finding);
-    let renamed = |fake: &Fake, _: &mut Wanted| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
+    let renamed = |fake: &Fake, _: &mut Requirements| fake.write(CONFIG, format!("hostname: debian\n{MODULES}"));
     let finding = "cloud-init renames the node to \"debian\" at boot (see /etc/cloud/cloud.cfg)";
     assert_reports(renamed, "hosts-kept", Severity::Warning, finding);
-    let by_template = |fake: &Fake, _: &mut Wanted| {
+    let by_template = |fake: &Fake, _: &mut Requirements| {
         fake.write(CONFIG, format!("manage_etc_hosts: true\n{MODULES}"));
         let template = "10.88.0.11 {{hostname}}\n10.88.0.12 pve2\n10.88.0.13 pve3\n";
         fake.write("/etc/cloud/templates/hosts.debian.tmpl", template);
@@ -91,30 +91,30 @@ fn outdated_address_is_reported() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let finding = |break_node: &dyn Fn(&Fake)| {
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
-        let (_, mut wanted) = healthy();
-        wanted.only = Some(vec!["address-current".into()]);
+        let (_, mut requirements) = healthy();
+        requirements.only = Some(vec!["address-current".into()]);
         break_node(&fake);
-        let report = check_for(&fake, &wanted, Purpose::Member).remove("address-current").unwrap();
+        let report = check_for(&fake, &requirements, Purpose::Member).remove("address-current").unwrap();
         (report.severity, report.finding)
     };
     assert_eq!(finding(&|_| ()), (Severity::Error, "the address 10.88.0.11 is used consistently".to_owned()));
-    let moved = |fake: &Fake| {
+    let change_address = |fake: &Fake| {
         fake.machine().addresses[0].address = "10.88.0.77".into();
         fake.machine().names.insert("pve1".into(), vec!["10.88.0.77".into()]);
     };
     assert_eq!(
-        finding(&moved).1,
+        finding(&change_address).1,
         "corosync.conf uses 10.88.0.11 for link 0 of this node, but no interface has that address"
     );
-    let shown = |fake: &Fake| {
-        let shown = fake.machine().read("/etc/pve/.members").replace("\"10.88.0.11\"", "\"10.88.0.99\"");
-        fake.machine().members = Some(shown);
+    let stale_pmxcfs_address = |fake: &Fake| {
+        let members = fake.machine().read("/etc/pve/.members").replace("\"10.88.0.11\"", "\"10.88.0.99\"");
+        fake.machine().members = Some(members);
     };
     assert_eq!(
-        finding(&shown).1,
+        finding(&stale_pmxcfs_address).1,
         "pmxcfs announces this node at 10.88.0.99, but its name resolves to 10.88.0.11"
     );
-    let certificate = |fake: &Fake| {
+    let stale_certificate = |fake: &Fake| {
         fake.answer(
             "openssl x509 -noout -checkip 10.88.0.11",
             0,
@@ -122,22 +122,22 @@ fn outdated_address_is_reported() {
         )
     };
     assert_eq!(
-        finding(&certificate),
+        finding(&stale_certificate),
         (Severity::Warning, "the node's certificate does not include its address 10.88.0.11".to_owned())
     );
 }
 
-/// The cluster's file restricts the member's own key with the forced command from cloud-init, as happens after a join
-/// with other tools.
+/// The cluster's authorized_keys file restricts the member's own key with cloud-init's forced command, as happens after
+/// a join with other tools.
 #[test]
 fn locked_out_member_is_referred_to_the_trust_playbook() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
-    let (_, mut wanted) = healthy();
-    wanted.only = Some(vec!["root-keys-kept".into()]);
+    let (_, mut requirements) = healthy();
+    requirements.only = Some(vec!["root-keys-kept".into()]);
     fake.write("/root/.ssh/authorized_keys2", "ssh-ed25519 AAAAkey1 desk\n");
     fake.write(root_keys::SHARED, CLOUD_INIT_LINE);
-    let report = check_for(&fake, &wanted, Purpose::Member).remove("root-keys-kept").unwrap();
+    let report = check_for(&fake, &requirements, Purpose::Member).remove("root-keys-kept").unwrap();
     assert_eq!(
         report.finding,
         "keys that /root/.ssh/authorized_keys2 authorises are restricted to a forced command by \

@@ -7,7 +7,7 @@ use formats::facts::Address;
 use super::*;
 
 /// A modification of a node or of its desired state.
-type Change = fn(&Fake, &mut Wanted);
+type Change = fn(&Fake, &mut Requirements);
 
 /// The initial state of the node in a test case. The facts of its peers are known.
 #[derive(Clone, Copy)]
@@ -36,15 +36,15 @@ const CASES: &[Case] = &[
     Case(
         "packages-installed",
         Fresh,
-        |_, wanted| wanted.packages = vec!["corosync".into()],
-        |_, wanted| wanted.packages.push("chrony".into()),
+        |_, requirements| requirements.packages = vec!["corosync".into()],
+        |_, requirements| requirements.packages.push("chrony".into()),
     ),
     Case(
         "files-current",
         Fresh,
-        |fake, wanted| {
+        |fake, requirements| {
             let sha256 = formats::certificate::digest(b"rules\n");
-            wanted.files = vec![WantedFile { path: "/etc/rules".into(), sha256 }];
+            requirements.files = vec![RequiredFile { path: "/etc/rules".into(), sha256 }];
             fake.write("/etc/rules", "rules\n");
         },
         |fake, _| fake.write("/etc/rules", "others\n"),
@@ -58,14 +58,14 @@ const CASES: &[Case] = &[
         fake.answer("df --portability --block-size=1024 -- / /var/lib/pve-cluster /var/log", 0, text);
     }),
     Case("no-pending-upgrade", Fresh, no_setup, |fake, _| {
-        let half = "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n";
-        fake.write("/var/lib/dpkg/status", format!("{}{half}", fake.machine().read("/var/lib/dpkg/status")));
+        let half_configured = "Package: pve-firmware\nStatus: install ok half-configured\nVersion: 3\n";
+        fake.write("/var/lib/dpkg/status", format!("{}{half_configured}", fake.machine().read("/var/lib/dpkg/status")));
     }),
     Case("apt-usable", Fresh, no_setup, |fake, _| {
         fake.on(|_, cmd| {
             let stderr = "E: The list of sources could not be read.\n".to_owned();
-            let refused = host::Output { code: Some(100), stdout: String::new(), stderr };
-            (cmd.program == "apt-get").then_some(Ok(refused))
+            let failure = host::Output { code: Some(100), stdout: String::new(), stderr };
+            (cmd.program == "apt-get").then_some(Ok(failure))
         });
     }),
     Case("repositories", Fresh, no_setup, |fake, _| fake.write("/etc/apt/sources.list.d/pve.sources", "")),
@@ -81,9 +81,9 @@ const CASES: &[Case] = &[
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT"),
         |fake, _| fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:10:00 GMT"),
     ),
-    Case("cluster-name-valid", Fresh, no_setup, |_, wanted| wanted.cluster_name = "under_score".into()),
-    Case("inventory-consistent", Fresh, no_setup, |_, wanted| wanted.nodes[1].name = "pve3".into()),
-    Case("node-name-matches", Fresh, no_setup, |_, wanted| wanted.own = "pve2".into()),
+    Case("cluster-name-valid", Fresh, no_setup, |_, requirements| requirements.cluster_name = "under_score".into()),
+    Case("inventory-consistent", Fresh, no_setup, |_, requirements| requirements.nodes[1].name = "pve3".into()),
+    Case("node-name-matches", Fresh, no_setup, |_, requirements| requirements.own_name = "pve2".into()),
     Case("hostname-kept", Fresh, no_setup, |fake, _| fake.write("/etc/hostname", "old\n")),
     Case(
         "hosts-kept",
@@ -94,56 +94,56 @@ const CASES: &[Case] = &[
     Case("local-directory-own", Fresh, no_setup, |fake, _| {
         std::fs::remove_dir_all(fake.path("/etc/pve/nodes/pve1")).unwrap();
     }),
-    Case("machine-id-unique", Fresh, no_setup, |_, wanted| {
-        wanted.nodes[1].info.as_mut().unwrap().machine_id = Some("0123456789abcdef0123456789abcdef".into());
+    Case("machine-id-unique", Fresh, no_setup, |_, requirements| {
+        requirements.nodes[1].info.as_mut().unwrap().machine_id = Some("0123456789abcdef0123456789abcdef".into());
     }),
-    Case("addresses-unique", Fresh, no_setup, |_, wanted| {
-        wanted.nodes[1].info.as_mut().unwrap().node = "pve1".into();
+    Case("addresses-unique", Fresh, no_setup, |_, requirements| {
+        requirements.nodes[1].info.as_mut().unwrap().node = "pve1".into();
     }),
     Case("own-name-resolves", Fresh, no_setup, |fake, _| _ = fake.machine().names.remove("pve1")),
     Case("address-current", Member, no_setup, |fake, _| {
-        let shown = fake.machine().read("/etc/pve/.members").replace("\"10.88.0.11\"", "\"10.88.0.99\"");
-        fake.machine().members = Some(shown);
+        let members = fake.machine().read("/etc/pve/.members").replace("\"10.88.0.11\"", "\"10.88.0.99\"");
+        fake.machine().members = Some(members);
     }),
     Case("names-resolve", Fresh, no_setup, |fake, _| _ = fake.machine().names.remove("pve3")),
     Case("known-hosts-agree", Fresh, no_setup, |fake, _| {
         fake.write("/etc/ssh/ssh_known_hosts", "pve2 ssh-ed25519 AAAAother\n");
     }),
-    Case("sshd-lets-root-in", Fresh, |fake, _| root_login(fake, "yes"), |fake, _| root_login(fake, "no")),
+    Case("sshd-lets-root-in", Fresh, |fake, _| set_root_login(fake, "yes"), |fake, _| set_root_login(fake, "no")),
     Case(
         "root-keys-kept",
         Fresh,
-        |fake, wanted| {
+        |fake, requirements| {
             fake.write(
                 "/root/.ssh/authorized_keys",
                 "ssh-ed25519 AAAAkey1 desk\ncommand=\"x\" ssh-rsa AAAAkey2 x\n",
             );
-            forced_by_pve2(wanted, "AAAAkey2");
+            force_command_on_pve2(requirements, "AAAAkey2");
         },
-        |_, wanted| forced_by_pve2(wanted, "AAAAkey1"),
+        |_, requirements| force_command_on_pve2(requirements, "AAAAkey1"),
     ),
     Case("api-open-to-nodes", Fresh, no_setup, |fake, _| {
         fake.write("/etc/default/pveproxy", "ALLOW_FROM=\"10.88.0.11,192.0.2.1\"\nDENY_FROM=\"all\"\n");
     }),
     Case("bridge-up", Fresh, no_setup, |fake, _| fake.write("/sys/class/net/vmbr0/flags", "0x1002\n")),
-    Case("links-local", Fresh, no_setup, |_, wanted| link(wanted, 0, "10.88.0.99")),
+    Case("links-local", Fresh, no_setup, |_, requirements| set_link0(requirements, 0, "10.88.0.99")),
     Case("link-interfaces", Fresh, no_setup, |fake, _| fake.write("/sys/class/net/vmbr0/flags", "0x1002\n")),
-    Case("link-addresses", Fresh, no_setup, |fake, _| address(fake, "vmbr0", "10.88.0.99")),
-    Case("link-networks", Fresh, no_setup, |_, wanted| link(wanted, 2, "10.77.0.13")),
-    Case("link-mtu", Fresh, no_setup, |_, wanted| {
-        wanted.nodes[1].info.as_mut().unwrap().addresses[0].mtu = Some(9000);
+    Case("link-addresses", Fresh, no_setup, |fake, _| add_address(fake, "vmbr0", "10.88.0.99")),
+    Case("link-networks", Fresh, no_setup, |_, requirements| set_link0(requirements, 2, "10.77.0.13")),
+    Case("link-mtu", Fresh, no_setup, |_, requirements| {
+        requirements.nodes[1].info.as_mut().unwrap().addresses[0].mtu = Some(9000);
     }),
     Case(
         "bonds-suit",
         Fresh,
-        |fake, _| bond(fake, "active-backup 1\n"),
-        |fake, _| bond(fake, "balance-rr 0\n"),
+        |fake, _| add_bond(fake, "active-backup 1\n"),
+        |fake, _| add_bond(fake, "balance-rr 0\n"),
     ),
     Case("corosync-ports-free", Fresh, no_setup, |fake, _| {
         let text = "  sl  local_address rem_address\n 1: 00000000:151D 00000000:0000 07\n";
         fake.write("/proc/net/udp", text);
     }),
-    Case("firewall-open", Fresh, |fake, _| firewall(fake, 0), |fake, _| firewall(fake, 1)),
+    Case("firewall-open", Fresh, |fake, _| install_firewall(fake, 0), |fake, _| install_firewall(fake, 1)),
     Case("packet-filter-open", Fresh, no_setup, |fake, _| {
         let rules = "*filter\n:INPUT DROP [0:0]\n-A INPUT -p udp -j ACCEPT\nCOMMIT\n";
         fake.answer("iptables-save -t filter", 0, rules);
@@ -151,15 +151,15 @@ const CASES: &[Case] = &[
     Case(
         "pve-firewall-open",
         Fresh,
-        |fake, wanted| {
-            address(fake, "eno2", "10.89.0.11");
-            let mut own = wanted.nodes[0].links();
-            own.push(formats::inventory::DesiredLink {
+        |fake, requirements| {
+            add_address(fake, "eno2", "10.89.0.11");
+            let mut links = requirements.nodes[0].links();
+            links.push(formats::inventory::DesiredLink {
                 number: 1,
                 address: "10.89.0.11".into(),
                 priority: None,
             });
-            wanted.nodes[0].links = Some(own);
+            requirements.nodes[0].links = Some(links);
             let text = "[OPTIONS]\nenable: 1\n[RULES]\nIN ACCEPT -p udp -dport 5405:5412\n";
             fake.write("/etc/pve/firewall/cluster.fw", text);
         },
@@ -168,9 +168,9 @@ const CASES: &[Case] = &[
     Case("peer-ports-reachable", Fresh, no_setup, |fake, _| {
         fake.machine().ports.remove(&"10.88.0.12:8006".parse().unwrap());
     }),
-    Case("versions-match", Fresh, no_setup, |_, wanted| wanted.nodes[1].version = Some("8.4.1".into())),
-    Case("package-versions-match", Fresh, no_setup, |_, wanted| {
-        let version = wanted.nodes[1].info.as_mut().unwrap().version.as_mut().unwrap();
+    Case("versions-match", Fresh, no_setup, |_, requirements| requirements.nodes[1].version = Some("8.4.1".into())),
+    Case("package-versions-match", Fresh, no_setup, |_, requirements| {
+        let version = requirements.nodes[1].info.as_mut().unwrap().version.as_mut().unwrap();
         version.corosync = Some("3.1.7-pve3".into());
     }),
     Case("certificate-valid", Fresh, no_setup, |fake, _| {
@@ -184,7 +184,7 @@ const CASES: &[Case] = &[
     Case(
         "ha-quiet",
         Member,
-        |_, wanted| wanted.nodes[2].name = "pve4".into(),
+        |_, requirements| requirements.nodes[2].name = "pve4".into(),
         |fake, _| {
             fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
         },
@@ -195,23 +195,23 @@ const CASES: &[Case] = &[
     Case(
         "root-enabled",
         Member,
-        |_, wanted| (wanted.method, wanted.nodes[2].name) = (Some("ticket".into()), "pve4".into()),
+        |_, requirements| (requirements.method, requirements.nodes[2].name) = (Some("ticket".into()), "pve4".into()),
         |fake, _| fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n"),
     ),
     Case(
         "root-without-second-factor",
         Member,
-        |_, wanted| wanted.method = Some("api".into()),
+        |_, requirements| requirements.method = Some("api".into()),
         |fake, _| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#),
     ),
-    Case("not-in-foreign-cluster", Member, no_setup, |_, wanted| wanted.cluster_name = "prod".into()),
+    Case("not-in-foreign-cluster", Member, no_setup, |_, requirements| requirements.cluster_name = "prod".into()),
     Case(
         "no-name-clash",
         Fresh,
-        |_, wanted| {
-            cluster_of_pve2(wanted, &three_node_conf().replace("pve1", "pve9").replace("10.88.0.11", "10.88.0.19"))
+        |_, requirements| {
+            make_pve2_a_member(requirements, &three_node_conf().replace("pve1", "pve9").replace("10.88.0.11", "10.88.0.19"))
         },
-        |_, wanted| cluster_of_pve2(wanted, &three_node_conf().replace("10.88.0.11", "10.88.0.19")),
+        |_, requirements| make_pve2_a_member(requirements, &three_node_conf().replace("10.88.0.11", "10.88.0.19")),
     ),
     Case("no-guests", Fresh, no_setup, |fake, _| {
         fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve1", "type": "qemu", "version": 1}}}"#);
@@ -222,58 +222,58 @@ const CASES: &[Case] = &[
     }),
 ];
 
-fn no_setup(_: &Fake, _: &mut Wanted) {}
+fn no_setup(_: &Fake, _: &mut Requirements) {}
 
 fn three_node_conf() -> String {
     golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")
 }
 
-fn root_login(fake: &Fake, value: &str) {
+fn set_root_login(fake: &Fake, value: &str) {
     let text = format!("permitrootlogin {value}\nauthorizedkeysfile .ssh/authorized_keys\n");
     fake_sshd(fake, move |_| text.clone());
 }
 
-fn forced_by_pve2(wanted: &mut Wanted, key: &str) {
-    let facts = wanted.nodes[1].info.as_mut().unwrap();
+fn force_command_on_pve2(requirements: &mut Requirements, key: &str) {
+    let facts = requirements.nodes[1].info.as_mut().unwrap();
     facts.state = formats::facts::ClusterState::Member;
     facts.forced_keys = BTreeMap::from([(tools::ssh_keys::fingerprint_of(key).unwrap(), 3)]);
 }
 
-fn link(wanted: &mut Wanted, node: usize, address: &str) {
+fn set_link0(requirements: &mut Requirements, node: usize, address: &str) {
     let link = formats::inventory::DesiredLink { number: 0, address: address.into(), priority: None };
-    wanted.nodes[node].links = Some(vec![link]);
+    requirements.nodes[node].links = Some(vec![link]);
 }
 
-fn address(fake: &Fake, interface: &str, address: &str) {
+fn add_address(fake: &Fake, interface: &str, address: &str) {
     let (interface, address) = (interface.to_owned(), address.to_owned());
     fake.machine().addresses.push(Address { interface, address, prefix: 24, mtu: Some(1500) });
 }
 
-fn bond(fake: &Fake, mode: &str) {
+fn add_bond(fake: &Fake, mode: &str) {
     fake.write("/sys/class/net/vmbr0/brif/bond0/state", "3\n");
     fake.write("/sys/class/net/bond0/bonding/mode", mode);
 }
 
-fn firewall(fake: &Fake, code: i32) {
+fn install_firewall(fake: &Fake, code: i32) {
     let unit = FakeUnit { active: "active".into(), enabled: "enabled".into() };
     fake.machine().units.insert("sddc-pve-firewall.service".into(), unit);
     fake.answer("iptables -w -C INPUT -j SDDC-PVE", code, "");
 }
 
-fn cluster_of_pve2(wanted: &mut Wanted, conf: &str) {
+fn make_pve2_a_member(requirements: &mut Requirements, conf: &str) {
     let member = Fake::member("pve2", "10.88.0.12", conf);
-    wanted.nodes[1].info = Some(Box::new(gather(&member.node(), TIMEOUT)));
-    wanted.cluster_name = "oracle".into();
+    requirements.nodes[1].info = Some(Box::new(gather(&member.node(), TIMEOUT)));
+    requirements.cluster_name = "oracle".into();
 }
 
 /// Returns the node and desired state with which a test case starts.
-fn set_up(initial_state: InitialState) -> (Fake, Wanted) {
-    let (fresh, mut wanted) = details::with_known_peers();
+fn set_up(initial_state: InitialState) -> (Fake, Requirements) {
+    let (fresh, mut requirements) = details::with_known_peers();
     match initial_state {
-        Fresh => (fresh, wanted),
+        Fresh => (fresh, requirements),
         Member => {
-            wanted.cluster_name = "oracle".into();
-            (Fake::member("pve1", "10.88.0.11", &three_node_conf()), wanted)
+            requirements.cluster_name = "oracle".into();
+            (Fake::member("pve1", "10.88.0.11", &three_node_conf()), requirements)
         }
     }
 }
@@ -281,18 +281,18 @@ fn set_up(initial_state: InitialState) -> (Fake, Wanted) {
 #[test]
 fn each_check_can_pass_and_can_fail_with_a_remedy() {
     for Case(id, initial_state, setup, fault) in CASES {
-        let (fake, mut wanted) = set_up(*initial_state);
+        let (fake, mut requirements) = set_up(*initial_state);
         let purpose = match initial_state {
             Fresh => Purpose::Join,
             Member => Purpose::Member,
         };
-        wanted.only = Some(vec![(*id).to_owned()]);
-        let run_check = |wanted: &Wanted| check_for(&fake, wanted, purpose).remove(*id).unwrap();
-        setup(&fake, &mut wanted);
-        let report = run_check(&wanted);
+        requirements.only = Some(vec![(*id).to_owned()]);
+        let run_check = |requirements: &Requirements| check_for(&fake, requirements, purpose).remove(*id).unwrap();
+        setup(&fake, &mut requirements);
+        let report = run_check(&requirements);
         assert_eq!((report.status, report.hint.as_str()), (Status::Passed, ""), "{id}: {}", report.line());
-        fault(&fake, &mut wanted);
-        let report = run_check(&wanted);
+        fault(&fake, &mut requirements);
+        let report = run_check(&requirements);
         assert_eq!(report.status, Status::Failed, "{id}: {}", report.line());
         assert!(report.finding.len() > 8, "{id} does not report a finding: {:?}", report.finding);
         assert!(report.hint.len() > 8, "{id} does not give a remedy: {:?}", report.hint);
@@ -313,9 +313,9 @@ fn each_fault_fails_only_its_own_check() {
         ("no-remnants", "/etc/corosync/authkey: the key of a cluster this node is not in"),
     ] {
         let Case(_, _, setup, fault) = CASES.iter().find(|case| case.0 == id).unwrap();
-        let break_node = |fake: &Fake, wanted: &mut Wanted| {
-            setup(fake, wanted);
-            fault(fake, wanted);
+        let break_node = |fake: &Fake, requirements: &mut Requirements| {
+            setup(fake, requirements);
+            fault(fake, requirements);
         };
         assert_only_failure(break_node, id, finding);
     }

@@ -5,11 +5,11 @@ use super::*;
 #[test]
 fn invalid_and_expiring_certificates_are_reported() {
     let answer = |line: &'static str, code: i32, text: &'static str| {
-        move |fake: &Fake, _: &mut Wanted| fake.answer(line, code, text)
+        move |fake: &Fake, _: &mut Requirements| fake.answer(line, code, text)
     };
-    let expired = |fake: &Fake, _: &mut Wanted| {
-        for end in ["0", "2592000"] {
-            fake.answer(&format!("openssl x509 -noout -checkend {end}"), 1, "Certificate will expire\n");
+    let expired = |fake: &Fake, _: &mut Requirements| {
+        for seconds in ["0", "2592000"] {
+            fake.answer(&format!("openssl x509 -noout -checkend {seconds}"), 1, "Certificate will expire\n");
         }
     };
     assert_reports(
@@ -18,26 +18,26 @@ fn invalid_and_expiring_certificates_are_reported() {
         Severity::Error,
         "the certificate expired on Nov 22 15:00:00 2028 GMT",
     );
-    let soon = answer("openssl x509 -noout -checkend 2592000", 1, "Certificate will expire\n");
+    let expires_soon = answer("openssl x509 -noout -checkend 2592000", 1, "Certificate will expire\n");
     assert_reports(
-        soon,
+        expires_soon,
         "certificate-valid",
         Severity::Warning,
         "the certificate expires on Nov 22 15:00:00 2028 GMT",
     );
-    let other = answer(
+    let wrong_name = answer(
         "openssl x509 -noout -enddate -checkhost pve1 -pubkey",
         0,
         "notAfter=x\nHostname pve1 does NOT match certificate\n",
     );
-    assert_reports(other, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
-    let foreign = |fake: &Fake, _: &mut Wanted| {
+    assert_reports(wrong_name, "certificate-valid", Severity::Error, "the certificate does not name \"pve1\"");
+    let foreign_ca = |fake: &Fake, _: &mut Requirements| {
         let line = format!("openssl verify -CAfile {}", fake.path("/etc/pve/pve-root-ca.pem").display());
         fake.answer(&line, 2, "");
     };
     let finding = "the certificate is not signed by this cluster's authority: ";
-    assert_reports(foreign, "certificate-valid", Severity::Error, finding);
-    let other_key = |fake: &Fake, _: &mut Wanted| {
+    assert_reports(foreign_ca, "certificate-valid", Severity::Error, finding);
+    let other_key = |fake: &Fake, _: &mut Requirements| {
         fake.write("/etc/pve/nodes/pve1/pve-ssl.key", "key");
         fake.answer(
             "openssl pkey -pubout",
@@ -47,7 +47,7 @@ fn invalid_and_expiring_certificates_are_reported() {
     };
     let finding = "the certificate does not match the key pve-ssl.key";
     assert_reports(other_key, "certificate-valid", Severity::Error, finding);
-    let missing = |fake: &Fake, _: &mut Wanted| {
+    let missing = |fake: &Fake, _: &mut Requirements| {
         std::fs::remove_file(fake.path("/etc/pve/nodes/pve1/pve-ssl.pem")).unwrap();
     };
     let finding = "/etc/pve/nodes/pve1/pve-ssl.pem is missing";
@@ -59,12 +59,12 @@ fn active_ha_on_a_member_is_a_warning_only_if_a_node_is_about_to_join() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let fake = Fake::member("pve1", "10.88.0.11", &conf);
     fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
-    let status = |described: &[&str], named: &[&str]| {
-        let mut wanted = wanted(described);
-        wanted.cluster_name = "oracle".into();
-        wanted.named = named.iter().map(|name| (*name).to_owned()).collect();
-        wanted.only = Some(vec!["ha-quiet".to_owned()]);
-        check_for(&fake, &wanted, Purpose::Member).remove("ha-quiet").unwrap().status
+    let status = |with_address: &[&str], without_address: &[&str]| {
+        let mut requirements = requirements_for(with_address);
+        requirements.cluster_name = "oracle".into();
+        requirements.unresolved_nodes = without_address.iter().map(|name| (*name).to_owned()).collect();
+        requirements.only = Some(vec!["ha-quiet".to_owned()]);
+        check_for(&fake, &requirements, Purpose::Member).remove("ha-quiet").unwrap().status
     };
     assert_eq!(status(&["pve1", "pve2", "pve3"], &[]), Status::Skipped);
     assert_eq!(status(&["pve1"], &["pve2.example.org", "10.88.0.13"]), Status::Skipped);
@@ -75,22 +75,22 @@ fn active_ha_on_a_member_is_a_warning_only_if_a_node_is_about_to_join() {
 #[test]
 fn cluster_related_problems_of_members_and_joining_nodes_are_reported() {
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
-    let member = |break_node: &dyn Fn(&Fake)| {
+    let check_member = |break_node: &dyn Fn(&Fake)| {
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         break_node(&fake);
-        let mut wanted = wanted(&["pve1"]);
-        wanted.cluster_name = "oracle".into();
-        wanted.method = Some("api".into());
-        check_for(&fake, &wanted, Purpose::Member)
+        let mut requirements = requirements_for(&["pve1"]);
+        requirements.cluster_name = "oracle".into();
+        requirements.method = Some("api".into());
+        check_for(&fake, &requirements, Purpose::Member)
     };
     let finding_of = |break_node: &dyn Fn(&Fake), id: &str| {
-        assert!(!member(&|_| {})[id].is_unmet(), "{id} fails on a healthy member");
-        let report = member(break_node).remove(id).unwrap();
+        assert!(!check_member(&|_| {})[id].is_unmet(), "{id} fails on a healthy member");
+        let report = check_member(break_node).remove(id).unwrap();
         assert!(report.is_unmet() && !report.hint.is_empty(), "{}", report.line());
         report.finding
     };
-    let short = finding_of(&|fake| fake.write("/etc/corosync/authkey", [7; 100]), "authkey-fits");
-    assert_eq!(short, "/etc/corosync/authkey has 100 bytes, but corosync requires 128 to 4096");
+    let short_key_finding = finding_of(&|fake| fake.write("/etc/corosync/authkey", [7; 100]), "authkey-fits");
+    assert_eq!(short_key_finding, "/etc/corosync/authkey has 100 bytes, but corosync requires 128 to 4096");
     let device = |fake: &Fake| {
         let text = conf.replace(
             "provider: corosync_votequorum",
@@ -99,24 +99,24 @@ fn cluster_related_problems_of_members_and_joining_nodes_are_reported() {
         fake.write("/etc/pve/corosync.conf", text);
     };
     assert!(finding_of(&device, "no-qdevice").starts_with("the cluster has a quorum device"));
-    let second =
+    let second_factor =
         |fake: &Fake| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#);
-    let finding = "root@pam has a second factor (totp), which method api cannot provide";
-    assert_eq!(finding_of(&second, "root-without-second-factor"), finding);
+    let finding = "root@pam has a second factor (totp), which the join method \"api\" cannot provide";
+    assert_eq!(finding_of(&second_factor, "root-without-second-factor"), finding);
     let realm_factor = |fake: &Fake| fake.write("/etc/pve/domains.cfg", "pam: pam\n\ttfa type=oath\n");
-    let finding = "root@pam has a second factor (realm pam), which method api cannot provide";
+    let finding = "root@pam has a second factor (realm pam), which the join method \"api\" cannot provide";
     assert_eq!(finding_of(&realm_factor, "root-without-second-factor"), finding);
     let damaged = |fake: &Fake| fake.write("/etc/pve/priv/tfa.cfg", "{");
-    let report = &member(&damaged)["root-without-second-factor"];
+    let report = &check_member(&damaged)["root-without-second-factor"];
     assert_eq!(report.status, Status::CouldNotCheck);
     assert!(report.finding.contains("cannot read \"/etc/pve/priv/tfa.cfg\""), "{}", report.finding);
 
     let resources =
-        |fake: &Fake, _: &mut Wanted| fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
+        |fake: &Fake, _: &mut Requirements| fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n");
     let finding = "HA is configured for vm:100, and joining replaces this with the cluster's HA configuration";
     assert_reports(resources, "ha-quiet", Severity::Warning, finding);
     let jobs =
-        |fake: &Fake, _: &mut Wanted| fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
+        |fake: &Fake, _: &mut Requirements| fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve2\n");
     let finding = "the node has replication jobs (local: 100-0), and joining replaces them with the cluster's jobs";
     assert_reports(jobs, "no-replication", Severity::Warning, finding);
 }
@@ -124,20 +124,20 @@ fn cluster_related_problems_of_members_and_joining_nodes_are_reported() {
 #[test]
 fn disabled_root_fails_the_methods_that_log_in_to_the_api() {
     let fails = |method: &str, conf: &str| {
-        let (_, mut wanted) = with_known_peers();
-        (wanted.cluster_name, wanted.method) = ("oracle".into(), Some(method.into()));
+        let (_, mut requirements) = with_known_peers();
+        (requirements.cluster_name, requirements.method) = ("oracle".into(), Some(method.into()));
         let fake = Fake::member("pve1", "10.88.0.11", conf);
         fake.write("/etc/pve/user.cfg", "user:root@pam:0:0::::::\n");
         let node = fake.node();
-        let found = crate::preflight::run(&node, &gather(&node, TIMEOUT), &wanted, Purpose::Member, TIMEOUT);
-        found.unwrap().iter().any(|check| check.is_fatal() && check.finding.contains("root@pam is disabled"))
+        let findings = crate::preflight::run(&node, &gather(&node, TIMEOUT), &requirements, Purpose::Member, TIMEOUT);
+        findings.unwrap().iter().any(|check| check.is_fatal() && check.finding.contains("root@pam is disabled"))
     };
-    let alone = golden::file_in("05-single-node/files/corosync-conf-pve");
+    let single_node_conf = golden::file_in("05-single-node/files/corosync-conf-pve");
     for method in ["ticket", "auto", "api", "expect"] {
-        assert!(fails(method, &alone), "{method}");
+        assert!(fails(method, &single_node_conf), "{method}");
     }
     for method in ["brokered", "ssh", "token"] {
-        assert!(!fails(method, &alone), "{method}");
+        assert!(!fails(method, &single_node_conf), "{method}");
     }
     assert!(
         !fails("ticket", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve")),

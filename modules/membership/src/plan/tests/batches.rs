@@ -8,31 +8,31 @@ fn names(from: u8, to: u8) -> Vec<String> {
 }
 
 fn fresh_nodes(count: u8) -> Vec<DesiredNode> {
-    let one = |number: u8| {
+    let fresh_node = |number: u8| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.{}", 10 + number));
-        let info = gathered(&Fake::standalone(&name, &address));
+        let info = gather_facts(&Fake::standalone(&name, &address));
         DesiredNode { name, address, info, ..DesiredNode::default() }
     };
-    (1..=count).map(one).collect()
+    (1..=count).map(fresh_node).collect()
 }
 
 #[test]
 fn batches_double_in_size_and_only_the_first_costs_quorum() {
     let plan = plan(&request(fresh_nodes(17)));
-    assert_eq!(plan.waves, [names(2, 3), names(4, 5), names(6, 9), names(10, 17)]);
+    assert_eq!(plan.batches, [names(2, 3), names(4, 5), names(6, 9), names(10, 17)]);
     assert_eq!(plan.joins, names(2, 17));
-    let meanwhile: Vec<bool> = plan.forecast.iter().map(|step| step.quorate_meanwhile).collect();
-    assert_eq!(meanwhile, [true, false, true, true, true]);
-    let survives: Vec<usize> = plan.forecast.iter().map(|step| step.after.tolerated_failures).collect();
-    assert_eq!(survives, [0, 1, 2, 4, 8]);
+    let stays_quorate: Vec<bool> = plan.forecast.iter().map(|step| step.quorate_meanwhile).collect();
+    assert_eq!(stays_quorate, [true, false, true, true, true]);
+    let tolerated_failures: Vec<usize> = plan.forecast.iter().map(|step| step.after.tolerated_failures).collect();
+    assert_eq!(tolerated_failures, [0, 1, 2, 4, 8]);
     assert!(plan.conf_after.contains("config_version: 5\n"));
 }
 
 #[test]
-fn wave_limit_of_one_joins_nodes_one_at_a_time() {
-    let mut wanted = request(fresh_nodes(5));
-    wanted.wave_limit = Some(1);
-    assert_eq!(plan(&wanted).waves, [["pve2"], ["pve3"], ["pve4"], ["pve5"]]);
+fn batch_limit_of_one_joins_nodes_one_at_a_time() {
+    let mut plan_request = request(fresh_nodes(5));
+    plan_request.batch_limit = Some(1);
+    assert_eq!(plan(&plan_request).batches, [["pve2"], ["pve3"], ["pve4"], ["pve5"]]);
 }
 
 #[test]
@@ -40,13 +40,13 @@ fn batch_size_is_limited_by_votes_rather_than_nodes() {
     let mut nodes = fresh_nodes(5);
     nodes[0].votes = Some(3);
     nodes[4].votes = Some(3);
-    // With 3 of 3 votes online, 2 more can be admitted. With 5 of 5, 4 more can be, and the last two nodes have 1 and 3
-    // votes.
-    let wide = plan(&request(nodes));
-    assert_eq!(wide.waves, [names(2, 3), names(4, 5)]);
-    assert!(wide.forecast.iter().all(|step| step.quorate_meanwhile));
+    // With 3 of 3 votes online, 2 more votes can be admitted. With 5 of 5 online, the limit is 4, which fits the last
+    // two nodes with 1 and 3 votes.
+    let weighted = plan(&request(nodes));
+    assert_eq!(weighted.batches, [names(2, 3), names(4, 5)]);
+    assert!(weighted.forecast.iter().all(|step| step.quorate_meanwhile));
     // With 3, 1, 1, 1 and 3 votes, either node with 3 votes can fail, but not both.
-    assert_eq!(wide.forecast[2].after.tolerated_failures, 1);
+    assert_eq!(weighted.forecast[2].after.tolerated_failures, 1);
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn interrupted_batch_is_completed_before_other_nodes_join() {
     let online: &[&str] = &["pve1", "pve2", "pve3"];
     let nodes = vec![member("pve1", &conf, Some(online)), fresh("pve6"), fresh("pve4"), fresh("pve5")];
     let plan = plan(&request(nodes));
-    assert_eq!(plan.waves, [names(4, 5), names(6, 6)], "{:?}", plan.decisions);
+    assert_eq!(plan.batches, [names(4, 5), names(6, 6)], "{:?}", plan.decisions);
 }
 
 #[test]
@@ -69,9 +69,9 @@ fn refused_node_does_not_block_the_others() {
     let mut nodes = fresh_nodes(5);
     nodes[3].info.as_mut().unwrap().guests = vec![Guest { vmid: 100, kind: "qemu".into() }];
     nodes[0].info.as_mut().unwrap().guests = vec![Guest { vmid: 101, kind: "qemu".into() }];
-    let mut wanted = request(nodes);
-    wanted.primary = Some("pve1".into());
-    assert_eq!(plan(&wanted).waves, [names(2, 3), names(5, 5)]);
+    let mut plan_request = request(nodes);
+    plan_request.primary = Some("pve1".into());
+    assert_eq!(plan(&plan_request).batches, [names(2, 3), names(5, 5)]);
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn advice_is_reported_as_notes() {
 
 #[test]
 fn link_addresses_are_chosen_by_network() {
-    let with_second = |number: u8| {
+    let with_second_address = |number: u8| {
         let mut node = fresh_nodes(number).remove(usize::from(number) - 1);
         node.info.as_mut().unwrap().addresses.push(formats::facts::Address {
             interface: "eno2".into(),
@@ -96,29 +96,29 @@ fn link_addresses_are_chosen_by_network() {
         node
     };
     let networks = || Vec::from([(0, "10.88.0.0/24".parse().unwrap()), (1, "10.89.0.0/24".parse().unwrap())]);
-    let mut wanted = request((1..=3).map(with_second).collect());
-    wanted.link_networks = networks();
-    let found = plan(&wanted);
-    assert_eq!(actions(&found), [Create, Join, Join]);
+    let mut plan_request = request((1..=3).map(with_second_address).collect());
+    plan_request.link_networks = networks();
+    let planned = plan(&plan_request);
+    assert_eq!(actions(&planned), [Create, Join, Join]);
     let chosen = BTreeMap::from([(0, "10.88.0.12".to_owned()), (1, "10.89.0.12".to_owned())]);
-    assert_eq!(found.nodes[1].addresses(), chosen);
-    assert!(found.conf_after.contains("ring1_addr: 10.89.0.13"));
+    assert_eq!(planned.nodes[1].addresses(), chosen);
+    assert!(planned.conf_after.contains("ring1_addr: 10.89.0.13"));
 
-    wanted.nodes[1].info.as_mut().unwrap().addresses.pop();
-    let missing = plan(&wanted);
+    plan_request.nodes[1].info.as_mut().unwrap().addresses.pop();
+    let missing = plan(&plan_request);
     assert!(
         reason(&missing, "pve2")
             .starts_with("it has no address in 10.89.0.0/24, the network of link 1 (its addresses are")
     );
-    let extra = wanted.nodes[2].info.as_mut().unwrap();
-    extra.addresses.push(formats::facts::Address {
+    let facts = plan_request.nodes[2].info.as_mut().unwrap();
+    facts.addresses.push(formats::facts::Address {
         interface: "eno3".into(),
         address: "10.89.0.77".into(),
         prefix: 24,
         mtu: None,
     });
-    assert!(reason(&plan(&wanted), "pve3").contains("10.89.0.13, 10.89.0.77: specify which one"));
+    assert!(reason(&plan(&plan_request), "pve3").contains("(10.89.0.13, 10.89.0.77): specify which one"));
     let link = inventory::DesiredLink { number: 1, address: "10.89.0.77".into(), priority: None };
-    wanted.nodes[2].links = Some(vec![link]);
-    assert_eq!(plan(&wanted).nodes[2].addresses()[&1], "10.89.0.77");
+    plan_request.nodes[2].links = Some(vec![link]);
+    assert_eq!(plan(&plan_request).nodes[2].addresses()[&1], "10.89.0.77");
 }
