@@ -219,9 +219,9 @@ impl Host {
     }
 
     fn listener(&self, heard: &[String]) -> Result<Value> {
-        let links = vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_beside: false }];
+        let links = vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
         let heard = heard.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
-        Ok(Listener { node: self.name.clone(), links, heard }.to_json())
+        Ok(Listener { node: self.name.clone(), links, probe_counts: heard }.to_json())
     }
 
     fn row(&self) -> Result<Value> {

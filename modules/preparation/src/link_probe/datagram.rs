@@ -102,18 +102,18 @@ impl Datagram {
         mac.update(body);
         // The comparison runs in constant time.
         mac.verify_slice(tag).ok()?;
-        let (head, mut rest) = body.split_at(HEADER_LENGTH);
+        let (header, mut rest) = body.split_at(HEADER_LENGTH);
         let mut name = || {
-            let (length, more) = rest.split_first()?;
-            let (name, more) = more.split_at_checked(usize::from(*length))?;
-            rest = more;
+            let (length, remainder) = rest.split_first()?;
+            let (name, remainder) = remainder.split_at_checked(usize::from(*length))?;
+            rest = remainder;
             std::str::from_utf8(name).ok().filter(|name| name.len() <= MAX_NAME_LENGTH).map(str::to_owned)
         };
         Some(Self {
-            kind: Kind::from_number(head[4])?,
-            link: head[5],
-            session: u64::from_be_bytes(head[6..14].try_into().ok()?),
-            sequence: u32::from_be_bytes(head[14..18].try_into().ok()?),
+            kind: Kind::from_number(header[4])?,
+            link: header[5],
+            session: u64::from_be_bytes(header[6..14].try_into().ok()?),
+            sequence: u32::from_be_bytes(header[14..18].try_into().ok()?),
             from: name()?,
             to: name()?,
         })
@@ -191,9 +191,9 @@ mod tests {
         }
 
         #[test]
-        fn flipped_bit_invalidates_the_datagram(at: prop::sample::Index, bit in 0_u8..8, length in 0_usize..300) {
+        fn flipped_bit_invalidates_the_datagram(index: prop::sample::Index, bit in 0_u8..8, length in 0_usize..300) {
             let mut bytes = datagram(1, 0, 7, 8, "pve1", "pve2").encode(&key("k"), length);
-            *at.get_mut(&mut bytes) ^= 1 << bit;
+            *index.get_mut(&mut bytes) ^= 1 << bit;
             prop_assert_eq!(Datagram::decode(&key("k"), &bytes), None);
         }
 

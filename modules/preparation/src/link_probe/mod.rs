@@ -38,7 +38,7 @@ pub struct Endpoint {
     pub port: u16,
     /// Whether `port` is the fallback port, because another program (usually corosync itself) is using the corosync
     /// port.
-    pub is_beside: bool,
+    pub is_fallback_port: bool,
 }
 
 /// The state of a responder: where it listens and which probes it has received so far.
@@ -49,7 +49,7 @@ pub struct Listener {
     /// One endpoint per link.
     pub links: Vec<Endpoint>,
     /// The probes received, counted per sender and link.
-    pub heard: Vec<ProbeCount>,
+    pub probe_counts: Vec<ProbeCount>,
 }
 
 /// The number of probes received from one node on one link.
@@ -97,7 +97,7 @@ pub struct Path {
     /// UDP port of the target's responder.
     pub port: u16,
     /// Whether `port` is the fallback port rather than the corosync port.
-    pub is_beside: bool,
+    pub is_fallback_port: bool,
     /// Number of probes sent.
     pub sent: u32,
     /// Number of replies received.
@@ -111,7 +111,7 @@ pub struct Path {
     /// MTU of the sending interface.
     pub interface_mtu: Option<u32>,
     /// Why no reply arrived, as far as the sending node can tell.
-    pub silence: Option<SilenceReason>,
+    pub silence_reason: Option<SilenceReason>,
     /// The rating according to the network requirements of Proxmox VE.
     pub grade: Grade,
 }
@@ -137,12 +137,12 @@ pub enum SilenceReason {
     /// The sending node has no route to the target.
     NoRoute,
     /// The sending node's own firewall blocks the probe.
-    FilteredHere,
+    FilteredLocally,
     /// The target or a device on the path reported that the port is closed. A firewall that rejects packets has the
     /// same effect.
     Refused,
     /// No host on the target network responds to the address.
-    Absent,
+    HostUnreachable,
     /// The host responds to other traffic, so it is up, but the probe or the reply is dropped.
     Dropped,
     /// There is no response of any kind.
@@ -180,9 +180,9 @@ impl SilenceReason {
     const ALL: [Self; 7] = [
         Self::NotLocal,
         Self::NoRoute,
-        Self::FilteredHere,
+        Self::FilteredLocally,
         Self::Refused,
-        Self::Absent,
+        Self::HostUnreachable,
         Self::Dropped,
         Self::Unknown,
     ];
@@ -191,9 +191,9 @@ impl SilenceReason {
         match self {
             Self::NotLocal => "not_local",
             Self::NoRoute => "no_route",
-            Self::FilteredHere => "filtered_here",
+            Self::FilteredLocally => "filtered_here",
             Self::Refused => "refused",
-            Self::Absent => "absent",
+            Self::HostUnreachable => "absent",
             Self::Dropped => "dropped",
             Self::Unknown => "unknown",
         }
@@ -215,11 +215,11 @@ impl Path {
     /// Rates the path against the limits. Only the minimum round-trip time shows that the network itself is slow,
     /// because a busy host also increases the other statistics.
     pub fn evaluate(&self, limits: Limits) -> Grade {
-        let Some(trip) = self.round_trip else { return Grade::Silent };
-        if trip.fastest >= limits.latency || self.loss >= limits.loss || self.has_mtu_mismatch() {
+        let Some(round_trip) = self.round_trip else { return Grade::Silent };
+        if round_trip.fastest >= limits.latency || self.loss >= limits.loss || self.has_mtu_mismatch() {
             return Grade::Bad;
         }
-        match trip.median < GOOD_LATENCY_MS.min(limits.latency) && trip.jitter < GOOD_LATENCY_MS && self.loss == 0.0 {
+        match round_trip.median < GOOD_LATENCY_MS.min(limits.latency) && round_trip.jitter < GOOD_LATENCY_MS && self.loss == 0.0 {
             true => Grade::Good,
             false => Grade::Fair,
         }

@@ -10,14 +10,14 @@ impl Listener {
     /// Converts the listener to JSON.
     pub fn to_json(&self) -> Value {
         let endpoints = self.links.iter().map(|endpoint| {
-            json!({"number": endpoint.number, "address": endpoint.address, "port": endpoint.port, "is_beside": endpoint.is_beside})
+            json!({"number": endpoint.number, "address": endpoint.address, "port": endpoint.port, "is_beside": endpoint.is_fallback_port})
         });
-        let heard = self
-            .heard
+        let counts = self
+            .probe_counts
             .iter()
-            .map(|heard| json!({"node": heard.node, "link": heard.link, "count": heard.count}));
-        let (endpoints, heard) = (endpoints.collect::<Value>(), heard.collect::<Value>());
-        json!({"node": self.node, "links": endpoints, "heard": heard})
+            .map(|counts| json!({"node": counts.node, "link": counts.link, "count": counts.count}));
+        let (endpoints, counts) = (endpoints.collect::<Value>(), counts.collect::<Value>());
+        json!({"node": self.node, "links": endpoints, "heard": counts})
     }
 
     /// Parses a listener from JSON. Returns `None` if the node name is missing.
@@ -26,14 +26,14 @@ impl Listener {
             number: number(&endpoint["number"]) as u8,
             address: text(&endpoint["address"]),
             port: number(&endpoint["port"]) as u16,
-            is_beside: endpoint["is_beside"] == true,
+            is_fallback_port: endpoint["is_beside"] == true,
         });
-        let heard = list(&value["heard"], |heard| ProbeCount {
-            node: text(&heard["node"]),
-            link: number(&heard["link"]) as u8,
-            count: number(&heard["count"]),
+        let counts = list(&value["heard"], |counts| ProbeCount {
+            node: text(&counts["node"]),
+            link: number(&counts["link"]) as u8,
+            count: number(&counts["count"]),
         });
-        Some(Self { node: text(&value["node"]), links, heard }).filter(|listener| !listener.node.is_empty())
+        Some(Self { node: text(&value["node"]), links, probe_counts: counts }).filter(|listener| !listener.node.is_empty())
     }
 }
 
@@ -66,49 +66,49 @@ impl Row {
 
 impl Path {
     fn to_json(&self) -> Value {
-        let round_trip = self.round_trip.map(|trip| {
-            json!({"fastest": trip.fastest, "median": trip.median, "p99": trip.p99, "jitter": trip.jitter})
+        let round_trip = self.round_trip.map(|round_trip_times| {
+            json!({"fastest": round_trip_times.fastest, "median": round_trip_times.median, "p99": round_trip_times.p99, "jitter": round_trip_times.jitter})
         });
         json!({
-            "link": self.link, "to": self.to, "address": self.address, "port": self.port, "is_beside": self.is_beside,
+            "link": self.link, "to": self.to, "address": self.address, "port": self.port, "is_beside": self.is_fallback_port,
             "sent": self.sent, "answered": self.answered, "loss": self.loss, "round_trip": round_trip,
             "path_mtu": self.path_mtu, "interface_mtu": self.interface_mtu,
-            "silence": self.silence.map(SilenceReason::as_str), "grade": self.grade.as_str(),
+            "silence": self.silence_reason.map(SilenceReason::as_str), "grade": self.grade.as_str(),
         })
     }
 
     /// Parses a path from JSON. The grade is not read, because the consumer computes it again.
     fn from_json(value: &Value) -> Self {
-        let trip = &value["round_trip"];
-        let millis = |key: &str| trip[key].as_f64().unwrap_or(0.0);
-        let round_trip = trip.is_object().then(|| RoundTrip {
+        let round_trip_times = &value["round_trip"];
+        let millis = |key: &str| round_trip_times[key].as_f64().unwrap_or(0.0);
+        let round_trip = round_trip_times.is_object().then(|| RoundTrip {
             fastest: millis("fastest"),
             median: millis("median"),
             p99: millis("p99"),
             jitter: millis("jitter"),
         });
         let mtu = |key: &str| Some(number(&value[key])).filter(|mtu| *mtu > 0);
-        let silence = SilenceReason::ALL.into_iter().find(|silence| value["silence"] == silence.as_str());
+        let reason = SilenceReason::ALL.into_iter().find(|reason| value["silence"] == reason.as_str());
         Self {
             link: number(&value["link"]) as u8,
             to: text(&value["to"]),
             address: text(&value["address"]),
             port: number(&value["port"]) as u16,
-            is_beside: value["is_beside"] == true,
+            is_fallback_port: value["is_beside"] == true,
             sent: number(&value["sent"]),
             answered: number(&value["answered"]),
             loss: value["loss"].as_f64().unwrap_or(0.0),
             round_trip,
             path_mtu: mtu("path_mtu"),
             interface_mtu: mtu("interface_mtu"),
-            silence,
+            silence_reason: reason,
             ..Self::default()
         }
     }
 }
 
-fn list<T>(value: &Value, read: impl Fn(&Value) -> T) -> Vec<T> {
-    value.as_array().into_iter().flatten().map(read).collect()
+fn list<T>(value: &Value, parse: impl Fn(&Value) -> T) -> Vec<T> {
+    value.as_array().into_iter().flatten().map(parse).collect()
 }
 
 fn text(value: &Value) -> String {
@@ -125,24 +125,24 @@ mod tests {
 
     #[test]
     fn listener_and_row_survive_a_json_round_trip() {
-        let endpoint = Endpoint { number: 1, address: "fd00::1".into(), port: 5411, is_beside: true };
-        let heard = ProbeCount { node: "pve2".into(), link: 1, count: 7 };
-        let listener = Listener { node: "pve1".into(), links: vec![endpoint], heard: vec![heard] };
+        let endpoint = Endpoint { number: 1, address: "fd00::1".into(), port: 5411, is_fallback_port: true };
+        let counts = ProbeCount { node: "pve2".into(), link: 1, count: 7 };
+        let listener = Listener { node: "pve1".into(), links: vec![endpoint], probe_counts: vec![counts] };
         assert_eq!(Listener::from_json(&listener.to_json()), Some(listener));
-        let trip = RoundTrip { fastest: 0.25, median: 1.0, p99: 2.5, jitter: 0.125 };
-        let paths = SilenceReason::ALL.into_iter().map(|silence| Path {
+        let round_trip_times = RoundTrip { fastest: 0.25, median: 1.0, p99: 2.5, jitter: 0.125 };
+        let paths = SilenceReason::ALL.into_iter().map(|reason| Path {
             link: 7,
             to: "pve2".into(),
             address: "10.0.0.1".into(),
             port: 5412,
-            is_beside: true,
+            is_fallback_port: true,
             sent: 20,
             answered: 19,
             loss: 5.0,
-            round_trip: Some(trip),
+            round_trip: Some(round_trip_times),
             path_mtu: Some(1400),
             interface_mtu: None,
-            silence: Some(silence),
+            silence_reason: Some(reason),
             ..Path::default()
         });
         let corosync = Some(vec![CorosyncLink { link: 0, connected: 1, nodes: 2 }]);

@@ -18,13 +18,13 @@ impl Window {
     pub fn accept(&mut self, sequence: u32) -> bool {
         let number = u64::from(sequence) + 1;
         if number > self.next {
-            let ahead = u32::try_from(number - self.next).unwrap_or(WIDTH);
-            self.received = self.received.checked_shl(ahead).unwrap_or(0) | 1;
+            let advance = u32::try_from(number - self.next).unwrap_or(WIDTH);
+            self.received = self.received.checked_shl(advance).unwrap_or(0) | 1;
             self.next = number;
             return true;
         }
-        let behind = u32::try_from(self.next - number).unwrap_or(WIDTH);
-        let Some(bit) = 1_u128.checked_shl(behind) else { return false };
+        let age = u32::try_from(self.next - number).unwrap_or(WIDTH);
+        let Some(bit) = 1_u128.checked_shl(age) else { return false };
         let is_new = self.received & bit == 0;
         self.received |= bit;
         is_new

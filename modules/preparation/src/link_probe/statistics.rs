@@ -10,11 +10,11 @@ pub(super) fn round_trip(times: &[Duration]) -> Option<RoundTrip> {
     let mut sorted = times.to_vec();
     sorted.sort();
     // Nearest-rank method: with 20 samples, p99 is the slowest one, so a single slow reply is visible.
-    let rank = |percent: usize| sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1).copied();
+    let percentile = |percent: usize| sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1).copied();
     Some(RoundTrip {
-        fastest: millis(rank(0)?),
-        median: millis(rank(50)?),
-        p99: millis(rank(99)?),
+        fastest: millis(percentile(0)?),
+        median: millis(percentile(50)?),
+        p99: millis(percentile(99)?),
         jitter: millis(differences / u32::try_from(times.len().max(2) - 1).unwrap_or(u32::MAX)),
     })
 }
@@ -45,8 +45,8 @@ mod tests {
         assert_eq!(from_millis(&[]), None);
         assert_eq!(from_millis(&[3]), Some(RoundTrip { fastest: 3.0, median: 3.0, p99: 3.0, jitter: 0.0 }));
         assert_eq!(from_millis(&[4, 1, 9, 2]), Some(RoundTrip { fastest: 1.0, median: 2.0, p99: 9.0, jitter: 6.0 }));
-        let many: Vec<u64> = (1..=200).collect();
-        assert_eq!(from_millis(&many), Some(RoundTrip { fastest: 1.0, median: 100.0, p99: 198.0, jitter: 1.0 }));
+        let samples: Vec<u64> = (1..=200).collect();
+        assert_eq!(from_millis(&samples), Some(RoundTrip { fastest: 1.0, median: 100.0, p99: 198.0, jitter: 1.0 }));
     }
 
     #[test]

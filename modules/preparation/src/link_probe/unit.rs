@@ -70,7 +70,7 @@ pub fn is_present(node: &Node) -> bool {
 /// Starts a responder, replacing any that is running, and returns its endpoints.
 pub fn start(
     node: &Node,
-    own: &str,
+    own_name: &str,
     links: Vec<LinkAddress>,
     key: &Key,
     lifetime: u64,
@@ -78,7 +78,7 @@ pub fn start(
 ) -> anyhow::Result<Listener> {
     stop(node, deadline)?;
     let program = operation::install(node)?;
-    let settings = Settings::render(key, own, lifetime, &links);
+    let settings = Settings::render(key, own_name, lifetime, &links);
     node.create_private_dir(RUNTIME_DIR)?;
     node.write(SETTINGS_FILE, settings.as_bytes(), FileMode::Private)?;
     let args = [
@@ -95,15 +95,15 @@ pub fn start(
         &program,
         COMMAND,
     ];
-    let started = node.run_ok(&Cmd::new("systemd-run", args, deadline.remaining(node))).map(drop);
-    let listening = started.and_then(|()| {
+    let start_result = node.run_ok(&Cmd::new("systemd-run", args, deadline.remaining(node))).map(drop);
+    let wait_result = start_result.and_then(|()| {
         deadline.wait(node, "the responder to start listening", POLL_INTERVAL, || match read_state(node)? {
             Some(report) => Ok(Progress::Done(report)),
-            None => Ok(Progress::Pending(format!("the responder has not reported its state yet, see \"journalctl -u {NAME}\""))),
+            None => Ok(Progress::Pending(format!("the responder has not reported its state yet: see \"journalctl -u {NAME}\""))),
         })
     });
-    let report = listening.context("cannot start the responder as a transient systemd unit");
-    let failed = match report.map(|report| (Listener::from_json(&report), report)) {
+    let report = wait_result.context("cannot start the responder as a transient systemd unit");
+    let start_error = match report.map(|report| (Listener::from_json(&report), report)) {
         Ok((Some(listener), _)) => return Ok(listener),
         Ok((None, report)) => {
             anyhow::anyhow!("{}", report["error"].as_str().unwrap_or("the responder failed without reporting a reason"))
@@ -111,10 +111,10 @@ pub fn start(
         Err(error) => error,
     };
     // Remove the key first, so that it is not left behind if another step fails.
-    let removed = node.remove(SETTINGS_FILE);
+    let remove_result = node.remove(SETTINGS_FILE);
     stop(node, Deadline::after(node, Duration::from_secs(10)))?;
-    removed?;
-    Err(failed)
+    remove_result?;
+    Err(start_error)
 }
 
 /// Stops the responder and returns its last state, or `None` if no responder has run since the previous call.
@@ -148,7 +148,7 @@ pub fn run(node: &Node) -> anyhow::Result<()> {
     };
     let deadline = Deadline::after(node, Duration::from_secs(settings.lifetime));
     match responder::listen(node, &settings.links) {
-        Ok(bound) => responder::serve(node, &settings.node, settings.key, bound, deadline, |listener| {
+        Ok(bound_sockets) => responder::serve(node, &settings.node, settings.key, bound_sockets, deadline, |listener| {
             write_state(node, &listener.to_json())
         }),
         Err(error) => write_state(node, &json!({"error": format!("{error:#}")})),

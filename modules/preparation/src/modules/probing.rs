@@ -90,11 +90,11 @@ pub(super) const REPORT: Ret =
     Ret::new("report", Kind::List, &["The lines of a table that shows the worst values for each node and link."])
         .elements(Kind::Str);
 
-pub(super) fn own_name(node: &Node, given: Option<String>) -> anyhow::Result<String> {
-    given.map_or_else(|| names::own_name(node), Ok)
+pub(super) fn own_name(node: &Node, specified_name: Option<String>) -> anyhow::Result<String> {
+    specified_name.map_or_else(|| names::own_name(node), Ok)
 }
 
 /// Parses the values that a module returned on the nodes, skipping the nulls of nodes that returned nothing.
-pub(super) fn parse_results<T>(values: &[Value], read: fn(&Value) -> Option<T>) -> Vec<T> {
-    values.iter().filter_map(read).collect()
+pub(super) fn parse_results<T>(values: &[Value], parse: fn(&Value) -> Option<T>) -> Vec<T> {
+    values.iter().filter_map(parse).collect()
 }

@@ -10,26 +10,27 @@ use host::Node;
 use super::{Change, Request};
 
 const HOSTS: &str = "/etc/hosts";
-/// Both sshd and ssh read this file in addition to `ssh_known_hosts`, and Proxmox VE never writes to it.
+/// The known-hosts file that this collection manages. Both sshd and ssh read it in addition to `ssh_known_hosts`, and
+/// Proxmox VE never writes to it.
 const KNOWN_HOSTS: &str = "/etc/ssh/ssh_known_hosts2";
 const LOGROTATE: &str = "/etc/logrotate.d/sddc-pve";
 /// Start of the Unicode private-use range to which bytes that are not valid UTF-8 are mapped.
 const RAW_BYTE_BASE: u32 = 0xf700;
 
 /// Returns the changes for the files that do not have the desired content.
-pub(super) fn pending_changes(node: &Node, request: &Request, own: &str) -> anyhow::Result<Vec<Change>> {
+pub(super) fn pending_changes(node: &Node, request: &Request, own_name: &str) -> anyhow::Result<Vec<Change>> {
     let mut desired = Vec::new();
     if request.names {
         let text = read(node, HOSTS)?;
-        desired.push((HOSTS, hosts_file::with_nodes(&text, &request.cluster_name, own, &hosts_entries(request))));
+        desired.push((HOSTS, hosts_file::with_nodes(&text, &request.cluster_name, own_name, &hosts_entries(request))));
     }
     // Write the keys only if all nodes were reached. Otherwise, keys would disappear and reappear from one run to the
     // next.
     if request.host_keys && request.nodes.iter().all(|node| node.facts().is_some()) {
         desired.push((KNOWN_HOSTS, known_hosts(&request.nodes)));
     }
-    if let Some(keep) = request.audit_keep {
-        desired.push((LOGROTATE, logrotate(keep)));
+    if let Some(months) = request.audit_keep {
+        desired.push((LOGROTATE, logrotate(months)));
     }
     let mut changes = Vec::new();
     for (path, after) in desired {
@@ -71,7 +72,7 @@ fn hosts_entries(request: &Request) -> Vec<NodeEntry> {
         address: node.address.clone(),
         other_addresses: node
             .facts()
-            .map(|facts| facts.addresses.iter().map(|own| own.address.clone()).collect())
+            .map(|facts| facts.addresses.iter().map(|assigned| assigned.address.clone()).collect())
             .unwrap_or_default(),
     };
     request.nodes.iter().map(node).collect()
@@ -99,10 +100,10 @@ fn known_hosts(nodes: &[DesiredNode]) -> String {
 
 /// Returns the logrotate configuration. Rotated files are numbered rather than dated and the newest one stays
 /// uncompressed, because `pve audit verify` follows the chain across all files.
-fn logrotate(keep: u32) -> String {
+fn logrotate(months: u32) -> String {
     format!(
         "# Written by sddc.pve. Numbers, not dates, and the newest unpacked: `pve audit verify` follows the chain over all files.\n\
-         /var/log/pve-cluster-audit.jsonl {{\n    monthly\n    rotate {keep}\n    nodateext\n    compress\n    delaycompress\n    \
+         /var/log/pve-cluster-audit.jsonl {{\n    monthly\n    rotate {months}\n    nodateext\n    compress\n    delaycompress\n    \
          missingok\n    notifempty\n    create 0600 root root\n}}\n"
     )
 }

@@ -1,4 +1,4 @@
-//! Finds and supplies what a node needs to be part of a cluster: package sources, packages, name resolution, time
+//! Determines and applies what a node needs to be part of a cluster: package sources, packages, name resolution, time
 //! synchronisation, open ports, SSH host keys and rotation of the audit log. A single read-only inspection determines
 //! all changes. Nothing is written unless the inventory matches the facts that the nodes report.
 
@@ -75,12 +75,12 @@ impl Plan {
 /// Determines the changes that this node needs. Fails if the inventory does not match the nodes that responded, because
 /// two swapped addresses would otherwise give each node the other's name.
 pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Result<Plan> {
-    let own = names::own_name(node)?;
-    verify_inventory(request, &own)?;
+    let own_name = names::own_name(node)?;
+    verify_inventory(request, &own_name)?;
     Ok(Plan {
         repositories: repositories::pending_changes(node, request.repository)?,
         packages: tools::packages::missing(node, &request.packages)?,
-        files: files::pending_changes(node, request, &own)?,
+        files: files::pending_changes(node, request, &own_name)?,
         clock: match request.time_wait {
             Some(_) => time::unsynchronised_state(node, timeout)?,
             None => None,
@@ -88,7 +88,7 @@ pub fn inspect(node: &Node, request: &Request, timeout: Duration) -> anyhow::Res
     })
 }
 
-fn verify_inventory(request: &Request, own: &str) -> anyhow::Result<()> {
+fn verify_inventory(request: &Request, own_name: &str) -> anyhow::Result<()> {
     let mut problems = inventory::problems(&request.nodes);
     problems.extend(inventory::cluster_name_problem(&request.cluster_name));
     // /etc/hosts does not accept a host name in place of an address, and a line break in the value would start a new
@@ -103,9 +103,9 @@ fn verify_inventory(request: &Request, own: &str) -> anyhow::Result<()> {
     for node in &request.nodes {
         problems.extend(node.mismatch(&request.nodes).map(|reason| format!("{}: {reason}", node.describe())));
     }
-    if !request.nodes.iter().any(|node| node.name == own) {
+    if !request.nodes.iter().any(|node| node.name == own_name) {
         let names: Vec<String> = request.nodes.iter().map(DesiredNode::describe).collect();
-        problems.push(format!("this node is {own:?}, which is not one of the specified nodes: {}", names.join(", ")));
+        problems.push(format!("this node is {own_name:?}, which is not one of the specified nodes: {}", names.join(", ")));
     }
     anyhow::ensure!(
         problems.is_empty(),

@@ -11,17 +11,17 @@ pub fn install(node: &Node, names: &[String], deadline: Deadline) -> anyhow::Res
     if names.is_empty() {
         return Ok(());
     }
-    let install: Vec<&str> = ["install", "--yes", "--no-install-recommends", "--"]
+    let install_args: Vec<&str> = ["install", "--yes", "--no-install-recommends", "--"]
         .into_iter()
-        .chain(names.iter().map(|text| PackageSpec::for_apt(text)))
+        .chain(names.iter().map(|spec| PackageSpec::for_apt(spec)))
         .collect();
     // Success is determined from the dpkg status file, not from the exit status of apt-get.
-    apt(node, &install, deadline)?;
+    apt(node, &install_args, deadline)?;
     if missing(node, names)?.is_empty() {
         return Ok(());
     }
     apt(node, &["update"], deadline)?;
-    let output = apt(node, &install, deadline)?;
+    let output = apt(node, &install_args, deadline)?;
     let still_missing = missing(node, names)?;
     ensure!(
         still_missing.is_empty(),

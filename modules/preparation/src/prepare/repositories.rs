@@ -70,7 +70,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
     // Sources are needed for Proxmox VE itself, and for other products such as Ceph if they come from the enterprise
     // server or did so before an earlier run.
     let mut products = vec![PVE.to_owned()];
-    let mut add = |source: &Source| {
+    let mut add_products = |source: &Source| {
         for uri in &source.uris {
             let product = host_and_path(uri).rsplit('/').next().unwrap_or_default().to_owned();
             if !products.contains(&product) {
@@ -78,49 +78,49 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
             }
         }
     };
-    existing.iter().filter(is_managed).flat_map(|file| &file.sources).for_each(&mut add);
+    existing.iter().filter(is_managed).flat_map(|file| &file.sources).for_each(&mut add_products);
     for file in existing.iter().filter(|file| !is_managed(file) && desired == Repository::NoSubscription) {
         let mut after = file.text.clone();
         for source in file.sources.iter().filter(|source| source.is_enabled && source.uses_host(apt::ENTERPRISE_HOST))
         {
-            if let Some(other) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE_HOST) {
+            if let Some(other_uri) = source.uris.iter().find(|uri| host_of(uri) != apt::ENTERPRISE_HOST) {
                 bail!(
                     "nothing was changed because a single entry in {} lists both the enterprise repository and \
-                     {other}: split it into one entry per URI",
+                     {other_uri}: split it into one entry per URI",
                     file.path
                 );
             }
-            add(source);
+            add_products(source);
             // An insertion shifts the positions of the entries, so parse the text again for each one.
             let current = apt_sources::parse(&file.path, &after);
-            let same = current
+            let current_entry = current
                 .iter()
-                .find(|one| one.is_enabled && one.uris == source.uris && one.suites == source.suites);
-            if let Some(same) = same {
-                after = apt_sources::disable_entry(&after, same);
+                .find(|candidate| candidate.is_enabled && candidate.uris == source.uris && candidate.suites == source.suites);
+            if let Some(current_entry) = current_entry {
+                after = apt_sources::disable_entry(&after, current_entry);
             }
         }
         if after != file.text {
             changes.push(Change { path: file.path.clone(), before: file.text.clone(), after });
         }
     }
-    let others: Vec<&Source> =
+    let unmanaged_sources: Vec<&Source> =
         existing.iter().filter(|file| !is_managed(file)).flat_map(|file| &file.sources).collect();
     let entries: Vec<Source> =
-        products.iter().filter_map(|product| entry(desired, release, major, product, &others)).collect();
+        products.iter().filter_map(|product| entry(desired, release, major, product, &unmanaged_sources)).collect();
     let [deb822, one_line] = MANAGED_FILES;
-    let (own, obsolete) =
+    let (managed_path, obsolete) =
         if major >= FIRST_DEB822_RELEASE { (deb822, one_line) } else { (one_line, deb822) };
-    let render = if own == deb822 { apt_sources::format_stanza } else { apt_sources::format_line };
+    let render = if managed_path == deb822 { apt_sources::format_stanza } else { apt_sources::format_line };
     let texts: Vec<String> = entries.iter().map(render).collect();
     let after = match texts.is_empty() {
         true => String::new(),
         false => {
             "# Written by the role sddc.pve.node_prepare (pve_repository).\n".to_owned()
-                + &texts.join(if own == deb822 { "\n" } else { "" })
+                + &texts.join(if managed_path == deb822 { "\n" } else { "" })
         }
     };
-    for (path, after) in [(own, after), (obsolete, String::new())] {
+    for (path, after) in [(managed_path, after), (obsolete, String::new())] {
         let before = existing.iter().find(|file| file.path == path).map_or("", |file| &file.text);
         if before != after {
             changes.push(Change { path: path.to_owned(), before: before.to_owned(), after });
@@ -130,7 +130,7 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
 }
 
 /// Returns the entry for a product in the managed file, or `None` if another file already provides it from any mirror.
-fn entry(desired: Repository, release: &str, major: u32, product: &str, others: &[&Source]) -> Option<Source> {
+fn entry(desired: Repository, release: &str, major: u32, product: &str, unmanaged_sources: &[&Source]) -> Option<Source> {
     let (base, kind) = match desired {
         Repository::Enterprise => (format!("https://{}/debian", apt::ENTERPRISE_HOST), "enterprise"),
         _ => (PUBLIC_URI.to_owned(), "no-subscription"),
@@ -142,14 +142,14 @@ fn entry(desired: Repository, release: &str, major: u32, product: &str, others: 
         source.provides(release, &component)
             && (product == PVE || source.uris.iter().any(|uri| host_and_path(uri).ends_with(product)))
     };
-    if others.iter().any(|source| provides_product(&source)) {
+    if unmanaged_sources.iter().any(|source| provides_product(&source)) {
         return None;
     }
     // apt refuses to read any source if two entries for the same repository specify different keys.
-    let same_repository = others.iter().find(|source| {
-        let is_same = |own: &String| host_and_path(own) == host_and_path(&uri);
+    let same_repository = unmanaged_sources.iter().find(|source| {
+        let is_same_uri = |existing_uri: &String| host_and_path(existing_uri) == host_and_path(&uri);
         source.is_enabled
-            && source.uris.iter().any(is_same)
+            && source.uris.iter().any(is_same_uri)
             && source.suites.iter().any(|suite| suite == release)
     });
     let signed_by = match same_repository {
@@ -168,7 +168,7 @@ mod tests {
     const DIR: &str = "/etc/apt/sources.list.d";
 
     /// Returns a node with the sources that the Proxmox VE 9 installer creates.
-    fn installed() -> Fake {
+    fn freshly_installed_node() -> Fake {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         std::fs::remove_file(fake.path("/etc/apt/sources.list.d/pve.sources")).unwrap();
         for (file, product, component) in
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn fresh_node_gets_the_public_repositories_once() {
-        let fake = installed();
+        let fake = freshly_installed_node();
         assert!(apply(&fake, Repository::Keep).is_empty());
         assert_eq!(
             apply(&fake, Repository::NoSubscription),
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn disabled_entries_and_mirrors_are_preserved() {
-        let fake = installed();
+        let fake = freshly_installed_node();
         let disabled = "Types: deb\nURIs: http://download.proxmox.com/debian/pve\nSuites: trixie\nComponents: pve-no-subscription\nEnabled: no\n";
         fake.write(&format!("{DIR}/off.sources"), disabled);
         fake.write(
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn backup_server_on_the_same_host_keeps_receiving_updates() {
-        let fake = installed();
+        let fake = freshly_installed_node();
         let text = "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pbs\nSuites: trixie\nComponents: pbs-enterprise\n";
         fake.write(&format!("{DIR}/pbs-enterprise.sources"), text);
         apply(&fake, Repository::NoSubscription);
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn existing_entry_for_the_same_repository_determines_the_signing_key() {
-        let fake = installed();
+        let fake = freshly_installed_node();
         fake.write(
             &format!("{DIR}/test.list"),
             "deb https://download.proxmox.com/debian/pve/ trixie pve-test\n",
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn proxmox_ve_8_uses_the_one_line_format() {
-        let fake = installed();
+        let fake = freshly_installed_node();
         for file in ["pve-enterprise", "ceph"] {
             std::fs::remove_file(fake.path(&format!("{DIR}/{file}.sources"))).unwrap();
         }
@@ -280,10 +280,10 @@ mod tests {
             "/var/lib/dpkg/status",
             "Package: pve-manager\nStatus: install ok installed\nVersion: 8.4.1\n\n",
         );
-        let both = "deb https://enterprise.proxmox.com/debian/pve bookworm pve-enterprise\ndeb http://a.example bookworm main\n";
-        fake.write(apt::SOURCES_LIST, both);
+        let sources_list = "deb https://enterprise.proxmox.com/debian/pve bookworm pve-enterprise\ndeb http://a.example bookworm main\n";
+        fake.write(apt::SOURCES_LIST, sources_list);
         assert_eq!(apply(&fake, Repository::NoSubscription), ["sources.list", "sddc-pve.list"]);
-        assert_eq!(fake.machine().read(apt::SOURCES_LIST), format!("# {both}"));
+        assert_eq!(fake.machine().read(apt::SOURCES_LIST), format!("# {sources_list}"));
         let managed = fake.machine().read(MANAGED_FILES[1]);
         assert!(
             managed.ends_with(").\ndeb http://download.proxmox.com/debian/pve bookworm pve-no-subscription\n"),
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn entry_with_both_enterprise_and_mirror_uris_is_refused() {
-        let fake = installed();
+        let fake = freshly_installed_node();
         let text = "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve http://mirror.example/pve\nSuites: trixie\nComponents: \
                     pve-enterprise\n";
         fake.write(&format!("{DIR}/pve-enterprise.sources"), text);

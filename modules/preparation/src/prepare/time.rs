@@ -22,23 +22,23 @@ pub(super) fn unsynchronised_state(node: &Node, timeout: Duration) -> anyhow::Re
 /// because the cluster checks decide whether an unsynchronised clock is acceptable.
 pub(super) fn synchronise(node: &Node, deadline: Deadline) -> anyhow::Result<Option<String>> {
     let mut errors = Vec::new();
-    let mut started = None;
+    let mut started_service = None;
     for service in SERVICES {
         let output = node.run(&Cmd::new("systemctl", ["enable", "--now", service], COMMAND_TIMEOUT))?;
         if output.is_success() {
-            started = Some(service);
+            started_service = Some(service);
             break;
         }
         errors.push(output.tail().replace('\n', " | "));
     }
-    let Some(service) = started else {
+    let Some(service) = started_service else {
         return Ok(Some(format!("no time service could be started: {}", errors.join("; "))));
     };
-    let waited = deadline.wait(node, "the clock to synchronise", POLL_INTERVAL, || {
+    let wait_result = deadline.wait(node, "the clock to synchronise", POLL_INTERVAL, || {
         Ok(match unsynchronised_state(node, COMMAND_TIMEOUT)? {
             None => Progress::Done(()),
             Some(state) => Progress::Pending(state),
         })
     });
-    Ok(waited.err().map(|error| format!("{service} was started: {error:#}: check that it can reach its time servers")))
+    Ok(wait_result.err().map(|error| format!("{service} was started: {error:#}: check that it can reach its time servers")))
 }

@@ -192,7 +192,7 @@ fn link_probe_responder_reports_its_results() {
     let deadline = Deadline::after(&fake.node(), Duration::from_secs(5));
     let result = link_probe::unit::stop(&fake.node(), deadline).unwrap().unwrap();
     let sockets: Vec<_> =
-        result.links.iter().map(|socket| (socket.number, socket.address.as_str(), socket.port, socket.is_beside)).collect();
+        result.links.iter().map(|socket| (socket.number, socket.address.as_str(), socket.port, socket.is_fallback_port)).collect();
     assert_eq!(
         (result.node.as_str(), sockets),
         ("pve1", vec![(0, "10.90.0.11", 5412, true), (1, "10.91.0.11", 5411, true)])

@@ -16,8 +16,8 @@ struct Groups(Vec<(String, Vec<String>, String)>);
 
 impl Groups {
     fn add(&mut self, prefix: String, node: &str, suffix: String) {
-        let known = self.0.iter_mut().find(|group| group.0 == prefix && group.2 == suffix);
-        match known {
+        let existing = self.0.iter_mut().find(|group| group.0 == prefix && group.2 == suffix);
+        match existing {
             Some((_, nodes, _)) => nodes.push(node.to_owned()),
             None => self.0.push((prefix, vec![node.to_owned()], suffix)),
         }
@@ -35,23 +35,23 @@ impl Groups {
 }
 
 fn summarise(mut lines: Vec<String>) -> String {
-    let more = lines.len().saturating_sub(MAX_LISTED_PROBLEMS);
+    let omitted = lines.len().saturating_sub(MAX_LISTED_PROBLEMS);
     lines.truncate(MAX_LISTED_PROBLEMS);
-    if more > 0 {
-        lines.push(format!("and {more} more"));
+    if omitted > 0 {
+        lines.push(format!("and {omitted} more"));
     }
     lines.join("; ")
 }
 
 /// Builds a finding that fails if there are failures and otherwise warns if there are warnings. Failures are listed
 /// first.
-fn build_finding(failures: Vec<String>, warnings: Vec<String>, good: &str, hint: &str) -> anyhow::Result<Finding> {
-    let (is_failed, is_good) = (!failures.is_empty(), failures.is_empty() && warnings.is_empty());
-    let finding = summarise([failures, warnings].concat());
+fn build_finding(failures: Vec<String>, warnings: Vec<String>, success_message: &str, hint: &str) -> anyhow::Result<Finding> {
+    let (is_failed, is_passed) = (!failures.is_empty(), failures.is_empty() && warnings.is_empty());
+    let message = summarise([failures, warnings].concat());
     match is_failed {
-        _ if is_good => Finding::passed(good),
-        true => Finding::failed(finding, hint),
-        false => Finding::warned(finding, hint),
+        _ if is_passed => Finding::passed(success_message),
+        true => Finding::failed(message, hint),
+        false => Finding::warned(message, hint),
     }
 }
 
@@ -60,8 +60,8 @@ pub(super) fn links_pass(mesh: &Mesh) -> anyhow::Result<Finding> {
     for (row, path) in mesh.paths().filter(|(row, path)| !mesh.reaches(&row.node, &path.to, path.link)) {
         let (prefix, mut suffix) = describe_blocked(mesh, row, path);
         // A firewall may allow the corosync port but not the fallback port, as the built-in rule of pve-firewall does.
-        let groups = if path.is_beside { &mut warnings } else { &mut failures };
-        if path.is_beside {
+        let groups = if path.is_fallback_port { &mut warnings } else { &mut failures };
+        if path.is_fallback_port {
             suffix.push_str(": only the fallback port was tested, so the corosync port may still be open");
         }
         groups.add(format!("link {}: {prefix}", path.link), &row.node, suffix);
@@ -78,30 +78,30 @@ fn describe_blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
     let Path { to, address, port, .. } = path;
     let (took_part, reverse_works) = (mesh.took_part(to), mesh.reaches(to, &row.node, path.link));
     let target = format!("{to} ({address}, UDP {port})");
-    match path.silence {
+    match path.silence_reason {
         Some(SilenceReason::NotLocal) => {
             (String::new(), " does not have the address specified in the inventory".to_owned())
         }
         Some(SilenceReason::NoRoute) => (String::new(), format!(" has no route to {to} ({address})")),
-        Some(SilenceReason::FilteredHere) => {
+        Some(SilenceReason::FilteredLocally) => {
             (String::new(), format!(" cannot send to {target}: the local firewall drops the packets"))
         }
-        Some(SilenceReason::Absent) => {
-            let why = match took_part {
+        Some(SilenceReason::HostUnreachable) => {
+            let explanation = match took_part {
                 true => "the node is up, so its cable, VLAN or address is wrong",
                 false => "the node did not take part in the probe, so it is down or disconnected",
             };
-            ("no host responds to ".to_owned(), format!(" at {address}, the address of {to}: {why}"))
+            ("no host responds to ".to_owned(), format!(" at {address}, the address of {to}: {explanation}"))
         }
         Some(SilenceReason::Refused) => ("packets from ".to_owned(), format!(" to {target} are rejected")),
-        other => {
-            let why = match (took_part, reverse_works) {
+        reason => {
+            let explanation = match (took_part, reverse_works) {
                 (true, true) => ", although the opposite direction works",
                 (true, false) => ", and the opposite direction is blocked too",
-                (false, _) if other == Some(SilenceReason::Dropped) => ", which did not take part in the probe although it is up",
+                (false, _) if reason == Some(SilenceReason::Dropped) => ", which did not take part in the probe although it is up",
                 (false, _) => ", which did not take part in the probe and does not respond at all: it is down or disconnected",
             };
-            ("no packets from ".to_owned(), format!(" reach {target}{why}"))
+            ("no packets from ".to_owned(), format!(" reach {target}{explanation}"))
         }
     }
 }
@@ -124,29 +124,29 @@ pub(super) fn link_answers(mesh: &Mesh) -> anyhow::Result<Finding> {
 
 /// Returns one round trip per pair of nodes and link. Both nodes measure the same round trip, so the one with the
 /// higher `value` is used.
-fn pairs<'m>(
+fn round_trips_by_pair<'m>(
     mesh: &'m Mesh,
     value: impl Fn(&RoundTrip) -> f64 + 'm,
 ) -> impl Iterator<Item = (String, RoundTrip)> + 'm {
     mesh.paths().filter_map(move |(row, path)| {
-        let trip = path.round_trip?;
-        let back = mesh.path(&path.to, &row.node, path.link).and_then(|back| back.round_trip);
-        let is_reported = match back {
-            Some(back) => (value(&trip), &row.node) > (value(&back), &path.to),
+        let round_trip = path.round_trip?;
+        let reverse = mesh.path(&path.to, &row.node, path.link).and_then(|reverse| reverse.round_trip);
+        let is_reported = match reverse {
+            Some(reverse) => (value(&round_trip), &row.node) > (value(&reverse), &path.to),
             None => true,
         };
-        is_reported.then(|| (format!("link {}: {} - {}", path.link, row.node, path.to), trip))
+        is_reported.then(|| (format!("link {}: {} - {}", path.link, row.node, path.to), round_trip))
     })
 }
 
 pub(super) fn link_latency(mesh: &Mesh) -> anyhow::Result<Finding> {
     let limit = mesh.limits.latency;
     let (mut failures, mut warnings) = (Vec::new(), Vec::new());
-    for (pair, trip) in pairs(mesh, |trip| trip.fastest) {
-        let message = format!("{pair} {:.1} ms minimum, {:.1} ms median", trip.fastest, trip.median);
-        if trip.fastest >= limit {
+    for (pair, round_trip) in round_trips_by_pair(mesh, |round_trip| round_trip.fastest) {
+        let message = format!("{pair} {:.1} ms minimum, {:.1} ms median", round_trip.fastest, round_trip.median);
+        if round_trip.fastest >= limit {
             failures.push(message);
-        } else if trip.median >= GOOD_LATENCY_MS.min(limit) {
+        } else if round_trip.median >= GOOD_LATENCY_MS.min(limit) {
             warnings.push(message);
         }
     }
@@ -158,9 +158,9 @@ pub(super) fn link_latency(mesh: &Mesh) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn link_jitter(mesh: &Mesh) -> anyhow::Result<Finding> {
-    let jittery = pairs(mesh, |trip| trip.jitter).filter(|(_, trip)| trip.jitter >= GOOD_LATENCY_MS);
-    let warnings = jittery.map(|(pair, trip)| {
-        format!("{pair} {:.1} ms jitter, with round-trip times of up to {:.1} ms", trip.jitter, trip.p99)
+    let jittery = round_trips_by_pair(mesh, |round_trip| round_trip.jitter).filter(|(_, round_trip)| round_trip.jitter >= GOOD_LATENCY_MS);
+    let warnings = jittery.map(|(pair, round_trip)| {
+        format!("{pair} {:.1} ms jitter, with round-trip times of up to {:.1} ms", round_trip.jitter, round_trip.p99)
     });
     let hint = "keep storage and migration traffic off the corosync network";
     build_finding(Vec::new(), warnings.collect(), "round-trip times are stable", hint)
@@ -170,20 +170,20 @@ pub(super) fn link_loss(mesh: &Mesh) -> anyhow::Result<Finding> {
     let (mut failures, mut warnings) = (Vec::new(), Vec::new());
     for (row, path) in mesh.paths() {
         let (from, to, link) = (&row.node, &path.to, path.link);
-        let back = mesh.path(to, from, link);
-        let lost = match (mesh.probes_received(to, from, link), mesh.probes_received(from, to, link), back) {
+        let reverse = mesh.path(to, from, link);
+        let loss_percent = match (mesh.probes_received(to, from, link), mesh.probes_received(from, to, link), reverse) {
             // Count this direction only: the probes sent to the peer and the replies to the peer's probes.
-            (Some(heard), Some(peer_probes), Some(back)) if back.answered > 0 => {
-                statistics::loss(path.sent + peer_probes, heard + back.answered)
+            (Some(received), Some(peer_probes), Some(reverse)) if reverse.answered > 0 => {
+                statistics::loss(path.sent + peer_probes, received + reverse.answered)
             }
-            (Some(heard), ..) => statistics::loss(path.sent, heard),
+            (Some(received), ..) => statistics::loss(path.sent, received),
             (None, ..) => path.loss,
         };
-        let describe = || format!("link {link}: {lost:.1} % of the packets from {from} to {to} are lost");
-        if !mesh.reaches(from, to, link) || lost == 0.0 {
+        let describe = || format!("link {link}: {loss_percent:.1} % of the packets from {from} to {to} are lost");
+        if !mesh.reaches(from, to, link) || loss_percent == 0.0 {
             continue;
         }
-        if lost >= mesh.limits.loss { failures.push(describe()) } else { warnings.push(describe()) }
+        if loss_percent >= mesh.limits.loss { failures.push(describe()) } else { warnings.push(describe()) }
     }
     let hint = "check for interface errors (\"ip -statistics link\"), full queues, and mismatched duplex or bond modes";
     build_finding(failures, warnings, "no packets are lost", hint)
@@ -192,10 +192,10 @@ pub(super) fn link_loss(mesh: &Mesh) -> anyhow::Result<Finding> {
 pub(super) fn path_mtu(mesh: &Mesh) -> anyhow::Result<Finding> {
     let mut groups = Groups::default();
     for (row, path) in mesh.paths().filter(|(_, path)| path.has_mtu_mismatch()) {
-        let (passes, interface_mtu) = (path.path_mtu.unwrap_or(0), path.interface_mtu.unwrap_or(0));
+        let (largest_passing, interface_mtu) = (path.path_mtu.unwrap_or(0), path.interface_mtu.unwrap_or(0));
         let suffix = format!(" are lost on the way to {}, although the MTU of the sending interface is {interface_mtu}", path.to);
         groups.add(
-            format!("link {}: packets of more than {passes} bytes from ", path.link),
+            format!("link {}: packets of more than {largest_passing} bytes from ", path.link),
             &row.node,
             suffix,
         );

@@ -92,28 +92,28 @@ impl Mesh {
         self.rows.iter().flat_map(|row| row.paths.iter().map(move |path| (row, path)))
     }
 
-    fn path(&self, from: &str, to: &str, link: u8) -> Option<&Path> {
-        let row = self.rows.iter().find(|row| row.node == from)?;
-        row.paths.iter().find(|path| path.to == to && path.link == link)
+    fn path(&self, sender: &str, receiver: &str, link: u8) -> Option<&Path> {
+        let row = self.rows.iter().find(|row| row.node == sender)?;
+        row.paths.iter().find(|path| path.to == receiver && path.link == link)
     }
 
-    /// Returns how many probes node `by` received from node `from`, or `None` if `by` did not report its counts.
-    fn probes_received(&self, by: &str, from: &str, link: u8) -> Option<u32> {
-        let listener = self.listeners.iter().find(|listener| listener.node == by)?;
-        let heard = listener.heard.iter().find(|heard| heard.node == from && heard.link == link);
-        Some(heard.map_or(0, |heard| heard.count))
+    /// Returns how many probes `receiver` received from `sender`, or `None` if `receiver` did not report its counts.
+    fn probes_received(&self, receiver: &str, sender: &str, link: u8) -> Option<u32> {
+        let listener = self.listeners.iter().find(|listener| listener.node == receiver)?;
+        let entry = listener.probe_counts.iter().find(|entry| entry.node == sender && entry.link == link);
+        Some(entry.map_or(0, |entry| entry.count))
     }
 
-    /// Whether packets from `from` arrive at the port of `to`: either the responder counted a probe or a reply came
-    /// back.
-    fn reaches(&self, from: &str, to: &str, link: u8) -> bool {
-        self.probes_received(to, from, link).is_some_and(|count| count > 0)
-            || self.path(from, to, link).is_some_and(|path| path.answered > 0)
+    /// Whether packets from `sender` arrive at the port of `receiver`: either the responder counted a probe or a reply
+    /// came back.
+    fn reaches(&self, sender: &str, receiver: &str, link: u8) -> bool {
+        self.probes_received(receiver, sender, link).is_some_and(|count| count > 0)
+            || self.path(sender, receiver, link).is_some_and(|path| path.answered > 0)
     }
 
     /// Whether a node reported measurements or probe counts.
     fn took_part(&self, node: &str) -> bool {
-        self.rows.iter().any(|row| row.node == node) || self.listeners.iter().any(|other| other.node == node)
+        self.rows.iter().any(|row| row.node == node) || self.listeners.iter().any(|listener| listener.node == node)
     }
 }
 

@@ -26,8 +26,8 @@ fn links(row: &Row) -> Vec<u8> {
 fn worst_values_line(mesh: &Mesh, row: &Row, link: u8, paths: &[&Path]) -> String {
     let answered = paths.iter().filter(|path| path.answered > 0).count();
     let highest = |value: fn(&RoundTrip) -> f64| {
-        let trips = paths.iter().filter_map(|path| Some(value(path.round_trip.as_ref()?)));
-        trips.reduce(f64::max).map_or("-".to_owned(), |value| format!("{value:.2} ms"))
+        let values = paths.iter().filter_map(|path| Some(value(path.round_trip.as_ref()?)));
+        values.reduce(f64::max).map_or("-".to_owned(), |value| format!("{value:.2} ms"))
     };
     let loss = paths.iter().map(|path| path.loss).fold(0.0, f64::max);
     let mtu = paths.iter().filter_map(|path| path.path_mtu).min();
@@ -36,9 +36,9 @@ fn worst_values_line(mesh: &Mesh, row: &Row, link: u8, paths: &[&Path]) -> Strin
         &row.node,
         &link.to_string(),
         &format!("{answered}/{}", paths.len()),
-        &highest(|trip| trip.median),
-        &highest(|trip| trip.p99),
-        &highest(|trip| trip.jitter),
+        &highest(|round_trip| round_trip.median),
+        &highest(|round_trip| round_trip.p99),
+        &highest(|round_trip| round_trip.jitter),
         &format!("{loss:.0} %"),
         &mtu.map_or("-".to_owned(), |mtu| mtu.to_string()),
         grades.max().unwrap_or_default().as_str(),

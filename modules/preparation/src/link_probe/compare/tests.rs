@@ -8,7 +8,7 @@ use crate::link_probe::{CorosyncLink, ProbeCount, RoundTrip, SilenceReason};
 const LIMITS: Limits = Limits { latency: 10.0, loss: 10.0 };
 
 fn path(to: &str) -> Path {
-    let trip = RoundTrip { fastest: 0.1, median: 0.2, p99: 0.5, jitter: 0.1 };
+    let round_trip = RoundTrip { fastest: 0.1, median: 0.2, p99: 0.5, jitter: 0.1 };
     Path {
         link: 0,
         to: to.to_owned(),
@@ -16,7 +16,7 @@ fn path(to: &str) -> Path {
         port: 5405,
         sent: 20,
         answered: 20,
-        round_trip: Some(trip),
+        round_trip: Some(round_trip),
         path_mtu: Some(1500),
         interface_mtu: Some(1500),
         ..Path::default()
@@ -26,16 +26,16 @@ fn path(to: &str) -> Path {
 /// Returns three nodes on one healthy link.
 fn healthy_mesh() -> Mesh {
     let names = ["pve1", "pve2", "pve3"];
-    let others = |own: &str| names.into_iter().filter(|name| *name != own).collect::<Vec<_>>();
-    let rows = names.map(|own| Row {
-        node: own.to_owned(),
-        paths: others(own).into_iter().map(path).collect(),
+    let peers_of = |own_name: &str| names.into_iter().filter(|name| *name != own_name).collect::<Vec<_>>();
+    let rows = names.map(|own_name| Row {
+        node: own_name.to_owned(),
+        paths: peers_of(own_name).into_iter().map(path).collect(),
         corosync: None,
     });
-    let listeners = names.map(|own| {
-        let heard = |node: &str| ProbeCount { node: node.to_owned(), link: 0, count: 20 };
-        let heard = others(own).into_iter().map(heard).collect();
-        Listener { node: own.to_owned(), heard, ..Listener::default() }
+    let listeners = names.map(|own_name| {
+        let counts = |node: &str| ProbeCount { node: node.to_owned(), link: 0, count: 20 };
+        let counts = peers_of(own_name).into_iter().map(counts).collect();
+        Listener { node: own_name.to_owned(), probe_counts: counts, ..Listener::default() }
     });
     Mesh { rows: rows.into(), listeners: listeners.into(), limits: LIMITS }
 }
@@ -45,26 +45,26 @@ fn path_mut<'m>(mesh: &'m mut Mesh, from: &str, to: &str) -> &'m mut Path {
     row.paths.iter_mut().find(|path| path.to == to).unwrap()
 }
 
-fn set_probe_count(mesh: &mut Mesh, by: &str, from: &str, count: u32) {
-    let listener = mesh.listeners.iter_mut().find(|listener| listener.node == by).unwrap();
-    listener.heard.retain(|heard| heard.node != from);
+fn set_probe_count(mesh: &mut Mesh, receiver: &str, from: &str, count: u32) {
+    let listener = mesh.listeners.iter_mut().find(|listener| listener.node == receiver).unwrap();
+    listener.probe_counts.retain(|entry| entry.node != from);
     if count > 0 {
-        listener.heard.push(ProbeCount { node: from.to_owned(), link: 0, count });
+        listener.probe_counts.push(ProbeCount { node: from.to_owned(), link: 0, count });
     }
 }
 
 /// Simulates probes that never arrive and therefore get no reply.
-fn block(mesh: &mut Mesh, from: &str, to_node: &str, silence: Option<SilenceReason>) {
-    drop_replies(path_mut(mesh, from, to_node), silence);
+fn block(mesh: &mut Mesh, from: &str, to_node: &str, reason: Option<SilenceReason>) {
+    drop_replies(path_mut(mesh, from, to_node), reason);
     set_probe_count(mesh, to_node, from, 0);
 }
 
-fn drop_replies(path: &mut Path, silence: Option<SilenceReason>) {
-    *path = Path { answered: 0, loss: 100.0, round_trip: None, path_mtu: None, silence, ..path.clone() };
+fn drop_replies(path: &mut Path, reason: Option<SilenceReason>) {
+    *path = Path { answered: 0, loss: 100.0, round_trip: None, path_mtu: None, silence_reason: reason, ..path.clone() };
 }
 
 /// Returns the unmet checks, one line each and without the hint.
-fn unmet(mesh: &Mesh) -> Vec<String> {
+fn unmet_checks(mesh: &Mesh) -> Vec<String> {
     let checks = compare(mesh, &[]).unwrap().checks.into_iter().filter(|check| check.is_unmet());
     checks
         .map(|check| {
@@ -78,7 +78,7 @@ fn unmet(mesh: &Mesh) -> Vec<String> {
 fn healthy_mesh_yields_a_table_and_no_problems() {
     let mut mesh = healthy_mesh();
     path_mut(&mut mesh, "pve2", "pve3").round_trip.as_mut().unwrap().median = 0.4;
-    assert_eq!(unmet(&mesh), [""; 0]);
+    assert_eq!(unmet_checks(&mesh), [""; 0]);
     let report = compare(&mesh, &[]).unwrap().report;
     assert_eq!(
         report,
@@ -98,7 +98,7 @@ fn blocked_port_is_reported_with_the_affected_senders() {
         block(&mut mesh, from, "pve3", Some(SilenceReason::Dropped));
     }
     assert_eq!(
-        unmet(&mesh),
+        unmet_checks(&mesh),
         [
             "Error links-pass link 0: no packets from pve1, pve2 reach pve3 (10.88.0.13, UDP 5405), although the \
              opposite direction works"
@@ -114,7 +114,7 @@ fn only_the_blocked_direction_is_reported() {
     block(&mut mesh, "pve2", "pve1", Some(SilenceReason::Dropped));
     drop_replies(path_mut(&mut mesh, "pve1", "pve2"), Some(SilenceReason::Dropped));
     assert_eq!(
-        unmet(&mesh),
+        unmet_checks(&mesh),
         [
             "Error links-pass link 0: no packets from pve2 reach pve1 (10.88.0.11, UDP 5405), although the opposite \
              direction works"
@@ -127,9 +127,9 @@ fn blocked_fallback_port_is_only_a_warning() {
     let mut mesh = healthy_mesh();
     block(&mut mesh, "pve1", "pve2", Some(SilenceReason::Dropped));
     let path = path_mut(&mut mesh, "pve1", "pve2");
-    (path.is_beside, path.port) = (true, 5412);
+    (path.is_fallback_port, path.port) = (true, 5412);
     assert_eq!(
-        unmet(&mesh),
+        unmet_checks(&mesh),
         [
             "Warning links-pass link 0: no packets from pve1 reach pve2 (10.88.0.12, UDP 5412), although the \
              opposite direction works: only the fallback port was tested, so the corosync port may still be open"
@@ -140,57 +140,57 @@ fn blocked_fallback_port_is_only_a_warning() {
 #[test]
 fn dead_host_is_distinguished_from_a_firewall_and_a_cut_cable() {
     let mut mesh = healthy_mesh();
-    for (from, silence) in [("pve1", SilenceReason::Absent), ("pve2", SilenceReason::Absent)] {
-        block(&mut mesh, from, "pve3", Some(silence));
+    for (from, reason) in [("pve1", SilenceReason::HostUnreachable), ("pve2", SilenceReason::HostUnreachable)] {
+        block(&mut mesh, from, "pve3", Some(reason));
     }
-    let cut = "Error links-pass link 0: no host responds to pve1, pve2 at 10.88.0.13, the address of pve3: ";
+    let unreachable_prefix = "Error links-pass link 0: no host responds to pve1, pve2 at 10.88.0.13, the address of pve3: ";
     mesh.rows.retain(|row| row.node != "pve3");
     for listener in &mut mesh.listeners {
-        listener.heard.retain(|heard| heard.node != "pve3");
+        listener.probe_counts.retain(|entry| entry.node != "pve3");
     }
-    assert_eq!(unmet(&mesh), [format!("{cut}the node is up, so its cable, VLAN or address is wrong")]);
+    assert_eq!(unmet_checks(&mesh), [format!("{unreachable_prefix}the node is up, so its cable, VLAN or address is wrong")]);
     mesh.listeners.retain(|listener| listener.node != "pve3");
-    assert_eq!(unmet(&mesh), [format!("{cut}the node did not take part in the probe, so it is down or disconnected")]);
+    assert_eq!(unmet_checks(&mesh), [format!("{unreachable_prefix}the node did not take part in the probe, so it is down or disconnected")]);
     for from in ["pve1", "pve2"] {
-        path_mut(&mut mesh, from, "pve3").silence = Some(SilenceReason::Unknown);
+        path_mut(&mut mesh, from, "pve3").silence_reason = Some(SilenceReason::Unknown);
     }
-    let silent = "Error links-pass link 0: no packets from pve1, pve2 reach pve3 (10.88.0.13, UDP 5405), which did not take \
+    let silent_prefix = "Error links-pass link 0: no packets from pve1, pve2 reach pve3 (10.88.0.13, UDP 5405), which did not take \
          part in the probe";
-    assert_eq!(unmet(&mesh), [format!("{silent} and does not respond at all: it is down or disconnected")]);
+    assert_eq!(unmet_checks(&mesh), [format!("{silent_prefix} and does not respond at all: it is down or disconnected")]);
     for from in ["pve1", "pve2"] {
-        path_mut(&mut mesh, from, "pve3").silence = Some(SilenceReason::Dropped);
+        path_mut(&mut mesh, from, "pve3").silence_reason = Some(SilenceReason::Dropped);
     }
-    assert_eq!(unmet(&mesh), [format!("{silent} although it is up")]);
+    assert_eq!(unmet_checks(&mesh), [format!("{silent_prefix} although it is up")]);
 }
 
 #[test]
 fn other_reasons_for_missing_replies_are_reported() {
-    let findings_of = |silence: SilenceReason, reverse_works: bool| {
+    let findings_of = |reason: SilenceReason, reverse_works: bool| {
         let mut mesh = healthy_mesh();
-        block(&mut mesh, "pve1", "pve2", Some(silence));
+        block(&mut mesh, "pve1", "pve2", Some(reason));
         if !reverse_works {
-            block(&mut mesh, "pve2", "pve1", Some(silence));
+            block(&mut mesh, "pve2", "pve1", Some(reason));
         }
-        unmet(&mesh).concat()
+        unmet_checks(&mesh).concat()
     };
     let target = "pve2 (10.88.0.12, UDP 5405)";
     let cases = [
         (SilenceReason::NotLocal, "pve1 does not have the address specified in the inventory".to_owned()),
         (SilenceReason::NoRoute, "pve1 has no route to pve2 (10.88.0.12)".to_owned()),
-        (SilenceReason::FilteredHere, format!("pve1 cannot send to {target}: the local firewall drops the packets")),
+        (SilenceReason::FilteredLocally, format!("pve1 cannot send to {target}: the local firewall drops the packets")),
         (SilenceReason::Refused, format!("packets from pve1 to {target} are rejected")),
     ];
-    for (silence, text) in cases {
-        assert_eq!(findings_of(silence, true), format!("Error links-pass link 0: {text}"));
+    for (reason, text) in cases {
+        assert_eq!(findings_of(reason, true), format!("Error links-pass link 0: {text}"));
     }
-    let both = findings_of(SilenceReason::Dropped, false);
+    let both_blocked = findings_of(SilenceReason::Dropped, false);
     assert!(
-        both.contains("no packets from pve1 reach pve2 (10.88.0.12, UDP 5405), and the opposite direction is blocked"),
-        "{both}"
+        both_blocked.contains("no packets from pve1 reach pve2 (10.88.0.12, UDP 5405), and the opposite direction is blocked"),
+        "{both_blocked}"
     );
     assert!(
-        both.contains("no packets from pve2 reach pve1 (10.88.0.11, UDP 5405), and the opposite direction is blocked"),
-        "{both}"
+        both_blocked.contains("no packets from pve2 reach pve1 (10.88.0.11, UDP 5405), and the opposite direction is blocked"),
+        "{both_blocked}"
     );
 }
 
@@ -198,33 +198,33 @@ fn other_reasons_for_missing_replies_are_reported() {
 fn replies_dropped_by_a_firewall_are_only_a_warning() {
     let mut mesh = healthy_mesh();
     drop_replies(path_mut(&mut mesh, "pve1", "pve2"), Some(SilenceReason::Dropped));
-    assert_eq!(unmet(&mesh), ["Warning link-answers link 0: pve2 receives probes from pve1, but its replies do not arrive"]);
+    assert_eq!(unmet_checks(&mesh), ["Warning link-answers link 0: pve2 receives probes from pve1, but its replies do not arrive"]);
 }
 
 #[test]
 fn high_minimum_latency_fails_and_high_median_warns() {
-    let slow = |fastest: f64, median: f64| {
+    let findings_with_latency = |fastest: f64, median: f64| {
         let mut mesh = healthy_mesh();
         path_mut(&mut mesh, "pve1", "pve2").round_trip =
             Some(RoundTrip { fastest, median, ..RoundTrip::default() });
-        unmet(&mesh)
+        unmet_checks(&mesh)
     };
-    assert_eq!(slow(10.0, 12.3), ["Error link-latency link 0: pve1 - pve2 10.0 ms minimum, 12.3 ms median"]);
-    assert_eq!(slow(0.3, 60.0), ["Warning link-latency link 0: pve1 - pve2 0.3 ms minimum, 60.0 ms median"]);
-    assert_eq!(slow(0.3, 5.0).len(), 1);
-    assert_eq!(slow(0.3, 4.9), [""; 0]);
+    assert_eq!(findings_with_latency(10.0, 12.3), ["Error link-latency link 0: pve1 - pve2 10.0 ms minimum, 12.3 ms median"]);
+    assert_eq!(findings_with_latency(0.3, 60.0), ["Warning link-latency link 0: pve1 - pve2 0.3 ms minimum, 60.0 ms median"]);
+    assert_eq!(findings_with_latency(0.3, 5.0).len(), 1);
+    assert_eq!(findings_with_latency(0.3, 4.9), [""; 0]);
 }
 
 #[test]
 fn a_slow_pair_is_reported_once() {
     let mut mesh = healthy_mesh();
-    for (from, other) in [("pve1", "pve2"), ("pve2", "pve1")] {
-        let trip = RoundTrip { fastest: 15.0, median: 15.0, p99: 30.0, jitter: 6.0 };
-        path_mut(&mut mesh, from, other).round_trip = Some(trip);
+    for (from, peer) in [("pve1", "pve2"), ("pve2", "pve1")] {
+        let round_trip = RoundTrip { fastest: 15.0, median: 15.0, p99: 30.0, jitter: 6.0 };
+        path_mut(&mut mesh, from, peer).round_trip = Some(round_trip);
     }
-    let found = unmet(&mesh);
+    let findings = unmet_checks(&mesh);
     assert_eq!(
-        found,
+        findings,
         [
             "Error link-latency link 0: pve2 - pve1 15.0 ms minimum, 15.0 ms median",
             "Warning link-jitter link 0: pve2 - pve1 6.0 ms jitter, with round-trip times of up to 30.0 ms",
@@ -237,18 +237,18 @@ fn loss_is_attributed_to_one_direction() {
     // Each node sends 40 datagrams. Of those from pve2, both probes and replies, 30 percent are lost.
     let mut mesh = healthy_mesh();
     set_probe_count(&mut mesh, "pve1", "pve2", 14);
-    let back = path_mut(&mut mesh, "pve2", "pve1");
-    (back.answered, back.loss) = (14, 30.0);
+    let reverse = path_mut(&mut mesh, "pve2", "pve1");
+    (reverse.answered, reverse.loss) = (14, 30.0);
     let forward = path_mut(&mut mesh, "pve1", "pve2");
     (forward.answered, forward.loss) = (14, 30.0);
-    assert_eq!(unmet(&mesh), ["Error link-loss link 0: 30.0 % of the packets from pve2 to pve1 are lost"]);
+    assert_eq!(unmet_checks(&mesh), ["Error link-loss link 0: 30.0 % of the packets from pve2 to pve1 are lost"]);
     let mut mesh = healthy_mesh();
     set_probe_count(&mut mesh, "pve1", "pve2", 19);
-    let back = path_mut(&mut mesh, "pve2", "pve1");
-    (back.answered, back.loss) = (19, 5.0);
-    assert_eq!(unmet(&mesh), ["Warning link-loss link 0: 2.5 % of the packets from pve2 to pve1 are lost"]);
+    let reverse = path_mut(&mut mesh, "pve2", "pve1");
+    (reverse.answered, reverse.loss) = (19, 5.0);
+    assert_eq!(unmet_checks(&mesh), ["Warning link-loss link 0: 2.5 % of the packets from pve2 to pve1 are lost"]);
     mesh.listeners.clear();
-    assert_eq!(unmet(&mesh), ["Warning link-loss link 0: 5.0 % of the packets from pve2 to pve1 are lost"]);
+    assert_eq!(unmet_checks(&mesh), ["Warning link-loss link 0: 5.0 % of the packets from pve2 to pve1 are lost"]);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn low_path_mtu_is_reported() {
         path_mut(&mut mesh, from, "pve3").path_mtu = Some(1400);
     }
     assert_eq!(
-        unmet(&mesh),
+        unmet_checks(&mesh),
         [
             "Error path-mtu link 0: packets of more than 1400 bytes from pve1, pve2 are lost on the way to pve3, \
              although the MTU of the sending interface is 1500"
@@ -270,13 +270,13 @@ fn low_path_mtu_is_reported() {
 fn ignored_check_stays_visible_and_unknown_id_is_rejected() {
     let mut mesh = healthy_mesh();
     path_mut(&mut mesh, "pve1", "pve2").path_mtu = Some(1400);
-    let compared = compare(&mesh, &["path-mtu".to_owned()]).unwrap();
-    let check = compared.checks.iter().find(|check| check.id == "path-mtu").unwrap();
+    let comparison = compare(&mesh, &["path-mtu".to_owned()]).unwrap();
+    let check = comparison.checks.iter().find(|check| check.id == "path-mtu").unwrap();
     assert_eq!((check.status, check.is_fatal()), (Status::Ignored, false));
     let error = compare(&mesh, &["path_mtu".to_owned()]).map(|_| ()).unwrap_err().to_string();
     assert!(error.starts_with("there is no check \"path_mtu\": the checks are links-pass, "), "{error}");
-    let nothing = Mesh { rows: Vec::new(), ..healthy_mesh() };
-    assert!(compare(&nothing, &[]).is_err());
+    let empty_mesh = Mesh { rows: Vec::new(), ..healthy_mesh() };
+    assert!(compare(&empty_mesh, &[]).is_err());
 }
 
 #[test]
@@ -284,9 +284,9 @@ fn link_status_of_a_running_corosync_is_reported() {
     let mut mesh = healthy_mesh();
     mesh.rows[0].corosync = Some(vec![CorosyncLink { link: 0, connected: 1, nodes: 2 }]);
     let report = compare(&mesh, &[]).unwrap().report;
-    let last = "pve1 is running corosync, which reports link 0 as connected to 1 of 2 other nodes; the probe used a \
+    let expected_note = "pve1 is running corosync, which reports link 0 as connected to 1 of 2 other nodes; the probe used a \
          fallback port";
-    assert_eq!(report.last().map(String::as_str), Some(last));
+    assert_eq!(report.last().map(String::as_str), Some(expected_note));
 }
 
 #[test]
@@ -298,11 +298,11 @@ fn long_lists_of_nodes_and_problems_are_truncated() {
         drop_replies(&mut row.paths[0], Some(SilenceReason::Dropped));
         mesh.rows.push(row);
     }
-    let found = unmet(&mesh).concat();
-    assert!(found.contains("no packets from 30 nodes (pve10, pve11, pve12, pve13, …) reach pve3"), "{found}");
+    let findings = unmet_checks(&mesh).concat();
+    assert!(findings.contains("no packets from 30 nodes (pve10, pve11, pve12, pve13, …) reach pve3"), "{findings}");
     for name in &names {
         path_mut(&mut mesh, name, "pve3").path_mtu = Some(1000 + name.len() as u32);
         path_mut(&mut mesh, name, "pve3").round_trip = Some(RoundTrip { fastest: 20.0, ..RoundTrip::default() });
     }
-    assert!(unmet(&mesh).concat().contains("; and 22 more"), "{:?}", unmet(&mesh));
+    assert!(unmet_checks(&mesh).concat().contains("; and 22 more"), "{:?}", unmet_checks(&mesh));
 }

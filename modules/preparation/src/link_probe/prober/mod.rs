@@ -26,12 +26,12 @@ const HEADER_SIZES: [u32; 2] = [28, 48];
 /// The state machine that measures one path.
 pub struct Prober {
     template: Datagram,
-    headers: u32,
+    header_size: u32,
     count: u32,
     probes: Vec<SentProbe>,
     mtu_search: MtuSearch,
     /// When the next probe of the burst is due.
-    next: Duration,
+    next_probe_at: Duration,
     /// When the last probe of the burst was sent.
     burst_end: Option<Duration>,
     /// If the measurement exceeds these limits, up to `bursts_left` further bursts of `burst_size` probes are sent.
@@ -54,20 +54,20 @@ struct MtuSearch {
     /// The interface MTU, which is the upper bound of the search.
     interface_mtu: Option<u32>,
     /// The largest size that is known to get through.
-    passes: u32,
+    largest_passing: u32,
     /// The smallest size that appears not to get through.
-    fails: Option<u32>,
-    /// Whether the failing size has been tested a second time. A low path MTU fails the check, and the host may only
-    /// have been busy the first time.
+    smallest_failing: Option<u32>,
+    /// Whether the failing size has been tested a second time. This is necessary because a low path MTU fails the
+    /// check, and the host may only have been busy the first time.
     is_confirmed: bool,
-    trial: Option<Trial>,
+    current_test: Option<SizeTest>,
 }
 
 /// The packet size that is currently being tested.
-struct Trial {
+struct SizeTest {
     length: u32,
     sent: u32,
-    last: Duration,
+    last_sent_at: Duration,
     timeout: Duration,
 }
 
@@ -83,17 +83,17 @@ impl Prober {
     /// Starts measuring a path. `template` specifies the link, both nodes and the session, and `interface_mtu` is the
     /// MTU of the sending interface.
     pub fn new(template: Datagram, is_ipv6: bool, interface_mtu: Option<u32>, count: u32, now: Duration) -> Self {
-        let headers = HEADER_SIZES[usize::from(is_ipv6)];
-        let interface_mtu = interface_mtu.map(|interface_mtu| interface_mtu.min(MAX_DATAGRAM_SIZE as u32 + headers));
+        let header_size = HEADER_SIZES[usize::from(is_ipv6)];
+        let interface_mtu = interface_mtu.map(|interface_mtu| interface_mtu.min(MAX_DATAGRAM_SIZE as u32 + header_size));
         let mtu_search = MtuSearch { interface_mtu, ..MtuSearch::default() };
         Self {
             template,
-            headers,
+            header_size,
             count,
             probes: Vec::new(),
             mtu_search,
             burst_end: None,
-            next: now,
+            next_probe_at: now,
             limits: None,
             bursts_left: MAX_EXTRA_BURSTS,
             burst_size: count,
@@ -102,28 +102,28 @@ impl Prober {
 
     /// Enables further bursts if even the fastest reply is too slow or too many replies are missing. Such a result
     /// fails the check, but one of the hosts may only have been busy, or a switch may not have learnt the path yet.
-    pub fn retry_beyond(self, limits: Limits) -> Self {
+    pub fn with_retry_limits(self, limits: Limits) -> Self {
         Self { limits: Some(limits), ..self }
     }
 
     /// Returns the next probe if one is due.
-    pub fn due(&mut self, key: &Key, now: Duration) -> Option<DueProbe> {
+    pub fn next_due_probe(&mut self, key: &Key, now: Duration) -> Option<DueProbe> {
         if self.needs_another_burst(now) {
             self.bursts_left -= 1;
             self.count += self.burst_size;
-            (self.burst_end, self.next) = (None, now + BURST_PAUSE);
+            (self.burst_end, self.next_probe_at) = (None, now + BURST_PAUSE);
         }
         let sent = self.burst().count() as u32;
-        if sent < self.count && now >= self.next {
+        if sent < self.count && now >= self.next_probe_at {
             // After a delay on a busy host, resume at the normal rate instead of sending all overdue probes at once.
-            self.next = now.max(self.next + INTERVAL / 2) + INTERVAL / 2;
+            self.next_probe_at = now.max(self.next_probe_at + INTERVAL / 2) + INTERVAL / 2;
             if sent + 1 == self.count {
                 self.burst_end = Some(now);
             }
             return Some(DueProbe { bytes: self.build_probe(key, Kind::Probe, 0, now), length: None });
         }
         let length = self.length_due(sent, now)?;
-        let payload = length.saturating_sub(self.headers) as usize;
+        let payload = length.saturating_sub(self.header_size) as usize;
         Some(DueProbe { bytes: self.build_probe(key, Kind::MtuProbe, payload, now), length: Some(length) })
     }
 
@@ -138,19 +138,19 @@ impl Prober {
         }
         probe.answered_at = Some(now);
         let mtu_search = &mut self.mtu_search;
-        mtu_search.passes = mtu_search.passes.max(probe.length);
+        mtu_search.largest_passing = mtu_search.largest_passing.max(probe.length);
         // A reply that arrives after its timeout still shows that the size gets through.
-        mtu_search.fails = mtu_search.fails.filter(|fails| *fails > mtu_search.passes);
-        if mtu_search.trial.as_ref().is_some_and(|trial| trial.length <= mtu_search.passes) {
-            mtu_search.trial = None;
+        mtu_search.smallest_failing = mtu_search.smallest_failing.filter(|smallest_failing| *smallest_failing > mtu_search.largest_passing);
+        if mtu_search.current_test.as_ref().is_some_and(|test| test.length <= mtu_search.largest_passing) {
+            mtu_search.current_test = None;
         }
     }
 
     /// Returns the time until which the prober only waits for replies, or `None` if the measurement is finished.
     pub fn next_wakeup(&self, now: Duration) -> Option<Duration> {
-        let Some(end) = self.burst_end else { return Some(self.next) };
-        if let Some(trial) = &self.mtu_search.trial {
-            return Some(if trial.sent < MTU_ATTEMPTS { now } else { trial.last + trial.timeout });
+        let Some(burst_end) = self.burst_end else { return Some(self.next_probe_at) };
+        if let Some(test) = &self.mtu_search.current_test {
+            return Some(if test.sent < MTU_ATTEMPTS { now } else { test.last_sent_at + test.timeout });
         }
         if self.next_length().is_some() {
             return Some(now);
@@ -158,7 +158,7 @@ impl Prober {
         if self.needs_another_burst(now) {
             return Some(now);
         }
-        Some(end + REPLY_TIMEOUT).filter(|timeout| !self.is_complete() && now < *timeout)
+        Some(burst_end + REPLY_TIMEOUT).filter(|timeout| !self.is_complete() && now < *timeout)
     }
 
     fn is_complete(&self) -> bool {
@@ -168,11 +168,11 @@ impl Prober {
     /// Whether another burst is needed: the current burst and the MTU search are finished, and the replies were all too
     /// slow or too few.
     fn needs_another_burst(&self, now: Duration) -> bool {
-        let is_over = self.burst_end.is_some_and(|end| self.is_complete() || now >= end + REPLY_TIMEOUT);
+        let is_burst_finished = self.burst_end.is_some_and(|burst_end| self.is_complete() || now >= burst_end + REPLY_TIMEOUT);
         let fastest = self.burst().filter_map(|probe| probe.answered_at?.checked_sub(probe.sent_at)).min();
         self.bursts_left > 0
-            && is_over
-            && self.mtu_search.trial.is_none()
+            && is_burst_finished
+            && self.mtu_search.current_test.is_none()
             && self.next_length().is_none()
             && fastest.zip(self.limits).is_some_and(|(fastest, limits)| {
                 let loss = self.path().loss;
@@ -182,8 +182,8 @@ impl Prober {
 
     /// Returns the results measured so far.
     pub fn path(&self) -> Path {
-        let answers = self.burst().filter_map(|probe| Some(probe.answered_at?.saturating_sub(probe.sent_at)));
-        let times: Vec<Duration> = answers.collect();
+        let round_trips = self.burst().filter_map(|probe| Some(probe.answered_at?.saturating_sub(probe.sent_at)));
+        let times: Vec<Duration> = round_trips.collect();
         let (sent, answered) = (self.burst().count() as u32, times.len() as u32);
         Path {
             link: self.template.link,
@@ -192,7 +192,7 @@ impl Prober {
             answered,
             loss: statistics::loss(sent, answered),
             round_trip: statistics::round_trip(&times),
-            path_mtu: self.mtu_search.interface_mtu.map(|_| self.mtu_search.passes).filter(|passes| *passes > 0),
+            path_mtu: self.mtu_search.interface_mtu.map(|_| self.mtu_search.largest_passing).filter(|largest_passing| *largest_passing > 0),
             interface_mtu: self.mtu_search.interface_mtu,
             ..Path::default()
         }
@@ -205,7 +205,7 @@ impl Prober {
     fn build_probe(&mut self, key: &Key, kind: Kind, payload: usize, now: Duration) -> Vec<u8> {
         let sequence = self.probes.len() as u32;
         let bytes = Datagram { kind, sequence, ..self.template.clone() }.encode(key, payload);
-        let length = bytes.len() as u32 + self.headers;
+        let length = bytes.len() as u32 + self.header_size;
         self.probes.push(SentProbe { sent_at: now, kind, length, answered_at: None });
         bytes
     }
@@ -214,26 +214,26 @@ impl Prober {
     /// no extra time.
     fn length_due(&mut self, sent_in_burst: u32, now: Duration) -> Option<u32> {
         let interface_mtu = self.mtu_search.interface_mtu?;
-        if let Some(trial) = &mut self.mtu_search.trial {
-            let is_due = trial.length != interface_mtu || sent_in_burst >= (trial.sent + 1) * self.count / (MTU_ATTEMPTS + 1);
-            if trial.sent < MTU_ATTEMPTS && is_due {
-                trial.sent += 1;
-                trial.last = now;
-                return Some(trial.length);
+        if let Some(test) = &mut self.mtu_search.current_test {
+            let is_due = test.length != interface_mtu || sent_in_burst >= (test.sent + 1) * self.count / (MTU_ATTEMPTS + 1);
+            if test.sent < MTU_ATTEMPTS && is_due {
+                test.sent += 1;
+                test.last_sent_at = now;
+                return Some(test.length);
             }
-            if trial.sent < MTU_ATTEMPTS || now < trial.last + trial.timeout {
+            if test.sent < MTU_ATTEMPTS || now < test.last_sent_at + test.timeout {
                 return None;
             }
-            self.mtu_search.fails = Some(trial.length);
-            self.mtu_search.trial = None;
+            self.mtu_search.smallest_failing = Some(test.length);
+            self.mtu_search.current_test = None;
         }
         let length = self.next_length()?;
-        let is_decisive = self.mtu_search.fails.is_none_or(|fails| fails == length);
-        self.mtu_search.is_confirmed |= self.mtu_search.fails == Some(length);
+        let is_decisive = self.mtu_search.smallest_failing.is_none_or(|smallest_failing| smallest_failing == length);
+        self.mtu_search.is_confirmed |= self.mtu_search.smallest_failing == Some(length);
         let slowest = self.probes.iter().filter_map(|probe| probe.answered_at?.checked_sub(probe.sent_at)).max();
         let search_timeout = MIN_SEARCH_TIMEOUT.max(slowest.unwrap_or_default() * 2);
         let timeout = if is_decisive { REPLY_TIMEOUT } else { search_timeout };
-        self.mtu_search.trial = Some(Trial { length, sent: 0, last: now, timeout });
+        self.mtu_search.current_test = Some(SizeTest { length, sent: 0, last_sent_at: now, timeout });
         self.length_due(sent_in_burst, now)
     }
 
@@ -241,15 +241,15 @@ impl Prober {
     /// the path works at all, the range between the passing and the failing size is bisected. Finally, the smallest
     /// failing size is tested once more.
     fn next_length(&self) -> Option<u32> {
-        let MtuSearch { interface_mtu, passes, fails, is_confirmed, .. } = self.mtu_search;
-        let interface_mtu = interface_mtu.filter(|interface_mtu| passes < *interface_mtu)?;
-        let Some(fails) = fails else { return Some(interface_mtu) };
-        if self.burst_end.is_none() || passes == 0 {
+        let MtuSearch { interface_mtu, largest_passing, smallest_failing, is_confirmed, .. } = self.mtu_search;
+        let interface_mtu = interface_mtu.filter(|interface_mtu| largest_passing < *interface_mtu)?;
+        let Some(smallest_failing) = smallest_failing else { return Some(interface_mtu) };
+        if self.burst_end.is_none() || largest_passing == 0 {
             return None;
         }
-        match passes + 1 < fails {
-            true => Some(passes + (fails - passes) / 2),
-            false => Some(fails).filter(|_| !is_confirmed),
+        match largest_passing + 1 < smallest_failing {
+            true => Some(largest_passing + (smallest_failing - largest_passing) / 2),
+            false => Some(smallest_failing).filter(|_| !is_confirmed),
         }
     }
 }

@@ -35,9 +35,9 @@ fn evaluate(args: Args, is_check: bool) -> Result<Outcome, Failure> {
     }
     let comparison = compare(&mesh, &args.ignore)?;
     let (fatal, warnings) = (fatal_lines(&comparison.checks), warning_lines(&comparison.checks));
-    let paths = mesh.rows.iter().map(|row: &Row| row.paths.len()).sum::<usize>();
+    let path_count = mesh.rows.iter().map(|row: &Row| row.paths.len()).sum::<usize>();
     if fatal.is_empty() {
-        let msg = format!("{paths} paths between {} nodes are fit for corosync", mesh.rows.len());
+        let msg = format!("{path_count} paths between {} nodes are fit for corosync", mesh.rows.len());
         let outcome = Outcome::unchanged(msg)
             .with("checks", &comparison.checks)
             .with("report", &comparison.report)

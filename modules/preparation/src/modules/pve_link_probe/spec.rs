@@ -146,12 +146,12 @@ const EXAMPLES: &str = r#"- name: Generate a key for this run
 - name: Stop listening
   sddc.pve.pve_link_probe:
     state: absent
-  register: heard
+  register: stopped
 
 - name: Fail if a link is not fit for corosync
   sddc.pve.pve_link_findings_info:
     rows: "{{ ansible_play_hosts | map('extract', hostvars, ['probed', 'row']) | list }}"
-    listeners: "{{ ansible_play_hosts | map('extract', hostvars, ['heard', 'listener']) | list }}"
+    listeners: "{{ ansible_play_hosts | map('extract', hostvars, ['stopped', 'listener']) | list }}"
   run_once: true
   register: mesh
 

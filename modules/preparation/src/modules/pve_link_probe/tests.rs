@@ -23,19 +23,19 @@ fn node(status: Value) -> Fake {
     let program = fake.path("/opt/pve");
     fake.machine().own_program = Some(program);
     fake.on(move |machine, cmd| {
-        let done = Some(Ok(Output { code: Some(0), stdout: String::new(), stderr: String::new() }));
+        let success = Some(Ok(Output { code: Some(0), stdout: String::new(), stderr: String::new() }));
         match (cmd.program.as_str(), cmd.args.first().map(String::as_str)) {
             ("systemd-run", _) => {
-                let order = machine.read("/run/sddc-pve/link-probe.order");
-                assert!(order.contains(KEY) && !cmd.line().contains(KEY), "{}", cmd.line());
+                let settings = machine.read("/run/sddc-pve/link-probe.order");
+                assert!(settings.contains(KEY) && !cmd.line().contains(KEY), "{}", cmd.line());
                 std::fs::remove_file(machine.path("/run/sddc-pve/link-probe.order")).unwrap();
                 machine.write(TRANSIENT, "");
                 machine.write(STATE, status.to_string());
-                done
+                success
             }
             ("systemctl", Some("stop")) => {
                 std::fs::remove_file(machine.path(TRANSIENT)).unwrap();
-                done
+                success
             }
             _ => None,
         }
@@ -48,15 +48,15 @@ fn endpoints() -> Value {
            {"number": 1, "address": "10.89.0.11", "port": 5411, "is_beside": true}])
 }
 
-fn listening() -> Value {
+fn listening_args() -> Value {
     json!({"state": "listening", "key": KEY, "links": [{"number": 0, "address": "10.88.0.11"}]})
 }
 
 #[test]
 fn responder_is_restarted_on_each_call_and_stopping_returns_its_probe_counts() {
-    let heard = json!([{"node": "pve2", "link": 0, "count": 20}]);
-    let fake = node(json!({"node": "pve1", "links": endpoints(), "heard": heard}));
-    let first = call(&fake, listening(), false);
+    let probe_counts = json!([{"node": "pve2", "link": 0, "count": 20}]);
+    let fake = node(json!({"node": "pve1", "links": endpoints(), "heard": probe_counts}));
+    let first = call(&fake, listening_args(), false);
     assert_eq!(
         first["msg"],
         "pve1 is listening for 300 s on 10.88.0.11 UDP 5405, 10.89.0.11 UDP 5411; a fallback port is used for link 1 \
@@ -69,7 +69,7 @@ fn responder_is_restarted_on_each_call_and_stopping_returns_its_probe_counts() {
         "{line}"
     );
     assert!(line.ends_with("/pve __link-responder"), "{line}");
-    call(&fake, listening(), false);
+    call(&fake, listening_args(), false);
     assert_eq!(fake.calls().iter().filter(|line| line.starts_with("systemctl stop")).count(), 1);
 
     let predicted = call(&fake, json!({"state": "absent"}), true);
@@ -79,17 +79,17 @@ fn responder_is_restarted_on_each_call_and_stopping_returns_its_probe_counts() {
     );
     assert!(fake.path(TRANSIENT).exists() && fake.path(STATE).exists());
     let stopped = call(&fake, json!({"state": "absent"}), false);
-    assert_eq!((&stopped["changed"], &stopped["listener"]["heard"]), (&json!(true), &heard));
+    assert_eq!((&stopped["changed"], &stopped["listener"]["heard"]), (&json!(true), &probe_counts));
     assert!(!fake.path(TRANSIENT).exists() && !fake.path(STATE).exists());
-    let again = call(&fake, json!({"state": "absent"}), false);
-    assert_eq!((&again["changed"], &again["listener"]), (&json!(false), &Value::Null));
+    let second_stop = call(&fake, json!({"state": "absent"}), false);
+    assert_eq!((&second_stop["changed"], &second_stop["listener"]), (&json!(false), &Value::Null));
 }
 
 #[test]
 fn responder_that_cannot_listen_reports_the_reason_and_leaves_no_files() {
     let fake = node(json!({"error": "link 0: 10.88.0.11 is not an address of this node"}));
     let before = read_tree(&fake.path("/run"));
-    let failed = call(&fake, listening(), false);
+    let failed = call(&fake, listening_args(), false);
     assert_eq!(
         (&failed["failed"], &failed["msg"]),
         (&json!(true), &json!("link 0: 10.88.0.11 is not an address of this node"))
@@ -101,7 +101,7 @@ fn responder_that_cannot_listen_reports_the_reason_and_leaves_no_files() {
 fn check_mode_starts_nothing() {
     let fake = node(json!({}));
     let before = read_tree(&fake.path("/"));
-    let predicted = call(&fake, listening(), true);
+    let predicted = call(&fake, listening_args(), true);
     assert_eq!((&predicted["changed"], &predicted["listener"]), (&json!(true), &Value::Null));
     assert_eq!(predicted["msg"], "pve1 would listen on 1 link(s) for 300 s");
     let measured = call(&fake, json!({"state": "probed", "key": KEY, "listeners": [null]}), true);
@@ -120,7 +120,7 @@ fn invalid_arguments_are_rejected() {
         message_of(json!({"state": "listening", "key": "short", "links": links}))
             .starts_with("the key has 5 characters")
     );
-    assert!(message_of(json!({"state": "listening", "key": KEY, "links": []})).starts_with("links is empty"));
+    assert!(message_of(json!({"state": "listening", "key": KEY, "links": []})).starts_with("the option \"links\" is empty"));
     let short_lifetime = json!({"state": "listening", "key": KEY, "links": links, "lifetime": 9});
     assert_eq!(message_of(short_lifetime), "option \"lifetime\" is 9: it must be from 10 to 3600");
     let no_listener = message_of(json!({"state": "probed", "key": KEY, "listeners": [null]}));
@@ -144,8 +144,8 @@ fn info_modules_return_the_same_results_as_the_legacy_states() {
     assert!(message.contains("there is no listener"), "{message}");
 }
 
-fn row(own: &str, other: &str, fastest: f64) -> Value {
-    json!({"node": own, "paths": [{"link": 0, "to": other, "address": "10.88.0.12", "port": 5405, "sent": 20, "answered": 20,
+fn row(own_name: &str, peer: &str, fastest: f64) -> Value {
+    json!({"node": own_name, "paths": [{"link": 0, "to": peer, "address": "10.88.0.12", "port": 5405, "sent": 20, "answered": 20,
         "loss": 0.0, "round_trip": {"fastest": fastest, "median": fastest, "p99": fastest, "jitter": 0.0},
         "path_mtu": 1500, "interface_mtu": 1500, "silence": null, "grade": "good"}], "corosync": null})
 }
@@ -153,17 +153,17 @@ fn row(own: &str, other: &str, fastest: f64) -> Value {
 #[test]
 fn any_node_can_evaluate_the_rows_of_all_nodes() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let heard = |own: &str, other: &str| json!({"node": own, "links": [], "heard": [{"node": other, "link": 0, "count": 20}]});
-    let evaluate = |fastest: f64, more: Value| {
+    let probe_counts = |own_name: &str, peer: &str| json!({"node": own_name, "links": [], "heard": [{"node": peer, "link": 0, "count": 20}]});
+    let evaluate = |fastest: f64, extra_args: Value| {
         let mut args = json!({"state": "compared", "rows": [row("pve1", "pve2", fastest), row("pve2", "pve1", 0.2)],
-            "listeners": [heard("pve1", "pve2"), heard("pve2", "pve1"), null]});
-        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            "listeners": [probe_counts("pve1", "pve2"), probe_counts("pve2", "pve1"), null]});
+        args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         call(&fake, args, false)
     };
-    let good = evaluate(0.2, json!({}));
-    assert_eq!((&good["ok"], &good["changed"]), (&json!(true), &json!(false)));
-    assert_eq!(good["msg"], "2 paths between 2 nodes are fit for corosync");
-    assert_eq!(good["report"].as_array().unwrap().len(), 3);
+    let healthy = evaluate(0.2, json!({}));
+    assert_eq!((&healthy["ok"], &healthy["changed"]), (&json!(true), &json!(false)));
+    assert_eq!(healthy["msg"], "2 paths between 2 nodes are fit for corosync");
+    assert_eq!(healthy["report"].as_array().unwrap().len(), 3);
     let slow = evaluate(12.0, json!({}));
     let msg = slow["msg"].as_str().unwrap();
     assert!(

@@ -36,7 +36,7 @@ fn probe(
 ) -> anyhow::Result<Outcome> {
     let request = Request {
         limits: Limits { latency: f64::from(args.latency_limit), loss: f64::from(args.loss_limit) },
-        own: own_name(node, args.node)?,
+        own_name: own_name(node, args.node)?,
         listeners: parse_results(&args.listeners, Listener::from_json),
         key: Key::new(args.key)?,
         count: args.count,
@@ -46,16 +46,16 @@ fn probe(
             Outcome::unchanged("nothing was measured because no responder is started in check mode").with("row", Value::Null)
         );
     }
-    let row = steps.attempt(node, "measure", || measure::measure(node, &request, deadline))?;
+    let row = steps.attempt(node, "measure the links", || measure::measure(node, &request, deadline))?;
     let answered: Vec<&Path> = row.paths.iter().filter(|path| path.answered > 0).collect();
     let medians = answered.iter().filter_map(|path| Some(path.round_trip.as_ref()?.median));
-    let worst = medians.reduce(f64::max).map(|median| format!(", highest median round-trip time {median:.2} ms"));
+    let latency_summary = medians.reduce(f64::max).map(|median| format!(", highest median round-trip time {median:.2} ms"));
     let msg = format!(
         "{}: replies received on {} of {} paths{}",
         row.node,
         answered.len(),
         row.paths.len(),
-        worst.unwrap_or_default()
+        latency_summary.unwrap_or_default()
     );
     Ok(Outcome::unchanged(msg).with("row", row.to_json()))
 }

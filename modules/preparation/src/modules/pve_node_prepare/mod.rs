@@ -34,35 +34,35 @@ fn inspect_and_apply(node: &Node, is_check: bool, args: Args, steps: &mut Steps)
     let ports = args.ports();
     let sources = args.sources();
     let is_trial = args.trial;
-    let is_script_due = args.script_mark.as_ref().is_some_and(|mark| !node.exists(mark));
+    let is_script_due = args.script_mark.as_ref().is_some_and(|marker| !node.exists(marker));
     let request = Request::from(args);
-    let plan = steps.attempt(node, "look", || prepare::inspect(node, &request, COMMAND_TIMEOUT))?;
+    let plan = steps.attempt(node, "inspect the node", || prepare::inspect(node, &request, COMMAND_TIMEOUT))?;
     let inspect_firewall = || match &ports {
         Some(ports) => firewall::inspect(node, ports, &sources, COMMAND_TIMEOUT).map(Some),
         None => Ok(None),
     };
-    let firewall_plan = steps.attempt(node, "look at the open ports", inspect_firewall)?;
+    let firewall_plan = steps.attempt(node, "inspect the firewall", inspect_firewall)?;
     if firewall_plan.as_ref().is_some_and(|firewall_plan| firewall_plan.is_postponed) {
         steps
             .warnings
             .push("the datacenter firewall rules cannot be updated until this node has quorum".to_owned());
     }
     let needs_open_ports = firewall_plan.as_ref().is_some_and(FirewallPlan::is_needed);
-    let supplied = describe(&plan, needs_open_ports);
-    let mut outcome = Outcome::new(!supplied.is_empty(), summary(&supplied, is_check));
-    if !supplied.is_empty() && !is_check {
-        let warnings = steps.attempt(node, "supply", || prepare::apply(node, &request, &plan, deadline))?;
+    let pending_items = describe(&plan, needs_open_ports);
+    let mut outcome = Outcome::new(!pending_items.is_empty(), summary(&pending_items, is_check));
+    if !pending_items.is_empty() && !is_check {
+        let warnings = steps.attempt(node, "apply the changes", || prepare::apply(node, &request, &plan, deadline))?;
         outcome = warnings.iter().fold(outcome, Outcome::warn);
         if let Some(firewall_plan) = firewall_plan.as_ref().filter(|firewall_plan| firewall_plan.is_needed()) {
             if is_trial {
-                steps.attempt(node, "put the open ports on trial", || firewall_plan.begin_trial(node))?;
+                steps.attempt(node, "schedule the firewall rollback", || firewall_plan.begin_trial(node))?;
             }
             steps.attempt(node, "open the ports", || firewall_plan.apply(node, deadline.remaining(node)))?;
         }
     }
-    let on_trial = if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
+    let required_connection = if is_check { None } else { firewall::trial::confirm(node)? }.unwrap_or_default();
     outcome = diffs(&plan, firewall_plan.as_ref()).into_iter().fold(outcome, Outcome::diff);
-    Ok(outcome.with("supplied", supplied).with("is_script_due", is_script_due).with("on_trial", on_trial))
+    Ok(outcome.with("supplied", pending_items).with("is_script_due", is_script_due).with("on_trial", required_connection))
 }
 
 /// Lists the items that have to be installed or configured.
@@ -81,17 +81,17 @@ fn describe(plan: &Plan, needs_open_ports: bool) -> Vec<String> {
     lines
 }
 
-fn summary(supplied: &[String], is_check: bool) -> String {
-    match (supplied.is_empty(), is_check) {
+fn summary(pending_items: &[String], is_check: bool) -> String {
+    match (pending_items.is_empty(), is_check) {
         (true, _) => "the node is already prepared".to_owned(),
-        (false, true) => format!("would set up: {}", supplied.join(", ")),
-        (false, false) => format!("set up: {}", supplied.join(", ")),
+        (false, true) => format!("would set up: {}", pending_items.join(", ")),
+        (false, false) => format!("set up: {}", pending_items.join(", ")),
     }
 }
 
 fn diffs(plan: &Plan, firewall_plan: Option<&FirewallPlan>) -> Vec<Diff> {
-    let ports = firewall_plan.map(|firewall_plan| firewall_plan.changes.as_slice()).unwrap_or_default();
-    let files = plan.repositories.iter().chain(&plan.files).chain(ports);
+    let firewall_changes = firewall_plan.map(|firewall_plan| firewall_plan.changes.as_slice()).unwrap_or_default();
+    let files = plan.repositories.iter().chain(&plan.files).chain(firewall_changes);
     let mut diffs: Vec<Diff> =
         files.map(|file| Diff::text(&file.path, file.before.as_str(), file.after.as_str())).collect();
     if !plan.packages.is_empty() {

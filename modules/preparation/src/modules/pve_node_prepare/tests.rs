@@ -66,9 +66,9 @@ fn public_repository_is_configured_before_packages_are_installed() {
         let is_apt_get = cmd.program == "env" && cmd.line().contains(" apt-get ");
         let is_usable = machine.read("/etc/apt/sources.list").starts_with("# deb");
         if is_apt_get && cmd.args.iter().any(|arg| arg == "install") && is_usable {
-            let new = "Package: chrony\nStatus: install ok installed\nVersion: 4.6\n\n";
+            let paragraph = "Package: chrony\nStatus: install ok installed\nVersion: 4.6\n\n";
             let status = machine.read("/var/lib/dpkg/status");
-            machine.write("/var/lib/dpkg/status", status + new);
+            machine.write("/var/lib/dpkg/status", status + paragraph);
         }
         is_apt_get.then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
     });

@@ -33,7 +33,7 @@ StandardInput=data
 ";
 
 /// The script that loads the chain. It inserts the jump after any rules that drop a single address and before the first
-/// rule that may drop more. It disregards rules that accept, log or drop invalid packets, as well as the fail2ban
+/// rule that may drop more. It skips rules that accept packets, log them or drop invalid ones, as well as the fail2ban
 /// chains, which drop single addresses.
 ///
 /// The legacy iptables programs, which pve-firewall.service selects, share a lock that `iptables-restore` holds while
@@ -60,20 +60,20 @@ load iptables
 pub(super) fn unit(rules: &[Rule], controllers: &BTreeSet<SocketAddr>) -> String {
     let mut text = UNIT_HEADER.to_owned();
     if !controllers.is_empty() {
-        let all: Vec<String> = controllers.iter().map(SocketAddr::to_string).collect();
-        text.insert_str(0, &format!("{CONTROLLERS_PREFIX}{}\n", all.join(" ")));
+        let addresses: Vec<String> = controllers.iter().map(SocketAddr::to_string).collect();
+        text.insert_str(0, &format!("{CONTROLLERS_PREFIX}{}\n", addresses.join(" ")));
     }
-    let mut feed = |line: &str| text.push_str(&format!("StandardInputText={line}\n"));
-    ["rules() { cat <<END", "*filter", ":SDDC-PVE - [0:0]"].into_iter().for_each(&mut feed);
+    let mut add_input_line = |line: &str| text.push_str(&format!("StandardInputText={line}\n"));
+    ["rules() { cat <<END", "*filter", ":SDDC-PVE - [0:0]"].into_iter().for_each(&mut add_input_line);
     for rule in rules {
         let family = if rule.is_ipv6 { 6 } else { 4 };
         let sources = match rule.sources.is_empty() {
             true => String::new(),
             false => format!("-s {} ", rule.sources.join(",")),
         };
-        feed(&format!("-{family} -A SDDC-PVE {sources}{} -j ACCEPT", rule.match_args()));
+        add_input_line(&format!("-{family} -A SDDC-PVE {sources}{} -j ACCEPT", rule.match_args()));
     }
-    ["END", "}"].into_iter().chain(LOAD_SCRIPT.lines()).for_each(&mut feed);
+    ["END", "}"].into_iter().chain(LOAD_SCRIPT.lines()).for_each(&mut add_input_line);
     text.push_str("\n[Install]\nWantedBy=multi-user.target\n");
     text
 }
@@ -97,7 +97,7 @@ pub(super) fn may_hang(unit: &str) -> bool {
 
 /// Whether the chain or the jump to it exists.
 pub(super) fn exists(active: &ActiveRules) -> bool {
-    active.has(JUMP) || active.has("-N SDDC-PVE")
+    active.contains(JUMP) || active.contains("-N SDDC-PVE")
 }
 
 /// Whether the jump exists and the chain contains exactly these rules.
@@ -105,7 +105,7 @@ pub(super) fn is_loaded(active: &ActiveRules, rules: &[Rule]) -> bool {
     let desired = rules.iter().filter(|rule| rule.is_ipv6 == active.is_ipv6);
     let desired = desired.flat_map(|rule| rule.listing("SDDC-PVE", "ACCEPT"));
     let actual = active.text.lines().filter(|line| line.starts_with("-A SDDC-PVE "));
-    active.has(JUMP) && desired.eq(actual.map(str::to_owned))
+    active.contains(JUMP) && desired.eq(actual.map(str::to_owned))
 }
 
 /// Returns the input for `iptables-restore --noflush` that removes the chain, or `None` if the chain does not exist.

@@ -13,34 +13,34 @@ use super::rule::Rule;
 
 /// The comment that marks our rules. A trailing comment survives an edit in the web interface, whereas a comment on its
 /// own line does not.
-const MARK: &str = "# sddc.pve.node_prepare";
+const MARKER: &str = "# sddc.pve.node_prepare";
 /// The comment that marks a controller's rule. Nodes may see different controllers but share the file, so these rules
 /// are never modified.
-const CONTROLLER_MARK: &str = "# sddc.pve.node_prepare: controller";
+const CONTROLLER_MARKER: &str = "# sddc.pve.node_prepare: controller";
 
 /// Returns the file content with our rules replaced in place or, if there are none yet, appended after all other rules.
 pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
     let (controllers, group): (Vec<&Rule>, Vec<&Rule>) = rules.iter().partition(|rule| rule.is_controller);
-    let text = pve_firewall::with_rules_replaced(text, MARK, &group.into_iter().map(line).collect::<Vec<_>>());
-    pve_firewall::with_rules_added(&text, MARK, controllers.into_iter().map(line).collect())
+    let text = pve_firewall::with_rules_replaced(text, MARKER, &group.into_iter().map(format_rule).collect::<Vec<_>>());
+    pve_firewall::with_rules_added(&text, MARKER, controllers.into_iter().map(format_rule).collect())
 }
 
 /// Whether the file contains any of our rules.
 pub(super) fn has_managed_rules(text: &str) -> bool {
-    !pve_firewall::marked_rules(text, MARK).is_empty()
+    !pve_firewall::marked_rules(text, MARKER).is_empty()
 }
 
 /// Formats a rule, with its parts in the order in which Proxmox VE writes them.
-fn line(rule: &Rule) -> String {
+fn format_rule(rule: &Rule) -> String {
     let Rule { sources, protocol, ports, .. } = rule;
-    let mark = if rule.is_controller { CONTROLLER_MARK } else { MARK };
-    format!("IN ACCEPT -source {} -p {protocol} -dport {ports} {mark}", sources.join(","))
+    let marker = if rule.is_controller { CONTROLLER_MARKER } else { MARKER };
+    format!("IN ACCEPT -source {} -p {protocol} -dport {ports} {marker}", sources.join(","))
 }
 
-/// Whether those of our rules that are in the file are active. Also true if pve-firewall has no chain: it is then
-/// either not running or using nftables, whose rules iptables does not list.
+/// Whether all of our rules that appear in the file are active. Also true if pve-firewall has no chain, which means
+/// that it is either not running or using nftables, whose rules iptables does not list.
 pub(super) fn is_loaded(active: &ActiveRules, text: &str, rules: &[Rule]) -> bool {
-    let is_configured = |rule: &&Rule| rule.is_ipv6 == active.is_ipv6 && text.lines().any(|known| known == line(rule));
+    let is_configured = |rule: &&Rule| rule.is_ipv6 == active.is_ipv6 && text.lines().any(|file_line| file_line == format_rule(rule));
     let mut desired = rules.iter().filter(is_configured).flat_map(|rule| rule.listing("PVEFW-HOST-IN", "RETURN"));
-    !active.has("-N PVEFW-HOST-IN") || desired.all(|desired| active.has(&desired))
+    !active.contains("-N PVEFW-HOST-IN") || desired.all(|desired| active.contains(&desired))
 }

@@ -1,14 +1,14 @@
 //! Opens the ports that cluster nodes need in order to reach each other. They are opened for the addresses of the nodes
-//! in the inventory group, and for clients that would otherwise lose access (`others.rs`). A chain that replaces an
-//! existing one is rolled back unless it is confirmed (`trial.rs`).
+//! in the inventory group, and for clients that would otherwise lose access (`external_clients.rs`). A chain that
+//! replaces an existing one is rolled back unless it is confirmed (`trial.rs`).
 //!
 //! If pve-firewall filters this node, the rules are added to its configuration (`cluster_fw.rs`) and no separate chain
 //! exists. Otherwise, a systemd unit loads them into the chain SDDC-PVE at every boot (`chain.rs`).
 //!
-//! Rule precedence: an administrator's rule that drops a single address targets that specific node, so it takes
-//! precedence over our rules. A rule that drops a port, a network or all traffic targets the outside world, and a
-//! cluster cannot work unless its nodes are exempt. Our chain is therefore inserted before such a rule; placing it
-//! after would disconnect existing clusters.
+//! Rule precedence: if the administrator has a rule that drops a single address, that rule is meant for a specific
+//! node, so it takes precedence over our rules. A rule that drops a port, a network or all traffic is meant for the
+//! outside world, and a cluster cannot work unless its nodes are exempt. Our chain is therefore inserted before such a
+//! rule; inserting it afterwards would disconnect existing clusters.
 //!
 //! In the pve-firewall configuration, all of the administrator's rules come first. Our rules precede only the default
 //! policy, as do the built-in rules for corosync and `management`. On a node that drops nothing, the chain has no
@@ -16,7 +16,7 @@
 
 mod chain;
 mod cluster_fw;
-mod others;
+mod external_clients;
 mod rule;
 pub mod trial;
 
@@ -89,13 +89,13 @@ pub fn inspect(node: &Node, ports: &Ports, sources: &[String], timeout: Duration
     let group = rule::sources(node, sources, timeout)?;
     let backend = if pve_firewall::is_enabled(node)? { Backend::PveFirewall } else { Backend::Chain };
     let unit = node.read(UNIT_FILE)?.unwrap_or_default();
-    let others = others::inspect(node, ports, &group, &unit, backend == Backend::PveFirewall, timeout)?;
-    let rules = [rule::for_group(ports, &group)?, rule::for_others(ports, &others)?].concat();
+    let external = external_clients::inspect(node, ports, &group, &unit, backend == Backend::PveFirewall, timeout)?;
+    let rules = [rule::for_group(ports, &group)?, rule::for_external_clients(ports, &external)?].concat();
     let program = programs(&rules).next().unwrap_or(IPV4);
     let is_stuck = chain::may_hang(&unit) && is_starting(node, timeout)?;
     let active = if is_stuck { ActiveRules::unknown(program) } else { ActiveRules::read(node, program, timeout)? };
     let mut changes = Vec::new();
-    let mut change = |path: &str, before: String, after: String| {
+    let mut add_change = |path: &str, before: String, after: String| {
         if before != after {
             changes.push(Change { path: path.to_owned(), before, after });
         }
@@ -105,18 +105,18 @@ pub fn inspect(node: &Node, ports: &Ports, sources: &[String], timeout: Duration
             let before = node.read(pve_firewall::PATH)?.unwrap_or_default();
             let after = cluster_fw::with_rules(&before, &rules);
             let is_loaded = cluster_fw::is_loaded(&active, &after, &rules);
-            change(pve_firewall::PATH, before, after);
-            change(UNIT_FILE, unit, String::new());
+            add_change(pve_firewall::PATH, before, after);
+            add_change(UNIT_FILE, unit, String::new());
             is_loaded && !chain::exists(&active)
         }
         Backend::Chain => {
-            change(UNIT_FILE, unit, chain::unit(&rules, &others.controllers));
+            add_change(UNIT_FILE, unit, chain::unit(&rules, &external.controllers));
             chain::is_loaded(&active, &rules) && node.exists(ENABLED_LINK)
         }
     };
     // Nodes that join to restore quorum are not blocked in the meantime, because pve-firewall automatically allows
     // corosync traffic between the configured nodes.
-    let is_postponed = changes.iter().any(|change| change.path == pve_firewall::PATH)
+    let is_postponed = changes.iter().any(|add_change| add_change.path == pve_firewall::PATH)
         && node.exists(formats::corosync_conf::SHARED_CONF)
         && tools::pmxcfs::members_if_mounted(node)?
             .is_some_and(|members| members.is_quorate() == Some(false));
@@ -180,12 +180,12 @@ impl FirewallPlan {
             // Edit the current content, because another member may have changed the file since the inspection.
             pve_firewall::edit(node, |text| cluster_fw::with_rules(text, &self.rules))?;
         }
-        let written = node.read(pve_firewall::PATH)?.unwrap_or_default();
-        let what = "pve-firewall to load the rules from /etc/pve/firewall/cluster.fw (run \"pve-firewall compile\" to see \
+        let cluster_fw_text = node.read(pve_firewall::PATH)?.unwrap_or_default();
+        let description = "pve-firewall to load the rules from /etc/pve/firewall/cluster.fw (run \"pve-firewall compile\" to see \
              any errors)";
         for program in programs(&self.rules) {
-            deadline.wait(node, what, Duration::from_millis(500), || {
-                Ok(match cluster_fw::is_loaded(&ActiveRules::read(node, program, timeout)?, &written, &self.rules) {
+            deadline.wait(node, description, Duration::from_millis(500), || {
+                Ok(match cluster_fw::is_loaded(&ActiveRules::read(node, program, timeout)?, &cluster_fw_text, &self.rules) {
                     true => Progress::Done(()),
                     false => Progress::Pending(format!("the rules are missing from the output of {program} -S PVEFW-HOST-IN")),
                 })
@@ -241,15 +241,15 @@ impl ActiveRules {
         Self { is_ipv6: program == IPV6, text: String::new() }
     }
 
-    fn has(&self, line: &str) -> bool {
-        self.text.lines().any(|known| known == line)
+    fn contains(&self, line: &str) -> bool {
+        self.text.lines().any(|active_line| active_line == line)
     }
 }
 
 /// Returns the iptables programs for the address families that occur in the rules.
 fn programs(rules: &[Rule]) -> impl Iterator<Item = &'static str> {
-    let has = |is_ipv6: bool| rules.iter().any(|rule| rule.is_ipv6 == is_ipv6);
-    [IPV4, IPV6].into_iter().filter(move |program| has(*program == IPV6))
+    let has_family = |is_ipv6: bool| rules.iter().any(|rule| rule.is_ipv6 == is_ipv6);
+    [IPV4, IPV6].into_iter().filter(move |program| has_family(*program == IPV6))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::Ports;
 
 /// The clients that are allowed in addition to the nodes of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Others {
+pub(super) struct ExternalClients {
     pub is_open_to_all: bool,
     /// Each controller's address, with the local SSH port that it connects to.
     pub controllers: BTreeSet<SocketAddr>,
@@ -81,13 +81,13 @@ impl Source {
 /// Parses addresses and networks, and resolves host names.
 pub(super) fn sources(node: &Node, texts: &[String], timeout: Duration) -> anyhow::Result<BTreeSet<Source>> {
     let mut sources: BTreeSet<Source> = texts.iter().filter_map(|text| Source::parse(text)).collect();
-    let others = texts.iter().filter(|text| Source::parse(text).is_none());
+    let unparsed = texts.iter().filter(|text| Source::parse(text).is_none());
     let is_name = |text: &&String| {
         text.starts_with(|c: char| c.is_ascii_alphanumeric())
             && text.contains(|c: char| c.is_ascii_alphabetic())
             && !text.contains(['/', ':', ' '])
     };
-    let (names, mut invalid): (Vec<&String>, Vec<&String>) = others.partition(is_name);
+    let (names, mut invalid): (Vec<&String>, Vec<&String>) = unparsed.partition(is_name);
     if !names.is_empty() {
         let args = ["ahosts"].into_iter().chain(names.iter().map(|name| name.as_str()));
         let output = node.run(&Cmd::new("getent", args, timeout))?;
@@ -141,7 +141,7 @@ pub(super) fn for_group(ports: &Ports, sources: &BTreeSet<Source>) -> anyhow::Re
 }
 
 /// Builds the rules for clients outside the group, which get TCP access only.
-pub(super) fn for_others(ports: &Ports, others: &Others) -> anyhow::Result<Vec<Rule>> {
+pub(super) fn for_external_clients(ports: &Ports, clients: &ExternalClients) -> anyhow::Result<Vec<Rule>> {
     let build = |is_ipv6, source: Option<IpAddr>, tcp: &[String]| {
         let rule = |ports| Rule {
             is_ipv6,
@@ -152,16 +152,16 @@ pub(super) fn for_others(ports: &Ports, others: &Others) -> anyhow::Result<Vec<R
         };
         Ok::<_, anyhow::Error>(port_lists(tcp)?.into_iter().map(rule).collect::<Vec<_>>())
     };
-    if others.is_open_to_all {
+    if clients.is_open_to_all {
         return Ok([build(false, None, &ports.tcp)?, build(true, None, &ports.tcp)?].concat());
     }
     let mut rules = Vec::new();
-    for from in &others.controllers {
+    for controller in &clients.controllers {
         let mut tcp = ports.tcp.clone();
-        if !port_numbers(&tcp)?.contains(&from.port()) {
-            tcp.push(from.port().to_string());
+        if !port_numbers(&tcp)?.contains(&controller.port()) {
+            tcp.push(controller.port().to_string());
         }
-        rules.extend(build(from.is_ipv6(), Some(from.ip()), &tcp)?);
+        rules.extend(build(controller.is_ipv6(), Some(controller.ip()), &tcp)?);
     }
     Ok(rules)
 }
@@ -171,7 +171,7 @@ fn source_lists(texts: impl Iterator<Item = String>) -> Vec<Vec<String>> {
     for text in texts {
         length += text.len() + 1;
         match lists.last_mut() {
-            Some(last) if length <= MAX_SOURCE_LIST_LENGTH => last.push(text),
+            Some(last_list) if length <= MAX_SOURCE_LIST_LENGTH => last_list.push(text),
             _ => {
                 length = text.len() + 1;
                 lists.push(vec![text]);
@@ -185,15 +185,15 @@ fn port_lists(ports: &[String]) -> anyhow::Result<Vec<String>> {
     let (mut chunks, mut count) = (Vec::<String>::new(), 0);
     for port in ports {
         let range = parse_range(port)?;
-        let (port, numbers) = match range.start() == range.end() {
+        let (port, slots) = match range.start() == range.end() {
             true => (range.start().to_string(), 1),
             false => (format!("{}:{}", range.start(), range.end()), 2),
         };
-        count += numbers;
+        count += slots;
         match chunks.last_mut() {
-            Some(last) if count <= MAX_PORTS_PER_RULE => *last = format!("{last},{port}"),
+            Some(last_list) if count <= MAX_PORTS_PER_RULE => *last_list = format!("{last_list},{port}"),
             _ => {
-                count = numbers;
+                count = slots;
                 chunks.push(port);
             }
         }
@@ -227,11 +227,11 @@ impl Rule {
 
     /// Returns the lines that `iptables -S` lists for this rule in `chain`, one per source.
     pub fn listing(&self, chain: &str, verdict: &str) -> Vec<String> {
-        let length = if self.is_ipv6 { 128 } else { 32 };
+        let host_prefix = if self.is_ipv6 { 128 } else { 32 };
         let line = |source: &str| format!("-A {chain} {source}{} -j {verdict}", self.match_args());
         let build = |source: &String| match source.contains('/') {
             true => line(&format!("-s {source} ")),
-            false => line(&format!("-s {source}/{length} ")),
+            false => line(&format!("-s {source}/{host_prefix} ")),
         };
         if self.sources.is_empty() { vec![line("")] } else { self.sources.iter().map(build).collect() }
     }

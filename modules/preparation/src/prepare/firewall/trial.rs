@@ -1,6 +1,6 @@
-//! Automatic rollback of firewall changes. A chain that replaces an existing one is on trial until the client that
-//! changed it has opened a new connection. If that does not happen before the timeout or the next boot, the node
-//! restores the previous chain.
+//! Automatic rollback of firewall changes. A chain that replaces an existing one is provisional until the client that
+//! changed it has opened a new connection; this period is called the trial. If no such connection is made before the
+//! timeout or the next boot, the node restores the previous chain.
 
 use std::time::Duration;
 
@@ -36,17 +36,17 @@ struct Trial {
     /// SSH_CONNECTION of the client that changed the rules: its address and port, followed by those of this node.
     connection: String,
     /// Content of the previous unit file, or an empty string if there was none.
-    former: String,
+    #[serde(rename = "former")] previous_unit: String,
 }
 
 /// Starts a trial. Call this before changing anything. A caller that is not connected over SSH cannot be locked out, so
 /// it needs no trial.
-pub(super) fn begin(node: &Node, former: &str) -> anyhow::Result<()> {
+pub(super) fn begin(node: &Node, previous_unit: &str) -> anyhow::Result<()> {
     confirm(node)?;
     let Some(connection) = audit::ssh_connection(node) else { return Ok(()) };
     // If a trial is already in progress, keep its rollback state, because the current rules are still unconfirmed.
-    let former = read(node)?.map_or_else(|| former.to_owned(), |trial| trial.former);
-    let text = serde_json::to_vec(&Trial { connection, former }).context("cannot serialise the state of the firewall trial")?;
+    let previous_unit = read(node)?.map_or_else(|| previous_unit.to_owned(), |trial| trial.previous_unit);
+    let text = serde_json::to_vec(&Trial { connection, previous_unit }).context("cannot serialise the state of the firewall trial")?;
     node.create_private_dir(STATE_DIR)?;
     node.write(STATE_FILE, &text, FileMode::Private)?;
     ROLLBACK.schedule(node, unix_seconds(node) + TRIAL_SECONDS, TRIAL_SECONDS)
@@ -56,8 +56,8 @@ pub(super) fn begin(node: &Node, former: &str) -> anyhow::Result<()> {
 /// connection, returns a description of the connection that still has to succeed.
 pub fn confirm(node: &Node) -> anyhow::Result<Option<String>> {
     let (Some(trial), Some(current)) = (read(node)?, audit::ssh_connection(node)) else { return Ok(None) };
-    let parts = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-    let (original, current) = (parts(&trial.connection), parts(&current));
+    let split_fields = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    let (original, current) = (split_fields(&trial.connection), split_fields(&current));
     if original.first() != current.first() {
         return Ok(None);
     }
@@ -65,7 +65,8 @@ pub fn confirm(node: &Node) -> anyhow::Result<Option<String>> {
         let port = original.get(3).map_or("22", String::as_str);
         return Ok(Some(format!("TCP port {port} from {}", original[0])));
     }
-    // In the opposite order, the timer could fire, find nothing to restore and leave its unit behind.
+    // The timer is removed before the state file. In the opposite order, the timer could fire, find nothing to restore
+    // and leave its unit behind.
     ROLLBACK.clear(node)?;
     node.remove(STATE_FILE)?;
     Ok(None)
@@ -76,10 +77,10 @@ pub fn roll_back(node: &Node) -> anyhow::Result<&'static str> {
     let Some(trial) = read(node)? else {
         return ROLLBACK.clear(node).map(|()| "there are no unconfirmed firewall rules");
     };
-    if trial.former.is_empty() || chain::may_hang(&trial.former) {
+    if trial.previous_unit.is_empty() || chain::may_hang(&trial.previous_unit) {
         remove_chain(node, TIMEOUT)?;
     } else {
-        node.write(UNIT_FILE, trial.former.as_bytes(), FileMode::Public)?;
+        node.write(UNIT_FILE, trial.previous_unit.as_bytes(), FileMode::Public)?;
         systemctl(node, &["enable", UNIT], TIMEOUT)?;
         systemctl(node, &["reload-or-restart", UNIT], TIMEOUT)?;
     }

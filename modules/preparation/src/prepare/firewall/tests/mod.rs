@@ -4,7 +4,7 @@ use fake::Fake;
 
 use super::*;
 
-mod on_trial;
+mod rollback;
 mod packets;
 mod testbed;
 
@@ -57,11 +57,11 @@ fn rest_of_cluster_fw_is_preserved() {
     assert_eq!(cluster_fw::with_rules(&moved, &rules), moved);
     assert!(cluster_fw::with_rules(&moved, &rules[..1]).contains("[rules]\n\nIN ACCEPT -source 10.88"));
 
-    let bare = "[OPTIONS]\n\nenable: 1";
-    assert_eq!(cluster_fw::with_rules(bare, &rules), format!("{bare}\n\n[RULES]\n\n{MANAGED_RULES}"));
-    let empty = "[OPTIONS]\nenable: 1\n[RULES]\n[group web]\n";
+    let without_rules_section = "[OPTIONS]\n\nenable: 1";
+    assert_eq!(cluster_fw::with_rules(without_rules_section, &rules), format!("{without_rules_section}\n\n[RULES]\n\n{MANAGED_RULES}"));
+    let with_empty_rules_section = "[OPTIONS]\nenable: 1\n[RULES]\n[group web]\n";
     assert_eq!(
-        cluster_fw::with_rules(empty, &rules),
+        cluster_fw::with_rules(with_empty_rules_section, &rules),
         format!("[OPTIONS]\nenable: 1\n[RULES]\n\n{MANAGED_RULES}[group web]\n")
     );
 }
@@ -126,7 +126,7 @@ fn enable_option_is_interpreted_as_pve_firewall_does() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     let now = node.now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
-    for (options, is_on) in [
+    for (options, is_enabled) in [
         ("[OPTIONS]\nenable: 1\n".to_owned(), true),
         ("[options]\nenable: 0\nEnable:1\n".to_owned(), true),
         ("[OPTIONS]\nenable: 0\n".to_owned(), false),
@@ -135,7 +135,7 @@ fn enable_option_is_interpreted_as_pve_firewall_does() {
         (format!("[OPTIONS]\nenable: {}\n", now - 90), false),
     ] {
         fake.write(pve_firewall::PATH, &options);
-        assert_eq!(pve_firewall::is_enabled(&node).unwrap(), is_on, "{options}");
+        assert_eq!(pve_firewall::is_enabled(&node).unwrap(), is_enabled, "{options}");
     }
 }
 
@@ -169,9 +169,9 @@ fn deadlocked_unit_from_an_earlier_release_is_stopped_first() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
     let node = fake.node();
     inspect(&node, &ports(), &group(), TIMEOUT).unwrap().apply(&node, TIMEOUT).unwrap();
-    let old =
+    let old_unit =
         "StandardInputText=load() { { rules; $1 -w -S INPUT | place; } | $1-restore --wait --noflush; }\n";
-    fake.write(UNIT_FILE, old);
+    fake.write(UNIT_FILE, old_unit);
     fake.machine().units.get_mut(UNIT).unwrap().active = "activating".into();
     fake.on(|machine, cmd| {
         let is_locked = machine.units.get(UNIT).is_some_and(|unit| unit.active == "activating");
@@ -225,18 +225,18 @@ fn link_networks_get_access_to_the_corosync_ports_only() {
 #[test]
 fn long_lists_are_split_to_fit_the_limits_of_iptables_and_pve_firewall() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let many: Vec<String> = (1..=50).map(|number| format!("10.88.100.{number}")).collect();
-    let sources = rule::sources(&fake.node(), &many, TIMEOUT).unwrap();
+    let addresses: Vec<String> = (1..=50).map(|number| format!("10.88.100.{number}")).collect();
+    let sources = rule::sources(&fake.node(), &addresses, TIMEOUT).unwrap();
     let tcp = (1..=8).map(|number| format!("{number}00:{number}50")).collect();
     let rules = rule::for_group(&Ports { tcp, ..Ports::default() }, &sources).unwrap();
     let sizes: Vec<(usize, &str)> =
         rules.iter().map(|rule| (rule.sources.len(), rule.ports.as_str())).collect();
-    let seven = "100:150,200:250,300:350,400:450,500:550,600:650,700:750";
-    assert_eq!(sizes, [(40, seven), (10, seven), (40, "800:850"), (10, "800:850")]);
-    for bad in ["ssh", "0", "70000", "22:", "90:80", "22,23"] {
+    let first_seven_ranges = "100:150,200:250,300:350,400:450,500:550,600:650,700:750";
+    assert_eq!(sizes, [(40, first_seven_ranges), (10, first_seven_ranges), (40, "800:850"), (10, "800:850")]);
+    for invalid in ["ssh", "0", "70000", "22:", "90:80", "22,23"] {
         let error =
-            rule::for_group(&Ports { tcp: strings(&[bad]), ..Ports::default() }, &sources).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("{bad:?} is neither a port nor a port range")), "{error}");
+            rule::for_group(&Ports { tcp: strings(&[invalid]), ..Ports::default() }, &sources).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("{invalid:?} is neither a port nor a port range")), "{error}");
     }
 }
 

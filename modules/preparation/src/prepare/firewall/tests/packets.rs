@@ -17,8 +17,8 @@ fn open_ports(testbed: &Testbed) {
     let plan = make_plan();
     assert!(plan.is_needed());
     plan.apply(&testbed.node(), TIMEOUT).unwrap();
-    let again = make_plan();
-    assert!(!again.is_needed(), "{again:?}\n{}", testbed.run("iptables -S"));
+    let second_plan = make_plan();
+    assert!(!second_plan.is_needed(), "{second_plan:?}\n{}", testbed.run("iptables -S"));
 }
 
 #[test]
@@ -67,10 +67,10 @@ fn ports_opened_to_all_by_an_earlier_release_stay_open_under_a_drop_policy() {
         "iptables -A INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT; iptables -P INPUT DROP";
     testbed.run(drop_by_default);
     testbed.start(OPEN_TO_ALL);
-    let all = ["tcp/22", "tcp/111", "tcp/8006"].map(str::to_owned).to_vec();
-    assert_eq!(reachable_ports(&testbed).1, all);
+    let open_to_all = ["tcp/22", "tcp/111", "tcp/8006"].map(str::to_owned).to_vec();
+    assert_eq!(reachable_ports(&testbed).1, open_to_all);
     open_ports(&testbed);
-    assert_eq!(reachable_ports(&testbed).1, all);
+    assert_eq!(reachable_ports(&testbed).1, open_to_all);
     assert!(reachable_ports(&testbed).0.contains(&"udp/5406".to_owned()));
     // If nothing else is blocked, no outside client depends on the chain.
     testbed.run("iptables -P INPUT ACCEPT");
@@ -84,10 +84,10 @@ fn controller_that_other_rules_would_drop_is_allowed_and_remembered() {
     let Some(testbed) = Testbed::new() else { return };
     let unit = || testbed.node().read(UNIT_FILE).unwrap().unwrap();
     open_ports(&testbed);
-    let plain = unit();
+    let original_unit = unit();
     testbed.connect_from_outside();
-    let again = inspect(&testbed.node(), &ports(), &group(), TIMEOUT).unwrap();
-    assert!(!again.is_needed(), "{again:?}");
+    let second_plan = inspect(&testbed.node(), &ports(), &group(), TIMEOUT).unwrap();
+    assert!(!second_plan.is_needed(), "{second_plan:?}");
 
     testbed.run("iptables -A INPUT -i lo -j ACCEPT; iptables -P INPUT DROP");
     open_ports(&testbed);
@@ -98,7 +98,7 @@ fn controller_that_other_rules_would_drop_is_allowed_and_remembered() {
     assert!(!inspect(&testbed.node(), &ports(), &group(), TIMEOUT).unwrap().is_needed());
     testbed.run("iptables -P INPUT ACCEPT");
     open_ports(&testbed);
-    assert_eq!(unit(), plain);
+    assert_eq!(unit(), original_unit);
 }
 
 #[test]
@@ -111,9 +111,9 @@ fn controller_keeps_its_access_when_the_rules_move_to_pve_firewall() {
     open_ports(&testbed);
     assert_eq!(reachable_ports(&testbed).1, ["tcp/22", "tcp/111", "tcp/8006"]);
     let text = testbed.node().read(pve_firewall::PATH).unwrap().unwrap();
-    let own: Vec<&str> = text.lines().filter(|line| line.ends_with(": controller")).collect();
+    let controller_rules: Vec<&str> = text.lines().filter(|line| line.ends_with(": controller")).collect();
     assert_eq!(
-        own,
+        controller_rules,
         [
             "IN ACCEPT -source 203.0.113.9 -p tcp -dport 22,111,8006,5900:5999 # sddc.pve.node_prepare: controller"
         ]
@@ -131,6 +131,6 @@ fn node_dropped_by_the_administrator_stays_blocked() {
     // Loading the chain again inserts the jump at the same position.
     testbed.run("iptables -I INPUT -s 10.88.0.13 -j DROP");
     testbed.start(&testbed.node().read(UNIT_FILE).unwrap().unwrap());
-    let changed = rules.replacen("-A INPUT", "-A INPUT -s 10.88.0.13/32 -j DROP\n-A INPUT", 1);
-    assert_eq!(testbed.run("iptables -S INPUT"), changed);
+    let expected = rules.replacen("-A INPUT", "-A INPUT -s 10.88.0.13/32 -j DROP\n-A INPUT", 1);
+    assert_eq!(testbed.run("iptables -S INPUT"), expected);
 }

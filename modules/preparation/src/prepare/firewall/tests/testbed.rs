@@ -35,7 +35,7 @@ join() {
 }
 join member 10.88.0.11/24 fd00::11/64 10.88.0.12/24 fd00::12/64
 join stranger 203.0.113.1/24 2001:db8::1/64 203.0.113.9/24 2001:db8::9/64
-# Refusals must not depend on how quickly the knocks follow each other.
+# Refusals must not depend on how quickly the probes follow each other.
 ip netns exec node sh -c 'echo 0 >/proc/sys/net/ipv4/icmp_ratelimit; echo 0 >/proc/sys/net/ipv6/icmp/ratelimit'
 # The kernel activates a link some time after it is set up, and drops packets until then.
 for end in 'node member' 'node stranger' 'member eth0' 'stranger eth0'; do
@@ -58,7 +58,7 @@ const PORT_CHECK_SCRIPT: &str = r#"
 use Socket qw(:all);
 use Fcntl;
 my $address = shift;
-my @knocks = map {
+my @probes = map {
     my ($protocol, $port) = split "/";
     my $type = $protocol eq "tcp" ? SOCK_STREAM : SOCK_DGRAM;
     my ($error, $peer) = getaddrinfo($address, $port, {flags => AI_NUMERICHOST, socktype => $type});
@@ -70,7 +70,7 @@ my @knocks = map {
     [$_, $socket, $type];
 } @ARGV;
 select(undef, undef, undef, 0.2);
-for (@knocks) {
+for (@probes) {
     my ($port, $socket, $type) = @$_;
     vec(my $set, fileno($socket), 1) = 1;
     my $is_answered = $type == SOCK_STREAM ? select(undef, $set, undef, 0) : select($set, undef, undef, 0);
@@ -174,9 +174,9 @@ impl Drop for Testbed {
 
 impl NamespaceHost {
     fn enter(&self, namespace: &str, program: &str, args: &[String]) -> Cmd {
-        let start =
+        let nsenter_args =
             ["--target", &self.pid.to_string(), "--mount", "--net", "ip", "netns", "exec", namespace, program];
-        let args = start.into_iter().chain(args.iter().map(String::as_str));
+        let args = nsenter_args.into_iter().chain(args.iter().map(String::as_str));
         Cmd::new("nsenter", args, Duration::from_secs(120))
     }
 

@@ -14,7 +14,7 @@ use operation::audit;
 use tools::network;
 use tools::packet_filter::{Decision, Filter, Packet};
 
-use super::rule::{self, Others, Source};
+use super::rule::{self, ExternalClients, Source};
 use super::{Ports, chain};
 
 /// Sample SSH clients that represent arbitrary outside hosts, with addresses reserved for documentation (RFC 5737, RFC
@@ -23,7 +23,7 @@ const OUTSIDE_CLIENTS: [&str; 2] = ["203.0.113.1:22", "[2001:db8::1]:22"];
 
 /// The SSH connection over which this process was started.
 struct Caller {
-    from: SocketAddr,
+    client_address: SocketAddr,
     interface: Option<String>,
     /// Whether the client is this node or another node of the group.
     is_in_group: bool,
@@ -34,15 +34,15 @@ impl Caller {
     fn detect(node: &Node, group: &BTreeSet<Source>, timeout: Duration) -> Option<Self> {
         let connection = audit::ssh_connection(node)?;
         let fields: Vec<&str> = connection.split(' ').collect();
-        let [address, _, own, port] = fields.as_slice() else { return None };
+        let [address, _, local_address, port] = fields.as_slice() else { return None };
         let address = address.parse::<IpAddr>().ok()?.to_canonical();
-        let own = own.parse::<IpAddr>().ok()?.to_canonical();
-        let from = SocketAddr::new(address, port.parse().ok()?);
-        let all = network::addresses(node, timeout).unwrap_or_default();
-        let interface = all.into_iter().find(|known| known.address.parse() == Ok(own));
-        let interface = interface.map(|known| known.interface);
+        let local_address = local_address.parse::<IpAddr>().ok()?.to_canonical();
+        let client = SocketAddr::new(address, port.parse().ok()?);
+        let addresses = network::addresses(node, timeout).unwrap_or_default();
+        let interface = addresses.into_iter().find(|assigned| assigned.address.parse() == Ok(local_address));
+        let interface = interface.map(|assigned| assigned.interface);
         let is_in_group = address.is_loopback() || group.iter().any(|source| source.is_address(address));
-        Some(Self { from, interface, is_in_group })
+        Some(Self { client_address: client, interface, is_in_group })
     }
 }
 
@@ -55,35 +55,35 @@ pub(super) fn inspect(
     unit: &str,
     is_pve_firewall: bool,
     timeout: Duration,
-) -> anyhow::Result<Others> {
+) -> anyhow::Result<ExternalClients> {
     let caller = Caller::detect(node, group, timeout);
     let mut controllers = chain::controllers(unit);
-    controllers.extend(caller.iter().filter(|caller| !caller.is_in_group).map(|caller| caller.from));
+    controllers.extend(caller.iter().filter(|caller| !caller.is_in_group).map(|caller| caller.client_address));
     let was_open = !is_pve_firewall && chain::is_open_to_all(unit);
     if controllers.is_empty() && !was_open {
-        return Ok(Others::default());
+        return Ok(ExternalClients::default());
     }
     let Ok(Some(active)) = Filter::read(node, timeout) else {
         // Rules that cannot be read might drop any client, so keep the existing access.
-        return Ok(Others { is_open_to_all: was_open, controllers: chain::controllers(unit) });
+        return Ok(ExternalClients { is_open_to_all: was_open, controllers: chain::controllers(unit) });
     };
     let other_rules = active.without_chain("SDDC-PVE");
     let interface = caller.and_then(|caller| caller.interface);
-    let fate = |filter: &Filter, source: IpAddr, port: u16| {
+    let decide = |filter: &Filter, source: IpAddr, port: u16| {
         filter.evaluate(&Packet { protocol: "tcp", port, source, interface: interface.clone() })
     };
     let tcp_ports = rule::port_numbers(&ports.tcp)?;
     // A client that is connected over SSH had access, even if the current rules allow only established connections.
-    let is_locked_out = |from: &SocketAddr| {
+    let is_locked_out = |client: &SocketAddr| {
         let is_lost = |port: &u16| {
-            fate(&active, from.ip(), *port) == Decision::Accepted && fate(&other_rules, from.ip(), *port) != Decision::Accepted
+            decide(&active, client.ip(), *port) == Decision::Accepted && decide(&other_rules, client.ip(), *port) != Decision::Accepted
         };
-        fate(&other_rules, from.ip(), from.port()) == Decision::Dropped || tcp_ports.iter().any(is_lost)
+        decide(&other_rules, client.ip(), client.port()) == Decision::Dropped || tcp_ports.iter().any(is_lost)
     };
     controllers.retain(is_locked_out);
-    let mut outsiders = OUTSIDE_CLIENTS.iter().filter_map(|text| text.parse().ok());
-    if was_open && (!controllers.is_empty() || outsiders.any(|outsider| is_locked_out(&outsider))) {
-        return Ok(Others { is_open_to_all: true, ..Others::default() });
+    let mut outside_clients = OUTSIDE_CLIENTS.iter().filter_map(|text| text.parse().ok());
+    if was_open && (!controllers.is_empty() || outside_clients.any(|outside_client| is_locked_out(&outside_client))) {
+        return Ok(ExternalClients { is_open_to_all: true, ..ExternalClients::default() });
     }
-    Ok(Others { is_open_to_all: false, controllers })
+    Ok(ExternalClients { is_open_to_all: false, controllers })
 }
