@@ -45,7 +45,7 @@ fn main() -> ExitCode {
         [_, command, seconds @ ..] if command == shutdown::COMMAND && seconds.len() < 2 => {
             // Ignore write errors, because the reader of the output may run in one of the guests that are shut down.
             let print_line = |line: String| _ = writeln!(std::io::stdout(), "{line}");
-            exit_code(shutdown::on_battery(&Node::real(), seconds.first().map(String::as_str), print_line))
+            exit_code(shutdown::run_on_battery(&Node::real(), seconds.first().map(String::as_str), print_line))
         }
         [_, command] if command == trial::COMMAND => print_result(trial::roll_back(&Node::real())),
         [_, command] if command == network::trial::COMMAND => {

@@ -76,7 +76,7 @@ fn battery_shutdown_reports_unknown_members_and_powers_off_in_time() {
             (cmd.program == "systemd-run").then(|| Ok(Output { code: Some(0), ..Output::default() }))
         });
         let mut lines = Vec::new();
-        let result = shutdown::on_battery(&fake.node(), Some("60"), |line| lines.push(line));
+        let result = shutdown::run_on_battery(&fake.node(), Some("60"), |line| lines.push(line));
         assert!(failure(result).contains("the shutdown is incomplete"));
         assert!(lines[..2].concat().contains("the other members are unknown"), "{lines:?}");
         assert_eq!(lines.last().unwrap(), "power the nodes off: pve1");

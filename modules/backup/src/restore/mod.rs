@@ -146,7 +146,7 @@ impl Operation for Request {
                 })?;
             }
             let hold = Hold { awaits_user: true, archive: Some(self.archive.clone()), ..Hold::default() };
-            run.step("hold the guests", |_| hold.place(node).map(done))?;
+            run.step("hold the guests", |_| hold.activate(node).map(done))?;
             run.step("write the cluster's files", |_| self.write_files(node).map(done))?;
             run.step("pvecm updatecerts --force", |run| {
                 let output =

@@ -121,7 +121,7 @@ fn failback_is_disabled_until_the_preferred_node_is_started() {
         &step(&fake, json!({"step": "failback", "names": ["pve1"]})),
         "failback is disabled for vm:102 until pve1",
     );
-    servicing::outage::Hold::default().place(&fake.node()).unwrap();
+    servicing::outage::Hold::default().activate(&fake.node()).unwrap();
     let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
     for (status, is_postponed) in [("", true), ("tank zfspool active 9 9 9 1%\n", false)] {
         fake.answer("pvesm status", 0, status);

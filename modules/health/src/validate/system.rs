@@ -99,13 +99,13 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         );
     }
     // A node that is online reports this itself.
-    let mut waiting = node.list(outage::failback::HELD)?;
+    let mut waiting = node.list(outage::failback::HELD_FAILBACK)?;
     waiting.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
     if !waiting.is_empty() {
         let hint = format!(
             "run sddc.pve.start once that node is fully restored. If the node will not return, enable failback and \
              remove {}",
-            outage::failback::HELD
+            outage::failback::HELD_FAILBACK
         );
         return Finding::failed(
             format!("failback is disabled for HA resources that are waiting for {}", waiting.join(", ")),

@@ -21,12 +21,12 @@ struct ContentEntry {
 
 /// Returns the guests with a missing disk, each with the reason. Only the content of local storages is checked, because
 /// a reinstallation does not wipe shared ones.
-pub(super) fn guests_with_missing_disks(node: &Node, own: &str, all: &[StoppedGuest]) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
-    if all.is_empty() {
+pub(super) fn guests_with_missing_disks(node: &Node, own_name: &str, candidates: &[StoppedGuest]) -> anyhow::Result<Vec<(StoppedGuest, String)>> {
+    if candidates.is_empty() {
         return Ok(Vec::new());
     }
     let (active, shared) =
-        (pvesm::active(node, STORAGE_STATUS_TIMEOUT)?, storages::shared(&observe::storage_list(node)?, own));
+        (pvesm::active(node, STORAGE_STATUS_TIMEOUT)?, storages::shared(&observe::storage_list(node)?, own_name));
     let mut content: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut problem_with = |Volume { storage, name, .. }: &Volume| -> anyhow::Result<Option<String>> {
         if !active.contains_key(storage) {
@@ -37,18 +37,18 @@ pub(super) fn guests_with_missing_disks(node: &Node, own: &str, all: &[StoppedGu
         }
         if !content.contains_key(storage) {
             let entries: Vec<ContentEntry> =
-                pvesh::get(node, &format!("/nodes/{own}/storage/{storage}/content"), &[])?;
-            let names = entries.iter().map(|one| volume_name(&one.volid).to_owned());
+                pvesh::get(node, &format!("/nodes/{own_name}/storage/{storage}/content"), &[])?;
+            let names = entries.iter().map(|entry| volume_name(&entry.volid).to_owned());
             content.insert(storage.clone(), names.collect());
         }
         Ok((!content[storage].contains(name)).then(|| format!("{name} is not on storage {storage}")))
     };
     let mut affected = Vec::new();
-    for guest in all {
-        let config = guests::config(node, own, guest.kind, guest.vmid)?;
-        let needed = config.volumes.iter().filter(|volume| !volume.is_regenerated);
+    for guest in candidates {
+        let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
+        let volumes = config.volumes.iter().filter(|volume| !volume.is_regenerated);
         let problems =
-            needed.filter_map(|volume| problem_with(volume).transpose()).collect::<anyhow::Result<BTreeSet<_>>>()?;
+            volumes.filter_map(|volume| problem_with(volume).transpose()).collect::<anyhow::Result<BTreeSet<_>>>()?;
         if !problems.is_empty() {
             affected.push((guest.clone(), Vec::from_iter(problems).join(", ")));
         }

@@ -18,48 +18,48 @@ use super::member::online;
 
 /// Directory with one file per node. Each file lists, one per line, the resources whose failback to that node is
 /// suspended.
-pub const HELD: &str = "/etc/pve/priv/sddc-pve/held-failback";
+pub const HELD_FAILBACK: &str = "/etc/pve/priv/sddc-pve/held-failback";
 
 /// The resources that HA would move to a node as soon as it comes online.
 #[derive(Debug, Default)]
-pub struct Returning {
+pub struct FailbackResources {
     /// Resources whose failback can be suspended.
-    pub held: BTreeSet<String>,
+    pub suspendable: BTreeSet<String>,
     /// Resources in an HA group, whose failback is controlled by the group's `nofailback` setting.
     pub in_groups: Vec<String>,
 }
 
 /// Returns the resources that HA would move to the node `name`. Changes nothing.
-pub fn returning(node: &Node, name: &str) -> anyhow::Result<Returning> {
-    let (config, guests, mut found) =
-        (ha::Config::read(node)?, observe::all_guests(node)?, Returning::default());
+pub fn resources_failing_back(node: &Node, name: &str) -> anyhow::Result<FailbackResources> {
+    let (config, guests, mut resources) =
+        (ha::Config::read(node)?, observe::all_guests(node)?, FailbackResources::default());
     if config.resources.is_empty() {
-        return Ok(found);
+        return Ok(resources);
     }
     let (rules, online, held) = (config.placement(), online(node)?, held_for_other_nodes(node, "")?);
     let manager = ManagerStatus::read(node)?;
-    let up = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
+    let available_nodes = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
     for resource in config.resources.iter().filter(|resource| resource.state() == "started") {
         let sid = resource.sid();
-        let is_at = |host: &&str| {
-            guests.get(*host).is_some_and(|all| all.iter().any(|guest| guest.vmid.to_string() == resource.id))
+        let runs_on = |host: &&str| {
+            guests.get(*host).is_some_and(|node_guests| node_guests.iter().any(|guest| guest.vmid.to_string() == resource.id))
         };
-        let preferred = ha_config::candidate_nodes(&rules, &sid, &up);
+        let preferred = ha_config::candidate_nodes(&rules, &sid, &available_nodes);
         // A resource in the error state does not move and cannot be modified.
         let can_move =
-            online.iter().any(|host| is_at(&host.as_str())) && manager.state_of(&sid) != Some("error");
-        if !can_move || !preferred.contains(&name) || preferred.iter().any(is_at) {
+            online.iter().any(|host| runs_on(&host.as_str())) && manager.state_of(&sid) != Some("error");
+        if !can_move || !preferred.contains(&name) || preferred.iter().any(runs_on) {
             continue;
         }
-        let forbids_failback = |section: &Section| section.value("nofailback").is_some_and(|word| word != "0");
+        let forbids_failback = |section: &Section| section.value("nofailback").is_some_and(|value| value != "0");
         match resource.value("group") {
             Some(id) if config.groups.iter().any(|group| group.id == id && forbids_failback(group)) => {}
-            Some(_) => found.in_groups.push(sid),
+            Some(_) => resources.in_groups.push(sid),
             None if resource.value("failback") == Some("0") && !held.contains(&sid) => {}
-            None => _ = found.held.insert(sid),
+            None => _ = resources.suspendable.insert(sid),
         }
     }
-    Ok(found)
+    Ok(resources)
 }
 
 /// Disables `failback` on these resources until [`release`] is called for the node.
@@ -67,35 +67,35 @@ pub fn hold(node: &Node, name: &str, resources: &BTreeSet<String>) -> anyhow::Re
     if resources.is_empty() {
         return Ok(());
     }
-    let all = Vec::from_iter(held_for(node, name)?.union(resources).cloned());
-    node.create_private_dir(HELD)?;
-    node.write(&format!("{HELD}/{name}"), (all.join("\n") + "\n").as_bytes(), FileMode::Private)?;
+    let sids = Vec::from_iter(held_for(node, name)?.union(resources).cloned());
+    node.create_private_dir(HELD_FAILBACK)?;
+    node.write(&format!("{HELD_FAILBACK}/{name}"), (sids.join("\n") + "\n").as_bytes(), FileMode::Private)?;
     resources.iter().try_for_each(|sid| ha_manager::set(node, sid, &["--failback", "0"], TOOL_TIMEOUT))
 }
 
 /// Re-enables `failback` on the resources held for this node, except those that are also held for another node.
 pub(super) fn release(node: &Node, name: &str) -> anyhow::Result<()> {
-    let own = held_for(node, name)?;
-    if own.is_empty() {
+    let held = held_for(node, name)?;
+    if held.is_empty() {
         return Ok(());
     }
-    ensure_ready(node, &own)?;
+    ensure_ready(node, &held)?;
     let _lock = ClusterLock::acquire(node, "sddc-pve-failback", Deadline::after(node, 5 * TOOL_TIMEOUT))?;
-    let others = held_for_other_nodes(node, name)?;
+    let held_for_others = held_for_other_nodes(node, name)?;
     for sid in ha::Config::read(node)?.resources.iter().map(Section::sid) {
-        if own.contains(&sid) && !others.contains(&sid) {
+        if held.contains(&sid) && !held_for_others.contains(&sid) {
             ha_manager::set(node, &sid, &["--delete", "failback"], TOOL_TIMEOUT)?;
         }
     }
-    node.remove(&format!("{HELD}/{name}")).map(drop)
+    node.remove(&format!("{HELD_FAILBACK}/{name}")).map(drop)
 }
 
 /// Fails unless this node has the SDN configuration and the storages that these resources need to start.
 fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()> {
     ensure!(!sdn::is_outdated(node)?, "the node has not loaded the SDN configuration");
     let mut needed = BTreeSet::new();
-    for (host, all) in observe::all_guests(node)? {
-        for guest in all.iter().filter(|guest| resources.contains(&Kind::from_vmlist(&guest.kind).sid(guest.vmid))) {
+    for (host, node_guests) in observe::all_guests(node)? {
+        for guest in node_guests.iter().filter(|guest| resources.contains(&Kind::from_vmlist(&guest.kind).sid(guest.vmid))) {
             needed.extend(guests::config(node, &host, Kind::from_vmlist(&guest.kind), guest.vmid)?.storages);
         }
     }
@@ -111,7 +111,7 @@ fn ensure_ready(node: &Node, resources: &BTreeSet<String>) -> anyhow::Result<()>
 pub fn held_for(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
     Ok(node
         .pmxcfs()
-        .read(&format!("{HELD}/{name}"))?
+        .read(&format!("{HELD_FAILBACK}/{name}"))?
         .unwrap_or_default()
         .lines()
         .map(str::to_owned)
@@ -119,9 +119,9 @@ pub fn held_for(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
 }
 
 fn held_for_other_nodes(node: &Node, name: &str) -> anyhow::Result<BTreeSet<String>> {
-    let mut all = BTreeSet::new();
-    for other in node.pmxcfs().list(HELD)?.iter().filter(|other| *other != name) {
-        all.extend(held_for(node, other)?);
+    let mut sids = BTreeSet::new();
+    for other in node.pmxcfs().list(HELD_FAILBACK)?.iter().filter(|other| *other != name) {
+        sids.extend(held_for(node, other)?);
     }
-    Ok(all)
+    Ok(sids)
 }

@@ -15,11 +15,11 @@ use super::TOOL_TIMEOUT;
 use crate::maintenance::StoppedGuest;
 
 pub(super) const PATH: &str = "/var/lib/sddc-pve/held.json";
-const DROP_INS: &str = "/etc/systemd/system/pve-guests.service.d";
+const DROP_IN_DIR: &str = "/etc/systemd/system/pve-guests.service.d";
 const DROP_IN: &str = "/etc/systemd/system/pve-guests.service.d/sddc-pve-held.conf";
 /// Drop-in that turns the start of pve-guests.service into a no-op. The unit must still become active, because it shuts
 /// the guests down with the node and cannot be started manually.
-const NO_START: &str = "# sddc.pve.start starts the guests, and removes this file.\n[Service]\nExecStartPre=\nExecStart=\nExecStart=/bin/true\n";
+const NO_START_DROP_IN: &str = "# sddc.pve.start starts the guests, and removes this file.\n[Service]\nExecStartPre=\nExecStart=\nExecStart=/bin/true\n";
 
 const SCHEDULER: &str = "pvescheduler";
 const LRM: &str = "pve-ha-lrm";
@@ -36,7 +36,7 @@ pub struct Hold {
     pub members: BTreeSet<String>,
     /// Number of OSDs that were up before the shutdown.
     pub osds: u64,
-    /// The node was reinstalled, so its guests with `onboot` start only at the user's request.
+    /// Whether the node was reinstalled, in which case its guests with `onboot` start only at the user's request.
     pub awaits_user: bool,
     /// SHA-256 of the archive from which this node is being restored.
     pub archive: Option<String>,
@@ -56,7 +56,7 @@ pub fn hold_services(node: &Node) -> anyhow::Result<()> {
 
 /// Returns whether the LRM is still held by [`hold_services`].
 pub(super) fn is_lrm_held(node: &Node) -> bool {
-    is_holding(node) && node.exists(&drop_in_of(LRM))
+    is_holding(node) && node.exists(&drop_in_path(LRM))
 }
 
 /// Stops the scheduler, which prevents new jobs and terminates the running ones.
@@ -64,18 +64,18 @@ pub(super) fn stop_scheduler(node: &Node) -> anyhow::Result<()> {
     services::systemctl(node, &["stop", "--no-block", SCHEDULER], TOOL_TIMEOUT)
 }
 
-fn drop_in_of(unit: &str) -> String {
+fn drop_in_path(unit: &str) -> String {
     format!("/etc/systemd/system/{unit}.service.d/sddc-pve-held.conf")
 }
 
-/// Prevents a unit from starting while the guests are held. The condition tests for the guests' drop-in, so it lapses
-/// no matter which release of this collection removes that file.
+/// Prevents a unit from starting while the guests are held. The unit's condition tests for the guests' drop-in, so the
+/// hold ends no matter which release of this collection removes that file.
 fn hold_service(node: &Node, unit: &str) -> anyhow::Result<()> {
     let text = format!(
         "# sddc.pve.start starts this service, and removes this file.\n[Unit]\nConditionPathExists=!{DROP_IN}\n"
     );
     node.create_public_dir(&format!("/etc/systemd/system/{unit}.service.d"))?;
-    node.write(&drop_in_of(unit), text.as_bytes(), FileMode::Public).map(drop)
+    node.write(&drop_in_path(unit), text.as_bytes(), FileMode::Public).map(drop)
 }
 
 impl Hold {
@@ -93,10 +93,10 @@ impl Hold {
     }
 
     /// Saves the record and activates the hold.
-    pub fn place(&self, node: &Node) -> anyhow::Result<()> {
+    pub fn activate(&self, node: &Node) -> anyhow::Result<()> {
         self.save(node)?;
-        node.create_public_dir(DROP_INS)?;
-        node.write(DROP_IN, NO_START.as_bytes(), FileMode::Public)?;
+        node.create_public_dir(DROP_IN_DIR)?;
+        node.write(DROP_IN, NO_START_DROP_IN.as_bytes(), FileMode::Public)?;
         hold_service(node, SCHEDULER)?;
         services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)
     }
@@ -107,21 +107,21 @@ impl Hold {
         node.write(PATH, &text, FileMode::Private).map(drop)
     }
 
-    /// Lets the next boot start guests as usual. Only the guests in `left`, which have not started, stay on record.
-    pub(super) fn release(node: &Node, left: Vec<StoppedGuest>) -> anyhow::Result<()> {
+    /// Lets the next boot start guests as usual. Only the guests in `unstarted` stay on record.
+    pub(super) fn release(node: &Node, unstarted: Vec<StoppedGuest>) -> anyhow::Result<()> {
         let mut has_changed = node.remove(DROP_IN)?;
-        for unit in [SCHEDULER, LRM].into_iter().filter(|unit| node.exists(&drop_in_of(unit))) {
+        for unit in [SCHEDULER, LRM].into_iter().filter(|unit| node.exists(&drop_in_path(unit))) {
             if services::query(node, &[unit], TOOL_TIMEOUT)?[unit].is_enabled() {
                 services::systemctl(node, &["start", unit], 4 * TOOL_TIMEOUT)?;
             }
-            has_changed |= node.remove(&drop_in_of(unit))?;
+            has_changed |= node.remove(&drop_in_path(unit))?;
         }
         if has_changed {
             services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
         }
-        match left.is_empty() {
+        match unstarted.is_empty() {
             true => node.remove(PATH).map(drop),
-            false => Self { guests: left, ..Self::default() }.save(node),
+            false => Self { guests: unstarted, ..Self::default() }.save(node),
         }
     }
 }

@@ -27,62 +27,63 @@ const POWER_OFF_UNIT: &str = "sddc-pve-power-off.service";
 /// Timeout for each of the waits that let the result be reported before the node powers off.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs the step selected by `words`. Returns its response, or its notes for the administrator, one per line.
-pub fn run_step(node: &Node, words: &[String]) -> anyhow::Result<String> {
-    let number = |word: &String| word.parse::<u64>().with_context(|| format!("{word:?} is not a number"));
-    let after = |word: &String| anyhow::Ok(Deadline::after(node, Duration::from_secs(number(word)?)));
-    match words {
+/// Runs the step that `step_args` specifies. Returns the step's response, or its notes for the administrator, one per
+/// line.
+pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
+    let parse_number = |argument: &String| argument.parse::<u64>().with_context(|| format!("{argument:?} is not a number"));
+    let deadline_after = |argument: &String| anyhow::Ok(Deadline::after(node, Duration::from_secs(parse_number(argument)?)));
+    match step_args {
         [step] if step == "ready" => abort_start(node)?,
         [step, seconds, osds] if step == "guests" => {
-            return stop_guests(node, number(osds)?, after(seconds)?);
+            return stop_guests(node, parse_number(osds)?, deadline_after(seconds)?);
         }
         [step, osds] if step == "record" => {
-            let own = names::own_name(node)?;
-            let (running_guests, mut notes) = stop_jobs(node, &own)?;
+            let own_name = names::own_name(node)?;
+            let (running_guests, mut notes) = stop_jobs(node, &own_name)?;
             // The leader must not continue unless this succeeds, because a later record would miss the guests that have
             // been shut down by then.
-            record_guests(node, &running_guests, number(osds)?)?;
+            record_guests(node, &running_guests, parse_number(osds)?)?;
             let mut orders = BTreeSet::new();
             for guest in running_guests {
-                orders.insert(guests::config(node, &own, guest.kind, guest.vmid)?.startup.order());
+                orders.insert(guests::config(node, &own_name, guest.kind, guest.vmid)?.startup.order());
             }
             notes.push(orders.iter().fold(ORDERS_PREFIX.to_owned(), |line, order| format!("{line} {order}")));
             return Ok(notes.join("\n"));
         }
         [step, order, limit, seconds] if step == "order" => {
-            let own = names::own_name(node)?;
-            let mut stopping = GuestShutdown::new(node, &own, after(seconds)?);
-            stopping.shut_down_order(number(order)?, after(limit)?)?;
-            return Ok(stopping.notes.join("\n"));
+            let own_name = names::own_name(node)?;
+            let mut shutdown = GuestShutdown::new(node, &own_name, deadline_after(seconds)?);
+            shutdown.shut_down_order(parse_number(order)?, deadline_after(limit)?)?;
+            return Ok(shutdown.notes.join("\n"));
         }
         [step, age] if step == "status" => {
-            return Ok(serde_json::to_string(&Status::own(node, number(age)?)?)?);
+            return Ok(serde_json::to_string(&Status::local(node, parse_number(age)?)?)?);
         }
         [step, rest @ ..] if step == "off" => begin_power_off(node, rest)?,
-        [step, seconds, first] if step == "last" => power_off(node, first, after(seconds)?)?,
-        _ => bail!("{words:?} is not a valid shutdown step"),
+        [step, seconds, predecessors] if step == "last" => power_off(node, predecessors, deadline_after(seconds)?)?,
+        _ => bail!("{step_args:?} is not a valid shutdown step"),
     }
     Ok(String::new())
 }
 
 /// Returns the reasons why this node should not be shut down right now.
 pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
-    let mut found =
+    let mut reasons =
         BTreeSet::from_iter(tasks::running(node)?.iter().map(|task| format!("a {} is running", task.kind)));
-    let other = operation::unfinished(node)?
+    let other_operation = operation::unfinished(node)?
         .filter(|journal| !["shutdown", start::KIND].contains(&journal.kind.as_str()));
-    found.extend(other.map(|journal| format!("{} is unfinished", journal.title())));
-    Ok(Vec::from_iter(found))
+    reasons.extend(other_operation.map(|journal| format!("{} is unfinished", journal.title())));
+    Ok(Vec::from_iter(reasons))
 }
 
 /// Returns a warning for each running guest with a lock that would prevent it from starting again.
-pub fn locked_guests(node: &Node, own: &str) -> anyhow::Result<Vec<String>> {
+pub fn locked_guests(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
     let mut lines = Vec::new();
-    for (vmid, kind) in running_guests(node, own)? {
-        let lock = guests::config(node, own, kind, vmid)?.lock.filter(|lock| lock != "backup");
-        let title = StoppedGuest { vmid, kind }.display_name();
+    for (vmid, kind) in running_guests(node, own_name)? {
+        let lock = guests::config(node, own_name, kind, vmid)?.lock.filter(|lock| lock != "backup");
+        let guest_name = StoppedGuest { vmid, kind }.display_name();
         lines.extend(lock.map(|lock| {
-            format!("{title} on {own} is locked ({lock}). It will be shut down like the other guests, but will not start \
+            format!("{guest_name} on {own_name} is locked ({lock}). It will be shut down like the other guests, but will not start \
                  again until it is unlocked")
         }));
     }
@@ -102,21 +103,21 @@ fn abort_start(node: &Node) -> anyhow::Result<()> {
 }
 
 fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<String> {
-    let own = names::own_name(node)?;
-    let mut stopping = GuestShutdown::new(node, &own, deadline);
-    let (running_guests, mut notes) = stop_jobs(node, &own)?;
+    let own_name = names::own_name(node)?;
+    let mut shutdown = GuestShutdown::new(node, &own_name, deadline);
+    let (running_guests, mut notes) = stop_jobs(node, &own_name)?;
     // A full disk must not cause guests to keep running until the power is cut.
     if let Err(error) = record_guests(node, &running_guests, osds) {
         notes.push(format!("could not record the running guests, so those with onboot will start instead: {error:#}"));
     }
-    stopping.notes = notes;
-    stopping.shut_down_all()?;
+    shutdown.notes = notes;
+    shutdown.shut_down_all()?;
     unmount_ceph(node)?;
-    Ok(stopping.notes.join("\n"))
+    Ok(shutdown.notes.join("\n"))
 }
 
 /// Stops scheduled jobs and backups. Returns the guests that are running afterwards, and notes for the user.
-fn stop_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<StoppedGuest>, Vec<String>)> {
+fn stop_jobs(node: &Node, own_name: &str) -> anyhow::Result<(Vec<StoppedGuest>, Vec<String>)> {
     let mut notes = Vec::from_iter(
         hold::stop_scheduler(node).err().map(|error| format!("could not stop the scheduler: {error:#}")),
     );
@@ -126,7 +127,7 @@ fn stop_jobs(node: &Node, own: &str) -> anyhow::Result<(Vec<StoppedGuest>, Vec<S
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
         notes.push("a running backup was stopped".to_owned());
     }
-    let running_guests = Vec::from_iter(running_guests(node, own)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }));
+    let running_guests = Vec::from_iter(running_guests(node, own_name)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }));
     Ok((running_guests, notes))
 }
 
@@ -143,11 +144,11 @@ fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> any
     Attempt::remove(node)?;
     // The unit is installed first, so that the node can never boot with its guests held and nothing to start them.
     AT_BOOT.schedule_at_boot(node)?;
-    hold.place(node)
+    hold.activate(node)
 }
 
 /// Unmounts Ceph file systems, because a node hangs during shutdown if their monitors are already down. pvestatd is
-/// stopped first, or it would mount them again.
+/// stopped first, because it would otherwise mount them again.
 fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
     let Some(conf) = node.pmxcfs().read(ceph::CONF)?.map(|text| parse_global(&text)) else { return Ok(()) };
     let mounted = mounts::ceph_mounts(node, &conf.fsid, &conf.monitors)?;
@@ -165,30 +166,30 @@ pub(super) fn online(node: &Node) -> anyhow::Result<Vec<String>> {
 /// Returns the nodes in the local copy of corosync.conf, which is readable without pmxcfs.
 fn configured_nodes(node: &Node) -> Vec<String> {
     let conf = node.read(LOCAL_CONF).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
-    conf.unwrap_or_default().nodes().into_iter().map(|listed| listed.name).collect()
+    conf.unwrap_or_default().nodes().into_iter().map(|configured| configured.name).collect()
 }
 
 /// Starts the power-off in a transient unit, so that the leader receives the response first.
-fn begin_power_off(node: &Node, words: &[String]) -> anyhow::Result<()> {
+fn begin_power_off(node: &Node, step_args: &[String]) -> anyhow::Result<()> {
     if node.exists(&format!("/run/systemd/transient/{POWER_OFF_UNIT}")) {
         return Ok(());
     }
     let (unit, program) = (format!("--unit={POWER_OFF_UNIT}"), operation::program_path());
     let args =
         [&unit, "--description=sddc.pve: power off", "--collect", "--quiet", "--", &program, COMMAND, "last"];
-    let args = args.into_iter().chain(words.iter().map(String::as_str));
+    let args = args.into_iter().chain(step_args.iter().map(String::as_str));
     node.run_ok(&Cmd::new("systemd-run", args, TOOL_TIMEOUT)).map(drop)
 }
 
-/// Powers this node off after the members in `first`, which is a comma-separated list or "-" for none. The node powers
-/// off even if a wait fails.
-fn power_off(node: &Node, first: &str, deadline: Deadline) -> anyhow::Result<()> {
+/// Powers this node off after the members in `predecessors`, which is a comma-separated list or "-" for none. The node
+/// powers off even if a wait fails.
+fn power_off(node: &Node, predecessors: &str, deadline: Deadline) -> anyhow::Result<()> {
     let _ = operation::wait_until_unloaded(node, operation::UNIT, Deadline::after(node, REPORT_TIMEOUT));
     let _ = node.lock(REPORT_LOCK, Deadline::after(node, REPORT_TIMEOUT));
     let _ = deadline.wait(node, "other nodes to power off first", POLL_INTERVAL, || {
-        let is_on =
-            first != "-" && online(node)?.iter().any(|name| first.split(',').any(|other| other == name));
-        Ok(if is_on { Progress::Pending(first.to_owned()) } else { Progress::Done(()) })
+        let is_waiting =
+            predecessors != "-" && online(node)?.iter().any(|name| predecessors.split(',').any(|other| other == name));
+        Ok(if is_waiting { Progress::Pending(predecessors.to_owned()) } else { Progress::Done(()) })
     });
     services::systemctl(node, &["poweroff"], TOOL_TIMEOUT)
 }

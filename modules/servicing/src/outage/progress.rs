@@ -31,7 +31,7 @@ pub(super) struct Attempt {
     /// The startup order of the most recently started guest, and the Unix time at which its `up` delay expires.
     pub(super) delay: (u64, u64),
     /// The Unix time at which the attempt finished.
-    pub(super) ended: Option<u64>,
+    #[serde(rename = "ended")] pub(super) finished_at: Option<u64>,
 }
 
 impl Attempt {
@@ -49,34 +49,34 @@ impl Attempt {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Status {
-    /// The member was reinstalled, and the user has not yet requested its start.
+    /// Whether the member was reinstalled and the user has not yet requested its start.
     pub(super) awaits_user: bool,
-    /// The member's start is in progress.
+    /// Whether the member's start is in progress.
     is_starting: bool,
     /// The lowest startup order that the member has not finished.
     next_order: Option<u64>,
-    /// An `up` delay has not expired yet.
+    /// Whether an `up` delay is still running.
     is_delayed: bool,
     /// The guests that the member still has on record.
     pub(super) guests: Vec<u32>,
 }
 
 impl Status {
-    /// Returns the status of this node. The querying member began its attempt `age` seconds ago. An attempt that
-    /// finished before then is ignored, because the guests that failed in it are about to be retried.
-    pub(super) fn own(node: &Node, age: u64) -> anyhow::Result<Self> {
-        let (own, hold, now) =
+    /// Returns the status of this node. The querying member began its attempt `age` seconds ago. A local attempt that
+    /// finished before then is ignored, because its failed guests are about to be retried.
+    pub(super) fn local(node: &Node, age: u64) -> anyhow::Result<Self> {
+        let (own_name, hold, now) =
             (names::own_name(node)?, Hold::load(node)?.unwrap_or_default(), unix_seconds(node));
         let attempt = node
             .read_bytes(PATH)?
             .map(|bytes| serde_json::from_slice::<Attempt>(&bytes))
             .transpose()?
             .unwrap_or_default();
-        let is_current = attempt.ended.is_none_or(|ended| ended.saturating_add(age) >= now);
+        let is_current = attempt.finished_at.is_none_or(|finished_at| finished_at.saturating_add(age) >= now);
         let is_delayed = attempt.delay.1 > now;
         let mut orders = Vec::from_iter(is_delayed.then_some(attempt.delay.0));
         for guest in hold.guests.iter().filter(|guest| !(is_current && attempt.done.contains(&guest.vmid))) {
-            orders.push(guests::config(node, &own, guest.kind, guest.vmid)?.startup.order());
+            orders.push(guests::config(node, &own_name, guest.kind, guest.vmid)?.startup.order());
         }
         let units = services::query(
             node,
@@ -94,7 +94,7 @@ impl Status {
 
     /// Queries the status of another member. A member without a record has nothing to start, and does not need the
     /// `pve` binary to respond.
-    pub(super) fn of(node: &Node, name: &str, age: Duration) -> anyhow::Result<Self> {
+    pub(super) fn query(node: &Node, name: &str, age: Duration) -> anyhow::Result<Self> {
         let (program, age) = (operation::program_path(), age.as_secs().to_string());
         let args = [
             "test",
@@ -123,32 +123,31 @@ impl Status {
     }
 }
 
-/// The other online members that may have guests to start, each with the lowest startup order that it may not have
-/// finished.
+/// The other online members that may have guests to start, each with its lowest startup order that may be unfinished.
 pub(super) struct OtherMembers {
-    began: Duration,
-    next: BTreeMap<String, u64>,
+    started_at: Duration,
+    next_orders: BTreeMap<String, u64>,
 }
 
 impl OtherMembers {
-    pub(super) fn find(node: &Node, own: &str) -> anyhow::Result<Self> {
-        let (mut next, online) = (BTreeMap::new(), online(node)?);
-        for (name, all) in
-            observe::all_guests(node)?.into_iter().filter(|(name, _)| name != own && online.contains(name))
+    pub(super) fn find(node: &Node, own_name: &str) -> anyhow::Result<Self> {
+        let (mut next_orders, online) = (BTreeMap::new(), online(node)?);
+        for (name, node_guests) in
+            observe::all_guests(node)?.into_iter().filter(|(name, _)| name != own_name && online.contains(name))
         {
             let order = |guest: &formats::facts::Guest| {
                 Ok(guests::config(node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?.startup.order())
             };
-            let lowest = all.iter().map(order).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
-            next.extend(lowest.map(|order| (name, order)));
+            let lowest = node_guests.iter().map(order).collect::<anyhow::Result<BTreeSet<_>>>()?.pop_first();
+            next_orders.extend(lowest.map(|order| (name, order)));
         }
-        Ok(Self { began: node.monotonic(), next })
+        Ok(Self { started_at: node.monotonic(), next_orders })
     }
 
     /// Returns the member with the lowest unfinished startup order below `order`, together with its order.
     pub(super) fn lowest_before(&self, order: u64) -> Option<(String, u64)> {
-        let first = self.next.iter().filter(|(_, next)| **next < order).min_by_key(|(_, next)| **next);
-        first.map(|(name, next)| (name.clone(), *next))
+        let lowest = self.next_orders.iter().filter(|(_, next_order)| **next_order < order).min_by_key(|(_, next_order)| **next_order);
+        lowest.map(|(name, next_order)| (name.clone(), *next_order))
     }
 
     /// Waits until the other members have finished all lower startup orders. Returns a warning for each member for
@@ -159,18 +158,18 @@ impl OtherMembers {
         order: u64,
         deadline: Deadline,
     ) -> anyhow::Result<Vec<String>> {
-        let (mut since, mut notes) = (node.monotonic(), Vec::new());
+        let (mut waiting_since, mut notes) = (node.monotonic(), Vec::new());
         deadline.wait(node, "guests with a lower startup order on other nodes", POLL_INTERVAL, || {
-            while let Some((name, next)) = self.lowest_before(order) {
-                let (limit, why) = match Status::of(node, &name, node.monotonic() - self.began) {
-                    Ok(status) if !status.awaits_user && status.next_order != Some(next) => {
-                        self.next.remove(&name);
-                        self.next.extend(status.next_order.map(|next| (name, next)));
-                        since = node.monotonic();
+            while let Some((name, next_order)) = self.lowest_before(order) {
+                let (timeout, reason) = match Status::query(node, &name, node.monotonic() - self.started_at) {
+                    Ok(status) if !status.awaits_user && status.next_order != Some(next_order) => {
+                        self.next_orders.remove(&name);
+                        self.next_orders.extend(status.next_order.map(|next_order| (name, next_order)));
+                        waiting_since = node.monotonic();
                         continue;
                     }
                     Ok(status) if status.is_delayed => {
-                        since = node.monotonic();
+                        waiting_since = node.monotonic();
                         return Ok(Progress::Pending(name));
                     }
                     // The member may itself be waiting for missing members, and then for its storage.
@@ -178,11 +177,11 @@ impl OtherMembers {
                     Ok(_) => (IDLE_TIMEOUT, "it is not starting its guests".to_owned()),
                     Err(error) => (IDLE_TIMEOUT, format!("it does not respond: {error:#}")),
                 };
-                if node.monotonic() - since < limit {
+                if node.monotonic() - waiting_since < timeout {
                     return Ok(Progress::Pending(name));
                 }
-                notes.push(format!("the guests were started without waiting for lower startup orders on {name}, because {why}"));
-                self.next.remove(&name);
+                notes.push(format!("the guests were started without waiting for lower startup orders on {name}, because {reason}"));
+                self.next_orders.remove(&name);
             }
             Ok(Progress::Done(()))
         })?;

@@ -20,12 +20,12 @@ const ARM_TIMEOUT: Duration = Duration::from_secs(100);
 #[serde(default)]
 pub(super) struct Outage {
     version: u32,
-    /// The shutdown disarmed HA.
-    pub(super) is_disarmed: bool,
-    /// The shutdown set the Ceph flag `noout`.
-    pub(super) is_noout: bool,
+    /// Whether the shutdown disarmed HA.
+    #[serde(rename = "is_disarmed")] pub(super) has_disarmed_ha: bool,
+    /// Whether the shutdown set the Ceph flag `noout`.
+    #[serde(rename = "is_noout")] pub(super) has_set_noout: bool,
     /// Members that may be running guests without a watchdog.
-    pub(super) unwatched: BTreeSet<String>,
+    #[serde(rename = "unwatched")] pub(super) without_watchdog: BTreeSet<String>,
 }
 
 impl Outage {
@@ -38,21 +38,21 @@ impl Outage {
 
     /// Modifies the record, creating it if necessary. During a shutdown only the leader writes it, so the leader needs
     /// no lock.
-    pub(super) fn change(node: &Node, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
+    pub(super) fn update(node: &Node, modify: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
         let mut outage = Self { version: 1, ..Self::load(node)?.unwrap_or_default() };
-        change(&mut outage);
+        modify(&mut outage);
         node.create_private_dir("/etc/pve/priv/sddc-pve")?;
         node.write(OUTAGE, &serde_json::to_vec(&outage)?, FileMode::Private).map(drop)
     }
 
     /// Records that this member is about to start guests, unless the outage is over.
-    pub(super) fn record_start(node: &Node, own: &str, deadline: Deadline) -> anyhow::Result<()> {
+    pub(super) fn record_start(node: &Node, own_name: &str, deadline: Deadline) -> anyhow::Result<()> {
         if !node.pmxcfs().exists(OUTAGE)? {
             return Ok(());
         }
         let _lock = ClusterLock::acquire(node, LOCK, deadline)?;
         match node.pmxcfs().exists(OUTAGE)? {
-            true => Self::change(node, |outage| _ = outage.unwatched.insert(own.to_owned())),
+            true => Self::update(node, |outage| _ = outage.without_watchdog.insert(own_name.to_owned())),
             false => Ok(()),
         }
     }
@@ -61,12 +61,12 @@ impl Outage {
     pub(super) fn end(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
         let lock = ClusterLock::acquire(node, LOCK, deadline)?;
         let Some(outage) = Self::load(node)? else { return Ok(()) };
-        if outage.is_noout {
+        if outage.has_set_noout {
             ceph::set_noout(node, false)?;
             lock.renew();
         }
-        if outage.is_disarmed {
-            disarm::rearm(node, &outage.unwatched, deadline.within(node, ARM_TIMEOUT))?;
+        if outage.has_disarmed_ha {
+            disarm::rearm(node, &outage.without_watchdog, deadline.within(node, ARM_TIMEOUT))?;
         }
         node.remove(OUTAGE).map(drop)
     }

@@ -52,13 +52,13 @@ pub(super) struct Comparison {
 }
 
 /// Compares the disks of these guests with their replicas.
-pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<Comparison> {
+pub(super) fn compare(node: &Node, own_name: &str, guests: &[u32]) -> anyhow::Result<Comparison> {
     let mut jobs = replication::jobs(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
     jobs.retain(|job| guests.contains(&job.vmid));
     // Proxmox VE reverses the job of a guest that was moved to the job's target (PVE/ReplicationState.pm,
     // `job_status`).
-    for job in jobs.iter_mut().filter(|job| job.target == own) {
-        job.target = job.source.clone().unwrap_or_else(|| own.to_owned());
+    for job in jobs.iter_mut().filter(|job| job.target == own_name) {
+        job.target = job.source.clone().unwrap_or_else(|| own_name.to_owned());
     }
     let storages = observe::storage_list(node)?;
     let pools = section_config::sections(&storages).filter(|storage| storage.kind == "zfspool");
@@ -66,7 +66,7 @@ pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<
     if jobs.is_empty() && pools.is_empty() {
         return Ok(Comparison::default());
     }
-    let local = list(node, None, &pools);
+    let local = list_datasets(node, None, &pools);
     let has_replica = |vmid: &u32| {
         local.iter().flatten().any(|(name, dataset)| belongs_to(name, *vmid) && dataset.is_replicated())
     };
@@ -76,11 +76,11 @@ pub(super) fn compare(node: &Node, own: &str, guests: &[u32]) -> anyhow::Result<
         .filter(|vmid| jobs.iter().all(|job| job.vmid != *vmid) && has_replica(vmid))
         .collect();
     let targets = BTreeSet::from_iter(jobs.iter().map(|job| job.target.clone()));
-    let remote = BTreeMap::from_iter(targets.iter().map(|name| (name, list(node, Some(name), &pools))));
+    let remote = BTreeMap::from_iter(targets.iter().map(|name| (name, list_datasets(node, Some(name), &pools))));
     let evaluate = |job: Job| {
         let verdict = match (&local, &remote[&job.target]) {
-            _ if job.target == own => Verdict::Unknown("the job does not record which node has the other copy".to_owned()),
-            (Ok(source), Ok(target)) => verdict(&job, source, target),
+            _ if job.target == own_name => Verdict::Unknown("the job does not record which node has the other copy".to_owned()),
+            (Ok(source), Ok(target)) => evaluate_job(&job, source, target),
             (Err(error), _) | (_, Err(error)) => Verdict::Unknown(format!("{error:#}")),
         };
         (job, verdict)
@@ -93,25 +93,25 @@ fn belongs_to(dataset: &str, vmid: u32) -> bool {
     dataset.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&vmid.to_string())
 }
 
-fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
-    let is_own = |name: &&String| belongs_to(name, job.vmid);
-    let mut pools = target.keys().filter(is_own).filter_map(|name| Some(name.rsplit_once('/')?.0));
+fn evaluate_job(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
+    let is_guest_disk = |name: &&String| belongs_to(name, job.vmid);
+    let mut pools = target.keys().filter(is_guest_disk).filter_map(|name| Some(name.rsplit_once('/')?.0));
     if let Some(pool) = pools.find(|pool| !source.contains_key(*pool)) {
         return Verdict::Unknown(format!("pool {pool} is not imported on the guest's node"));
     }
     let is_newer = |name: &String| {
-        let (copy, last) = (&target[name], target[name].snapshots.last());
-        copy.has_changes
-            || !source.get(name).zip(last).is_some_and(|(own, last)| own.snapshots.contains(last))
+        let (replica, last_snapshot) = (&target[name], target[name].snapshots.last());
+        replica.has_changes
+            || !source.get(name).zip(last_snapshot).is_some_and(|(source_dataset, last_snapshot)| source_dataset.snapshots.contains(last_snapshot))
     };
-    if target.keys().filter(is_own).any(is_newer) {
+    if target.keys().filter(is_guest_disk).any(is_newer) {
         return Verdict::TargetIsNewer;
     }
     // Every disk must be found on the target, because a pool that is imported later may hold the newer copy.
     let is_replicated = |name: &&String| source[*name].is_replicated();
     let is_incomplete =
-        source.keys().filter(is_own).filter(is_replicated).any(|name| !target.contains_key(name));
-    match is_incomplete || !target.keys().any(|name| is_own(&name)) {
+        source.keys().filter(is_guest_disk).filter(is_replicated).any(|name| !target.contains_key(name));
+    match is_incomplete || !target.keys().any(|name| is_guest_disk(&name)) {
         true => Verdict::Unknown(format!(
             "a copy of the guest's disks is missing on {}, perhaps because a pool is not imported",
             job.target
@@ -121,7 +121,7 @@ fn verdict(job: &Job, source: &Datasets, target: &Datasets) -> Verdict {
 }
 
 /// Lists these pools and their volumes on `member`, or on this node if `member` is `None`.
-fn list(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
+fn list_datasets(node: &Node, member: Option<&str>, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
     let output = match member {
         Some(name) => member_ssh::run(node, name, &[&["zfs"], &LIST_ARGS[..]].concat(), TIMEOUT)?,
         None => node.run(&Cmd::new("zfs", LIST_ARGS, TIMEOUT))?,

@@ -18,23 +18,23 @@ use crate::maintenance::StoppedGuest;
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the guests for which `qm` and `pct` currently forward requests to HA (PVE/HA/Config.pm, `vm_is_ha_managed`).
-pub(super) fn managed(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
+pub(super) fn managed_guests(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
     let manager = ManagerStatus::read(node)?;
     if manager.is_disarmed() && !manager.is_frozen() {
         return Ok(BTreeSet::new());
     }
-    Ok(ids(&ha::Config::read(node)?.resources, |state| state != "ignored"))
+    Ok(guest_ids(&ha::Config::read(node)?.resources, |state| state != "ignored"))
 }
 
 /// Returns the guests that this node's LRM will start as soon as it is released. The list is empty unless the LRM is
 /// held.
-pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<StoppedGuest>> {
+pub(super) fn waiting_for_lrm(node: &Node, own_name: &str) -> anyhow::Result<Vec<StoppedGuest>> {
     if !hold::is_lrm_held(node) {
         return Ok(Vec::new());
     }
-    let started = ids(&ha::Config::read(node)?.resources, |state| state == "started");
-    let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
-    Ok(here
+    let started = guest_ids(&ha::Config::read(node)?.resources, |state| state == "started");
+    let local_guests = observe::all_guests(node)?.remove(own_name).unwrap_or_default();
+    Ok(local_guests
         .iter()
         .filter(|guest| started.contains(&guest.vmid))
         .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) })
@@ -42,16 +42,16 @@ pub(super) fn waiting_for_lrm(node: &Node, own: &str) -> anyhow::Result<Vec<Stop
 }
 
 /// Returns the HA guests whose request state satisfies `matches`.
-pub(super) fn in_state(node: &Node, matches: impl Fn(&str) -> bool) -> anyhow::Result<BTreeSet<u32>> {
-    let mut all = ha::Config::read(node)?.resources;
+pub(super) fn guests_in_state(node: &Node, matches: impl Fn(&str) -> bool) -> anyhow::Result<BTreeSet<u32>> {
+    let mut resources = ha::Config::read(node)?.resources;
     let held = Vec::from_iter(
-        restored::resources(node)?.into_iter().filter(|held| all.iter().all(|live| live.id != held.id)),
+        restored::resources(node)?.into_iter().filter(|held| resources.iter().all(|live| live.id != held.id)),
     );
-    all.extend(held);
-    Ok(ids(&all, matches))
+    resources.extend(held);
+    Ok(guest_ids(&resources, matches))
 }
 
-fn ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
+fn guest_ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
     resources
         .iter()
         .filter(|resource| matches(resource.state()))
@@ -62,7 +62,7 @@ fn ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
 /// Sets a guest's request state to `stopped` if HA would otherwise start it, and returns whether the state was changed.
 /// Starting the guest reverts the change.
 pub(super) fn keep_stopped(node: &Node, guest: &StoppedGuest) -> anyhow::Result<bool> {
-    let is_started = in_state(node, |state| state == "started")?.contains(&guest.vmid);
+    let is_started = guests_in_state(node, |state| state == "started")?.contains(&guest.vmid);
     if is_started {
         request_state(node, guest, "stopped")?;
     }

@@ -16,7 +16,7 @@ use operation::cluster_lock::ClusterLock;
 /// released. It is separate from [`HELD_HA`], which release 1.1.0 deletes as a whole.
 pub const HELD_JOBS: &str = "/etc/pve/priv/sddc-pve/held-jobs";
 /// Directory with an empty file for each replication job that a restore has disabled. The file exists until the guest's
-/// node has compared both copies.
+/// node has compared its disks with the replica.
 pub const HELD_REPLICATION: &str = "/etc/pve/priv/sddc-pve/held-replication";
 const CRON: &str = "/etc/pve/vzdump.cron";
 /// Timeout for taking a cluster lock. A lock whose holder was killed expires after 120 s.
@@ -45,9 +45,9 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
             continue;
         };
         // The archive may have been created after an earlier restore, before the cluster was released.
-        let held_at = held_path(path, directory);
-        let earlier = files.remove(&held_at).flatten().unwrap_or_default();
-        files.insert(held_at, Some(merge(path, &earlier, &content)));
+        let held_file = held_path(path, directory);
+        let earlier = files.remove(&held_file).flatten().unwrap_or_default();
+        files.insert(held_file, Some(merge(path, &earlier, &content)));
     }
     let Some(Some(content)) = files.get(replication::JOBS).cloned() else { return Vec::new() };
     let (original, mut notes) = (decode(&content), Vec::new());
@@ -63,8 +63,8 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
             files.insert(format!("{HELD_REPLICATION}/{}", job.id), Some(Vec::new()));
             disabled.push(job.id);
         }
-        let kept = section_config::with_value(job.text, "remove_job", None);
-        text = section_config::upsert(&text, &section_config::with_value(&kept, "disable", Some("1")));
+        let section = section_config::with_value(job.text, "remove_job", None);
+        text = section_config::upsert(&text, &section_config::with_value(&section, "disable", Some("1")));
     }
     files.insert(replication::JOBS.to_owned(), Some(encode(&text)));
     if !disabled.is_empty() {
@@ -100,19 +100,19 @@ pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &
 }
 
 /// Merges a held file with the entries that have been configured since the restore.
-fn merge(path: &str, held: &[u8], present: &[u8]) -> Vec<u8> {
+fn merge(path: &str, held: &[u8], current: &[u8]) -> Vec<u8> {
     if held.is_empty() {
-        return present.to_vec();
+        return current.to_vec();
     }
-    let (held, present) = (decode(held), decode(present));
+    let (held, current) = (decode(held), decode(current));
     encode(&match path {
         CRON => {
-            let added = present
+            let added = current
                 .lines()
-                .filter(|line| line.contains(" root ") && !held.lines().any(|known| known == *line));
+                .filter(|line| line.contains(" root ") && !held.lines().any(|held_line| held_line == *line));
             held.lines().chain(added).flat_map(|line| [line, "\n"]).collect()
         }
-        _ => section_config::sections(&present).fold(held, |text, new| section_config::upsert(&text, new.text)),
+        _ => section_config::sections(&current).fold(held, |text, section| section_config::upsert(&text, section.text)),
     })
 }
 
@@ -156,12 +156,12 @@ fn set_value(
 pub(super) fn release(node: &Node) -> anyhow::Result<()> {
     for (path, directory, lock) in FILES {
         let _lock = ClusterLock::acquire(node, lock, Deadline::after(node, LOCK_TIMEOUT))?;
-        let held_at = held_path(path, directory);
-        let Some(held) = node.pmxcfs().read_bytes(&held_at)? else { continue };
-        let present = node.pmxcfs().read_bytes(path)?.unwrap_or_default();
+        let held_file = held_path(path, directory);
+        let Some(held) = node.pmxcfs().read_bytes(&held_file)? else { continue };
+        let current = node.pmxcfs().read_bytes(path)?.unwrap_or_default();
         node.create_private_dir(path.rsplit_once('/').unwrap_or_default().0)?;
-        node.write(path, &merge(path, &held, &present), FileMode::Private)?;
-        node.remove(&held_at)?;
+        node.write(path, &merge(path, &held, &current), FileMode::Private)?;
+        node.remove(&held_file)?;
     }
     for directory in [HELD_HA, HELD_JOBS] {
         node.remove_tree(directory).with_context(|| format!("cannot remove {directory:?}"))?;

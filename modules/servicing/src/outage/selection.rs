@@ -32,19 +32,19 @@ pub struct Selection {
 
 impl Selection {
     /// Computes the selection without changing anything. The guests in `skip` stay stopped.
-    pub fn of(node: &Node, own: &str, skip: &[u32]) -> anyhow::Result<Self> {
+    pub fn compute(node: &Node, own_name: &str, skip: &[u32]) -> anyhow::Result<Self> {
         let hold = Hold::load(node)?.unwrap_or_default();
         let mut selection = Self { guests: hold.guests, ..Self::default() };
         if hold.awaits_user {
-            selection.add_after_installation(node, own)?;
+            selection.add_guests_after_reinstallation(node, own_name)?;
         }
         let (skipped, guests): (Vec<_>, _) =
             selection.guests.drain(..).partition(|guest| skip.contains(&guest.vmid));
         selection.guests = guests;
         selection.kept_stopped.extend(skipped);
-        let waiting = resources::waiting_for_lrm(node, own)?;
+        let waiting = resources::waiting_for_lrm(node, own_name)?;
         selection.kept_stopped.extend(waiting.into_iter().filter(|guest| skip.contains(&guest.vmid)));
-        let ha_guests = resources::in_state(node, |state| state == "started")?;
+        let ha_guests = resources::guests_in_state(node, |state| state == "started")?;
         selection.kept_stopped.retain(|guest| ha_guests.contains(&guest.vmid));
         for guest in &selection.kept_stopped {
             selection.notes.push(format!(
@@ -55,30 +55,30 @@ impl Selection {
         Ok(selection)
     }
 
-    fn add_after_installation(&mut self, node: &Node, own: &str) -> anyhow::Result<()> {
-        let here = observe::all_guests(node)?.remove(own).unwrap_or_default();
-        let here = Vec::from_iter(
-            here.iter().map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
+    fn add_guests_after_reinstallation(&mut self, node: &Node, own_name: &str) -> anyhow::Result<()> {
+        let local_guests = observe::all_guests(node)?.remove(own_name).unwrap_or_default();
+        let local_guests = Vec::from_iter(
+            local_guests.iter().map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
         );
-        let mut unstartable = self.compare_replicas(node, own, &here)?;
-        self.outdated.extend(here.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
-        for (guest, why) in disks::guests_with_missing_disks(node, own, &here)? {
-            self.notes.push(format!("{} on {own} stays stopped: {why}", guest.display_name()));
+        let mut unstartable = self.compare_replicas(node, own_name, &local_guests)?;
+        self.outdated.extend(local_guests.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
+        for (guest, reason) in disks::guests_with_missing_disks(node, own_name, &local_guests)? {
+            self.notes.push(format!("{} on {own_name} stays stopped: {reason}", guest.display_name()));
             unstartable.insert(guest.vmid);
         }
         // The HA request state overrides `onboot`. Resources that HA is already managing are left to HA, which may know
         // of another copy.
         let (ha_guests, managed) =
-            (resources::in_state(node, |state| state != "ignored")?, resources::managed(node)?);
-        let started = resources::in_state(node, |state| state == "started")?;
-        for guest in here.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
-            let is_wanted = match ha_guests.contains(&guest.vmid) {
+            (resources::guests_in_state(node, |state| state != "ignored")?, resources::managed_guests(node)?);
+        let started = resources::guests_in_state(node, |state| state == "started")?;
+        for guest in local_guests.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
+            let should_start = match ha_guests.contains(&guest.vmid) {
                 true => started.contains(&guest.vmid),
-                false => guests::config(node, own, guest.kind, guest.vmid)?.starts_on_boot,
+                false => guests::config(node, own_name, guest.kind, guest.vmid)?.starts_on_boot,
             };
             if unstartable.contains(&guest.vmid) {
                 self.kept_stopped.push(guest);
-            } else if is_wanted && !self.guests.contains(&guest) {
+            } else if should_start && !self.guests.contains(&guest) {
                 self.guests.push(guest);
             }
         }
@@ -89,13 +89,13 @@ impl Selection {
     fn compare_replicas(
         &mut self,
         node: &Node,
-        own: &str,
-        here: &[StoppedGuest],
+        own_name: &str,
+        local_guests: &[StoppedGuest],
     ) -> anyhow::Result<BTreeSet<u32>> {
         if !restored::is_held(node)? {
             return Ok(BTreeSet::new());
         }
-        let comparison = replicas::compare(node, own, &Vec::from_iter(here.iter().map(|guest| guest.vmid)))?;
+        let comparison = replicas::compare(node, own_name, &Vec::from_iter(local_guests.iter().map(|guest| guest.vmid)))?;
         let (verdicts, was_enabled) = (comparison.jobs, node.pmxcfs().list(HELD_REPLICATION)?);
         self.notes.extend(comparison.without_job.iter().map(|vmid| {
             format!("guest {vmid} was replicated by a job that is not in the archive: another node may have a newer copy \
@@ -108,18 +108,18 @@ impl Selection {
                 .map(|(job, _)| job.vmid),
         );
         for (job, verdict) in verdicts {
-            let Some(guest) = here.iter().find(|guest| guest.vmid == job.vmid) else { continue };
-            let (title, directory, Job { id, vmid, target, .. }) =
+            let Some(guest) = local_guests.iter().find(|guest| guest.vmid == job.vmid) else { continue };
+            let (guest_name, directory, Job { id, vmid, target, .. }) =
                 (guest.display_name(), guest.kind.directory(), &job);
             self.notes.extend(match &verdict {
                 Verdict::Safe => None,
                 Verdict::TargetIsNewer => Some(format!(
-                    "{title} on {own} stays stopped (onboot: 0) and job {id} stays disabled: {target} has a newer \
-                     copy of its disks. To use that copy, run \"mv /etc/pve/nodes/{own}/{directory}/{vmid}.conf \
+                    "{guest_name} on {own_name} stays stopped (onboot: 0) and job {id} stays disabled: {target} has a newer \
+                     copy of its disks. To use that copy, run \"mv /etc/pve/nodes/{own_name}/{directory}/{vmid}.conf \
                      /etc/pve/nodes/{target}/{directory}/\", then \"pvesr enable {id}\""
                 )),
-                Verdict::Unknown(why) => Some(format!(
-                    "replication job {id} of {title} stays disabled: {why}. Make sure that {target} has no newer \
+                Verdict::Unknown(reason) => Some(format!(
+                    "replication job {id} of {guest_name} stays disabled: {reason}. Make sure that {target} has no newer \
                      copy, which the job would overwrite, then run \"pvesr enable {id}\""
                 )),
             });

@@ -33,7 +33,7 @@ const POWER_OFF_TIME: Duration = Duration::from_secs(60);
 type Step = (&'static str, fn(&mut Shutdown<'_>) -> anyhow::Result<String>);
 
 const PREPARATORY_STEPS: [Step; 2] =
-    [("reach every member", |shutdown| shutdown.reach()), ("disarm high availability", |shutdown| shutdown.disarm())];
+    [("reach every member", |shutdown| shutdown.check_members()), ("disarm high availability", |shutdown| shutdown.disarm())];
 const FINAL_STEPS: [Step; 3] = [
     ("shut the guests down", |shutdown| shutdown.stop_guests()),
     ("set Ceph's flag noout", |shutdown| shutdown.set_noout()),
@@ -90,13 +90,13 @@ impl Operation for Request {
 }
 
 /// Returns the problems that prevent a shutdown unless it is forced.
-pub fn refusals(node: &Node) -> anyhow::Result<Vec<String>> {
-    let (mut problems, up) = (Vec::new(), online(node)?);
+pub fn find_problems(node: &Node) -> anyhow::Result<Vec<String>> {
+    let (mut problems, online_members) = (Vec::new(), online(node)?);
     if let Some(conf) = observe::shared_conf(node)? {
-        let off =
-            Vec::from_iter(conf.nodes().into_iter().map(|one| one.name).filter(|name| !up.contains(name)));
+        let offline =
+            Vec::from_iter(conf.nodes().into_iter().map(|member_node| member_node.name).filter(|name| !online_members.contains(name)));
         problems
-            .extend((!off.is_empty()).then(|| format!("these nodes are not online and may be running guests: {}", off.join(", "))));
+            .extend((!offline.is_empty()).then(|| format!("these nodes are not online and may be running guests: {}", offline.join(", "))));
         problems.extend((!observe::is_pmxcfs_quorate(node)?).then(|| "the cluster has no quorum".to_owned()));
     }
     if ManagerStatus::read(node)?.is_frozen() {
@@ -114,7 +114,7 @@ pub fn has_begun(node: &Node) -> bool {
 
 /// Shuts the cluster down on behalf of a UPS daemon. The shutdown is forced, and runs in this process so that no other
 /// operation can block it. `report` receives a line for each step.
-pub fn on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut(String)) -> anyhow::Result<()> {
+pub fn run_on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut(String)) -> anyhow::Result<()> {
     let seconds =
         seconds.map_or(Some(DEFAULT_BATTERY_SECONDS), |text| text.parse().ok()).filter(|seconds| *seconds >= MIN_SECONDS);
     let seconds =
@@ -131,16 +131,16 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut(Str
         result: "begun".to_owned(),
         ..Entry::for_cluster(&cluster, Vec::new())
     };
-    let entry = Entry { node: shutdown.own.clone(), caller: operation::audit::Origin::detect(node), ..entry };
+    let entry = Entry { node: shutdown.own_name.clone(), caller: operation::audit::Origin::detect(node), ..entry };
     shutdown.notes.extend(
         operation::audit::append(node, entry).err().map(|error| operation::audit::not_audited_message(&error)),
     );
     // A failure of the preparatory steps does not make the shutdown incomplete, because the later steps compensate for
     // it.
-    let first = PREPARATORY_STEPS.iter().map(|step| (step, false));
-    for ((name, step), is_needed) in first.chain(FINAL_STEPS.iter().map(|step| (step, true))) {
+    let preparatory = PREPARATORY_STEPS.iter().map(|step| (step, false));
+    for ((name, step), is_required) in preparatory.chain(FINAL_STEPS.iter().map(|step| (step, true))) {
         let result = step(&mut shutdown);
-        is_complete &= result.is_ok() || !is_needed;
+        is_complete &= result.is_ok() || !is_required;
         report(format!("{name}: {}", result.unwrap_or_else(|error| format!("failed: {error:#}"))));
         shutdown.notes.drain(..).for_each(&mut report);
     }
@@ -153,7 +153,7 @@ pub fn on_battery(node: &Node, seconds: Option<&str>, mut report: impl FnMut(Str
 
 struct Shutdown<'n> {
     node: &'n Node,
-    own: String,
+    own_name: String,
     /// The online members and their addresses. The addresses are kept here because pmxcfs may drop them as members
     /// power off.
     members: BTreeMap<String, String>,
@@ -164,16 +164,16 @@ struct Shutdown<'n> {
     deadline: Deadline,
     /// The deadline by which all guests must be stopped.
     guest_deadline: Deadline,
-    /// Whether a UPS triggered the shutdown. It cuts the power to all nodes soon after this node has halted, so this
-    /// node powers off last.
+    /// Whether a UPS triggered the shutdown. The UPS cuts the power to all nodes soon after this node has halted, so
+    /// this node powers off last.
     is_on_battery: bool,
     notes: Vec<String>,
 }
 
 impl<'n> Shutdown<'n> {
     fn new(node: &'n Node, deadline: Deadline) -> anyhow::Result<Self> {
-        let own = names::own_name(node)?;
-        let mut members = BTreeMap::from([(own.clone(), String::new())]);
+        let own_name = names::own_name(node)?;
+        let mut members = BTreeMap::from([(own_name.clone(), String::new())]);
         let (names, members_error) = match online(node) {
             Ok(names) => (names, None),
             Err(error) => (Vec::new(), Some(error)),
@@ -181,11 +181,11 @@ impl<'n> Shutdown<'n> {
         for name in names {
             members.insert(name.clone(), member_ssh::address(node, &name).unwrap_or(name));
         }
-        let left = deadline.remaining(node);
-        let guest_deadline = Deadline::after(node, left - POWER_OFF_TIME.min(left / 4));
+        let remaining = deadline.remaining(node);
+        let guest_deadline = Deadline::after(node, remaining - POWER_OFF_TIME.min(remaining / 4));
         Ok(Self {
             node,
-            own,
+            own_name,
             members,
             members_error,
             unprepared: Vec::new(),
@@ -196,23 +196,23 @@ impl<'n> Shutdown<'n> {
         })
     }
 
-    fn run_on_member(&self, name: &str, args: &[String], limit: Duration) -> anyhow::Result<String> {
-        if name == self.own {
+    fn run_on_member(&self, name: &str, args: &[String], timeout: Duration) -> anyhow::Result<String> {
+        if name == self.own_name {
             return member::run_step(self.node, args);
         }
         let program = operation::program_path();
-        let line = [program.as_str(), member::COMMAND].into_iter().chain(args.iter().map(String::as_str));
-        self.ssh(name, &Vec::from_iter(line), limit)
+        let command = [program.as_str(), member::COMMAND].into_iter().chain(args.iter().map(String::as_str));
+        self.ssh(name, &Vec::from_iter(command), timeout)
     }
 
-    fn ssh(&self, name: &str, line: &[&str], limit: Duration) -> anyhow::Result<String> {
-        let output = member_ssh::run_at(self.node, name, &self.members[name], line, limit)?;
+    fn ssh(&self, name: &str, command: &[&str], timeout: Duration) -> anyhow::Result<String> {
+        let output = member_ssh::run_at(self.node, name, &self.members[name], command, timeout)?;
         ensure!(output.is_success(), "{}", output.tail().replace('\n', " | "));
         Ok(output.stdout)
     }
 
     /// Runs `work` for all members concurrently. Returns the members for which it failed, each with the reason.
-    fn on_each(
+    fn run_on_all_members(
         &mut self,
         work: impl Fn(&Self, &str) -> anyhow::Result<String> + Sync,
     ) -> BTreeMap<String, String> {
@@ -230,61 +230,61 @@ impl<'n> Shutdown<'n> {
         failed
     }
 
-    fn names_unless_failed(&self, failed: &BTreeMap<String, String>) -> anyhow::Result<String> {
-        let reasons = Vec::from_iter(failed.iter().map(|(name, why)| format!("{name}: {why}")));
+    fn ensure_no_failures(&self, failed: &BTreeMap<String, String>) -> anyhow::Result<String> {
+        let reasons = Vec::from_iter(failed.iter().map(|(name, reason)| format!("{name}: {reason}")));
         ensure!(reasons.is_empty(), "{}", reasons.join("; "));
         Ok(Vec::from_iter(self.members.keys().map(String::as_str)).join(", "))
     }
 
-    fn reach(&mut self) -> anyhow::Result<String> {
-        let limit = TOOL_TIMEOUT.min(self.guest_deadline.remaining(self.node) / 4);
-        let failed = self.on_each(|shutdown, name| shutdown.run_on_member(name, &["ready".to_owned()], limit));
-        self.unprepared = failed.keys().filter(|name| **name != self.own).cloned().collect();
+    fn check_members(&mut self) -> anyhow::Result<String> {
+        let timeout = TOOL_TIMEOUT.min(self.guest_deadline.remaining(self.node) / 4);
+        let failed = self.run_on_all_members(|shutdown, name| shutdown.run_on_member(name, &["ready".to_owned()], timeout));
+        self.unprepared = failed.keys().filter(|name| **name != self.own_name).cloned().collect();
         if let Some(error) = self.members_error.take() {
             return Err(error.context("cannot determine the other members, so they will not be shut down"));
         }
-        self.names_unless_failed(&failed)
+        self.ensure_no_failures(&failed)
     }
 
     fn disarm(&mut self) -> anyhow::Result<String> {
         let node = self.node;
         let is_needed = disarm::is_needed(node)?;
-        Outage::change(node, |outage| {
-            outage.is_disarmed |= is_needed;
-            outage.unwatched.extend(self.members.keys().cloned());
+        Outage::update(node, |outage| {
+            outage.has_disarmed_ha |= is_needed;
+            outage.without_watchdog.extend(self.members.keys().cloned());
         })?;
-        if !Outage::load(node)?.is_some_and(|outage| outage.is_disarmed) {
+        if !Outage::load(node)?.is_some_and(|outage| outage.has_disarmed_ha) {
             return Ok("HA is not armed".to_owned());
         }
-        let limit = self.guest_deadline.within(node, self.guest_deadline.remaining(node) / 2);
-        disarm::disarm_and_ignore_resources(node, limit).map(|()| "no node holds a watchdog".to_owned())
+        let timeout = self.guest_deadline.within(node, self.guest_deadline.remaining(node) / 2);
+        disarm::disarm_and_ignore_resources(node, timeout).map(|()| "no node holds a watchdog".to_owned())
     }
 
     fn stop_guests(&mut self) -> anyhow::Result<String> {
         let node = self.node;
-        // If Ceph does not respond, the start does not wait for any number of OSDs.
+        // If Ceph does not respond, the count is 0, so the start will not wait for OSDs.
         let osds = ceph::osds_up(node).unwrap_or(0);
         // Unprepared members are powered off first. Proxmox VE shuts their guests down with the node, and has the whole
         // timeout to do so.
-        let mut failed = self.on_each(|shutdown, name| match shutdown.is_prepared(name) {
+        let mut failed = self.run_on_all_members(|shutdown, name| match shutdown.is_prepared(name) {
             true => Ok(String::new()),
             false => shutdown.ssh(name, &["systemctl", "poweroff"], TOOL_TIMEOUT),
         });
         self.shut_down_by_order(osds);
-        let left = self.guest_deadline.remaining(node);
-        let args = ["guests".to_owned(), left.as_secs().to_string(), osds.to_string()];
-        let limit = left + self.deadline.remaining(node).saturating_sub(left) / 2;
-        failed.extend(self.on_each(|shutdown, name| match shutdown.is_prepared(name) {
-            true => shutdown.run_on_member(name, &args, limit),
+        let remaining = self.guest_deadline.remaining(node);
+        let args = ["guests".to_owned(), remaining.as_secs().to_string(), osds.to_string()];
+        let timeout = remaining + self.deadline.remaining(node).saturating_sub(remaining) / 2;
+        failed.extend(self.run_on_all_members(|shutdown, name| match shutdown.is_prepared(name) {
+            true => shutdown.run_on_member(name, &args, timeout),
             false => Ok(String::new()),
         }));
         let is_empty = |name: &String| {
             self.members.contains_key(name) && !failed.contains_key(name) && !self.unprepared.contains(name)
         };
         if node.exists(OUTAGE) {
-            Outage::change(node, |outage| outage.unwatched.retain(|name| !is_empty(name)))?;
+            Outage::update(node, |outage| outage.without_watchdog.retain(|name| !is_empty(name)))?;
         }
-        self.names_unless_failed(&failed)
+        self.ensure_no_failures(&failed)
     }
 
     fn is_prepared(&self, name: &str) -> bool {
@@ -298,40 +298,40 @@ impl<'n> Shutdown<'n> {
         if self.members.keys().filter(|name| self.is_prepared(name)).count() < 2 {
             return;
         }
-        let (args, limit) =
+        let (args, timeout) =
             (["record".to_owned(), osds.to_string()], (2 * TOOL_TIMEOUT).min(self.guest_deadline.remaining(node) / 4));
-        let mut failed = self.on_each(|shutdown, name| {
-            if shutdown.is_prepared(name) { shutdown.run_on_member(name, &args, limit) } else { Ok(String::new()) }
+        let mut failed = self.run_on_all_members(|shutdown, name| {
+            if shutdown.is_prepared(name) { shutdown.run_on_member(name, &args, timeout) } else { Ok(String::new()) }
         });
         let mut orders: BTreeMap<u64, BTreeSet<String>> = BTreeMap::new();
         self.notes.retain(|note| {
             let Some((name, list)) = note.split_once(&format!(": {}", member::ORDERS_PREFIX)) else { return true };
-            for order in list.split_whitespace().filter_map(|word| word.parse().ok()) {
+            for order in list.split_whitespace().filter_map(|value| value.parse().ok()) {
                 orders.entry(order).or_default().insert(name.to_owned());
             }
             false
         });
-        // The lockstep is skipped if any member failed. A member with an older `pve` binary would have no time left for
-        // its own guests.
+        // The lockstep is skipped if any member failed, because a member with an older `pve` binary would have no time
+        // left for its own guests.
         if failed.is_empty() && orders.len() > 1 {
-            for (later, (order, names)) in orders.iter().enumerate().rev() {
-                let left = self.guest_deadline.remaining(node);
-                let limit = time_for_order(left, later);
+            for (later_orders, (order, names)) in orders.iter().enumerate().rev() {
+                let remaining = self.guest_deadline.remaining(node);
+                let timeout = time_for_order(remaining, later_orders);
                 let args = [
                     "order".to_owned(),
                     order.to_string(),
-                    limit.as_secs().to_string(),
-                    left.as_secs().to_string(),
+                    timeout.as_secs().to_string(),
+                    remaining.as_secs().to_string(),
                 ];
                 let recipients = Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
-                failed.extend(self.on_each(|shutdown, name| match recipients.iter().any(|other| other == name) {
-                    true => shutdown.run_on_member(name, &args, limit + TOOL_TIMEOUT / 2),
+                failed.extend(self.run_on_all_members(|shutdown, name| match recipients.iter().any(|other| other == name) {
+                    true => shutdown.run_on_member(name, &args, timeout + TOOL_TIMEOUT / 2),
                     false => Ok(String::new()),
                 }));
             }
         }
-        let notes = failed.iter().map(|(name, why)| {
-            format!("the startup order was not kept across nodes because of a failure on {name}: {why}")
+        let notes = failed.iter().map(|(name, reason)| {
+            format!("the startup order was not kept across nodes because of a failure on {name}: {reason}")
         });
         self.notes.extend(notes);
     }
@@ -341,7 +341,7 @@ impl<'n> Shutdown<'n> {
             return Ok("the cluster does not run Ceph".to_owned());
         }
         if !ceph::is_noout(self.node)? {
-            Outage::change(self.node, |outage| outage.is_noout = true)?;
+            Outage::update(self.node, |outage| outage.has_set_noout = true)?;
             ceph::set_noout(self.node, true)?;
         }
         Ok("noout is set".to_owned())
@@ -355,33 +355,33 @@ impl<'n> Shutdown<'n> {
 
     fn monitor_nodes(&self) -> anyhow::Result<Vec<String>> {
         let conf = self.node.pmxcfs().read(ceph::CONF)?.unwrap_or_default();
-        let has_one =
+        let has_monitor =
             |name: &&String| ceph::daemons_in_conf(&conf, name).iter().any(|daemon| daemon.starts_with("mon."));
-        Ok(self.members.keys().filter(has_one).cloned().collect())
+        Ok(self.members.keys().filter(has_monitor).cloned().collect())
     }
 
     fn power_off(&mut self) -> anyhow::Result<String> {
-        let last = self.monitor_nodes().unwrap_or_default();
-        let left = self.deadline.remaining(self.node);
+        let monitors = self.monitor_nodes().unwrap_or_default();
+        let remaining = self.deadline.remaining(self.node);
         let args = |name: &str| {
-            let is_very_last = |name: &str| self.is_on_battery && name == self.own;
-            let goes_before = |other: &&String| match is_very_last(name) {
+            let powers_off_last = |name: &str| self.is_on_battery && name == self.own_name;
+            let powers_off_earlier = |other: &&String| match powers_off_last(name) {
                 true => *other != name,
-                false => last.iter().any(|one| one == name) && !last.contains(other) && !is_very_last(other),
+                false => monitors.iter().any(|monitor_node| monitor_node == name) && !monitors.contains(other) && !powers_off_last(other),
             };
-            let first = Vec::from_iter(self.members.keys().filter(goes_before).map(String::as_str)).join(",");
-            let limit = if is_very_last(name) { left * 3 / 4 } else { left / 2 };
+            let predecessors = Vec::from_iter(self.members.keys().filter(powers_off_earlier).map(String::as_str)).join(",");
+            let timeout = if powers_off_last(name) { remaining * 3 / 4 } else { remaining / 2 };
             // "-" stands for an empty list, and cannot be a node name.
-            ["off", &limit.as_secs().to_string(), if first.is_empty() { "-" } else { &first }]
+            ["off", &timeout.as_secs().to_string(), if predecessors.is_empty() { "-" } else { &predecessors }]
                 .map(str::to_owned)
         };
         let args = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), args(name))));
-        let mut failed = self.on_each(|shutdown, name| match name != shutdown.own && shutdown.is_prepared(name) {
+        let mut failed = self.run_on_all_members(|shutdown, name| match name != shutdown.own_name && shutdown.is_prepared(name) {
             true => shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2),
             false => Ok(String::new()),
         });
-        let own = member::run_step(self.node, &args[&self.own]);
-        failed.extend(own.err().map(|error| (self.own.clone(), format!("{error:#}"))));
-        self.names_unless_failed(&failed)
+        let local_result = member::run_step(self.node, &args[&self.own_name]);
+        failed.extend(local_result.err().map(|error| (self.own_name.clone(), format!("{error:#}"))));
+        self.ensure_no_failures(&failed)
     }
 }

@@ -59,14 +59,14 @@ pub struct Request {
     /// This node's name.
     pub own: String,
     /// How long to wait for the guests' storages.
-    pub patience: Duration,
-    /// This is the last automatic attempt, so HA no longer waits for guests that fail.
-    pub is_last: bool,
+    #[serde(rename = "patience")] pub storage_timeout: Duration,
+    /// Whether this is the last automatic attempt, in which case HA no longer waits for guests that fail.
+    #[serde(rename = "is_last")] pub is_last_attempt: bool,
 }
 
 /// Returns the target of a start, as recorded in its journal.
-pub fn target(own: &str) -> String {
-    format!("the guests of {own}")
+pub fn target(own_name: &str) -> String {
+    format!("the guests of {own_name}")
 }
 
 operation::register!(Request);
@@ -87,17 +87,17 @@ impl Operation for Request {
         let node = run.node;
         let hold = Hold::load(node)?.unwrap_or_default();
         run.step("prepare the node", |run| self.prepare(run).map(|()| ((), String::new())))?;
-        let storage_deadline = Deadline::after(node, self.patience);
-        let mut failures = starting::start_all(run, &self.own, &hold.guests, self.patience)?;
-        let left = Vec::from_iter(failures.iter().map(|(guest, _)| guest.clone()));
+        let storage_deadline = Deadline::after(node, self.storage_timeout);
+        let mut failures = starting::start_all(run, &self.own, &hold.guests, self.storage_timeout)?;
+        let failed_guests = Vec::from_iter(failures.iter().map(|(guest, _)| guest.clone()));
         let mut is_held = hold.awaits_user;
         if !is_held {
             let unready = starting::await_ha_guests(node, &self.own, storage_deadline)?;
-            is_held = !unready.is_empty() && !self.is_last;
+            is_held = !unready.is_empty() && !self.is_last_attempt;
             failures.extend(unready);
         }
         run.step("release the node", |run| {
-            for (guest, _) in failures.iter().filter(|_| self.is_last) {
+            for (guest, _) in failures.iter().filter(|_| self.is_last_attempt) {
                 if resources::keep_stopped(node, guest)? {
                     run.warn(format!(
                         "the HA resource {} is now in the state \"stopped\" until you start it",
@@ -106,8 +106,8 @@ impl Operation for Request {
                 }
             }
             match is_held {
-                true => Hold { guests: left.clone(), ..hold.clone() }.save(node),
-                false => Hold::release(node, left.clone()),
+                true => Hold { guests: failed_guests.clone(), ..hold.clone() }.save(node),
+                false => Hold::release(node, failed_guests.clone()),
             }?;
             if !is_held && let Err(error) = failback::release(node, &self.own) {
                 run.warn(format!(
@@ -122,7 +122,7 @@ impl Operation for Request {
         });
         if !failures.is_empty() {
             let reasons = Vec::from_iter(
-                failures.iter().map(|(guest, why)| format!("{} is not running: {why}", guest.display_name())),
+                failures.iter().map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name())),
             );
             released
                 .unwrap_or_else(|error| Some(format!("{error:#}")))
@@ -166,57 +166,57 @@ impl Request {
         if !is_outage && !is_restored {
             return Ok(None);
         }
-        let (ha_guests, members) = (resources::in_state(node, |state| state == "started")?, online(node)?);
-        let (mut unstarted, mut awaiting_user, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+        let (ha_guests, members) = (resources::guests_in_state(node, |state| state == "started")?, online(node)?);
+        let (mut unstarted, mut awaiting_user, mut problems) = (Vec::new(), Vec::new(), Vec::new());
         for name in members.iter().filter(|_| is_restored || !ha_guests.is_empty()) {
             match if *name == self.own {
-                Status::own(node, 0)
+                Status::local(node, 0)
             } else {
-                Status::of(node, name, Duration::ZERO)
+                Status::query(node, name, Duration::ZERO)
             } {
                 Ok(status) if status.guests.iter().any(|vmid| ha_guests.contains(vmid)) => {
                     unstarted.push(name.as_str())
                 }
                 Ok(status) => awaiting_user.extend(status.awaits_user.then_some(name.as_str())),
                 Err(error) => {
-                    unknown.push(format!("{name} did not report whether its guests have started: {error:#}"))
+                    problems.push(format!("{name} did not report whether its guests have started: {error:#}"))
                 }
             }
         }
-        let what = if is_restored { "HA and the scheduled jobs stay held back" } else { "HA stays disarmed" };
+        let held_back = if is_restored { "HA and the scheduled jobs stay held back" } else { "HA stays disarmed" };
         if !unstarted.is_empty() {
             return Ok(Some(format!(
-                "{what} until the HA guests of {} are running or have been skipped",
+                "{held_back} until the HA guests of {} are running or have been skipped",
                 unstarted.join(", ")
             )));
         }
         // HA would recover the guests of an offline member without checking their disks.
-        let listed = observe::shared_conf(node)?.unwrap_or_default().nodes();
+        let configured = observe::shared_conf(node)?.unwrap_or_default().nodes();
         awaiting_user.extend(
-            listed
+            configured
                 .iter()
-                .map(|listed| listed.name.as_str())
+                .map(|configured| configured.name.as_str())
                 .filter(|name| !members.iter().any(|member| member == name)),
         );
-        if !self.is_last {
+        if !self.is_last_attempt {
             if is_outage {
-                unknown.extend(missing_storage(node, &self.own, &members, &ha_guests)?);
+                problems.extend(missing_storage(node, &self.own, &members, &ha_guests)?);
             }
             ensure!(
-                unknown.is_empty(),
-                "{what} because {}. Fix the cause and run sddc.pve.start again",
-                unknown.join("; ")
+                problems.is_empty(),
+                "{held_back} because {}. Fix the cause and run sddc.pve.start again",
+                problems.join("; ")
             );
         }
         if is_outage {
-            if let Some(why) = unavailable_ceph_data(node) {
-                bail!("{why}: run sddc.pve.start again when \"ceph -s\" shows all placement groups as active");
+            if let Some(reason) = unavailable_ceph_data(node) {
+                bail!("{reason}: run sddc.pve.start again when \"ceph -s\" shows all placement groups as active");
             }
             Outage::end(node, run.deadline)?;
         }
         match (is_restored, awaiting_user.is_empty()) {
             (true, false) => {
-                Ok(Some(format!("{what} until sddc.pve.start has run on {}", awaiting_user.join(", "))))
+                Ok(Some(format!("{held_back} until sddc.pve.start has run on {}", awaiting_user.join(", "))))
             }
             (true, true) => restored::release(node).map(|()| None),
             (false, _) => Ok(None),
@@ -228,20 +228,20 @@ impl Request {
 /// guests as soon as it is armed.
 fn missing_storage(
     node: &Node,
-    own: &str,
+    own_name: &str,
     online: &[String],
     ha_guests: &BTreeSet<u32>,
 ) -> anyhow::Result<Vec<String>> {
     let (conf, mut needed) = (observe::shared_conf(node)?.unwrap_or_default(), BTreeSet::new());
-    for (name, all) in observe::all_guests(node)?
+    for (name, node_guests) in observe::all_guests(node)?
         .iter()
         .filter(|(name, _)| !online.contains(name) && conf.node(name).is_some())
     {
-        for guest in all.iter().filter(|guest| ha_guests.contains(&guest.vmid)) {
+        for guest in node_guests.iter().filter(|guest| ha_guests.contains(&guest.vmid)) {
             needed.extend(guests::config(node, name, Kind::from_vmlist(&guest.kind), guest.vmid)?.storages);
         }
     }
-    let shared = storages::shared(&observe::storage_list(node)?, own);
+    let shared = storages::shared(&observe::storage_list(node)?, own_name);
     needed.retain(|storage| shared.contains(storage));
     if !needed.is_empty() {
         let active = pvesm::active(node, STORAGE_STATUS_TIMEOUT)?;
@@ -269,7 +269,7 @@ pub fn is_due(node: &Node, is_requested: bool) -> anyhow::Result<bool> {
 /// Waits until this node has quorum and has finished booting.
 pub fn await_node(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "this node to be ready for guests", POLL_INTERVAL, || {
-        Ok(not_ready(node)?.map_or(Progress::Done(()), |why| Progress::Pending(why.to_owned())))
+        Ok(not_ready_reason(node)?.map_or(Progress::Done(()), |reason| Progress::Pending(reason.to_owned())))
     })
 }
 
@@ -277,8 +277,8 @@ pub fn await_node(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
 pub fn await_cluster(node: &Node, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     deadline.wait(node, "the cluster", POLL_INTERVAL, || {
         let missing = missing_members_and_osds(node)?;
-        let is_over = missing.is_empty() || deadline.is_expired(node);
-        Ok(if is_over { Progress::Done(missing) } else { Progress::Pending(missing.join("; ")) })
+        let is_done = missing.is_empty() || deadline.is_expired(node);
+        Ok(if is_done { Progress::Done(missing) } else { Progress::Pending(missing.join("; ")) })
     })
 }
 
@@ -319,13 +319,13 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
     let mut lines = await_cluster(node, Deadline::after(node, BOOT_TIMEOUT))?;
     let cluster_name =
         observe::shared_conf(node)?.unwrap_or_default().cluster_name().unwrap_or_default().to_owned();
-    let (own, storage_deadline, retry_deadline) =
+    let (own_name, storage_deadline, retry_deadline) =
         (names::own_name(node)?, Deadline::after(node, BOOT_TIMEOUT), Deadline::after(node, RETRY_PERIOD));
     // The deadline of this wait is later than the end of the retries, to leave time for the last attempt.
-    let end = Deadline::after(node, RETRY_PERIOD + 2 * START_TIMEOUT).wait(node, "the guests to start", RETRY_INTERVAL, || {
+    let result = Deadline::after(node, RETRY_PERIOD + 2 * START_TIMEOUT).wait(node, "the guests to start", RETRY_INTERVAL, || {
         let _lock = lock(node)?;
-        let (patience, is_last) = (storage_deadline.remaining(node), retry_deadline.is_expired(node));
-        let request = Request { cluster_name: cluster_name.clone(), own: own.clone(), patience, is_last };
+        let (storage_timeout, is_last_attempt) = (storage_deadline.remaining(node), retry_deadline.is_expired(node));
+        let request = Request { cluster_name: cluster_name.clone(), own: own_name.clone(), storage_timeout, is_last_attempt };
         let attempt = operation::recover_previous(node, KIND, &request.target(), START_TIMEOUT, false).and_then(|_| {
             Ok(if is_due(node, false)? {
                 operation::perform(node, request, START_TIMEOUT)?.warnings
@@ -338,7 +338,7 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
                 node.write(WARNINGS_FILE, warnings.join("\n").as_bytes(), FileMode::Private)?;
                 Progress::Done([warnings, vec!["the guests have been started".to_owned()]].concat())
             }
-            Err(error) if is_last => {
+            Err(error) if is_last_attempt => {
                 let warnings =
                     error.downcast_ref::<operation::Failed>().map(|failed| failed.journal.warnings.clone());
                 Progress::Done([warnings.unwrap_or_default(), vec![format!("{error:#}")]].concat())
@@ -348,13 +348,13 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
     });
     // If a guest has not been started by now, it must not start unexpectedly at some later boot.
     AT_BOOT.clear(node)?;
-    lines.extend(end.unwrap_or_else(|error| vec![format!("{error:#}")]));
+    lines.extend(result.unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(lines.join("; "))
 }
 
-/// Returns the reason why this node cannot start guests yet. If the node were released before pve-guests.service has
-/// run in this boot, that unit would start all guests with `onboot`.
-fn not_ready(node: &Node) -> anyhow::Result<Option<&'static str>> {
+/// Returns the reason why this node cannot start guests yet. The node must not be released before pve-guests.service
+/// has run in this boot, because that unit would then start all guests with `onboot`.
+fn not_ready_reason(node: &Node) -> anyhow::Result<Option<&'static str>> {
     let is_standalone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
     if !is_standalone && !observe::is_pmxcfs_quorate(node)? {
         return Ok(Some("the node has no quorum"));
@@ -366,13 +366,13 @@ fn not_ready(node: &Node) -> anyhow::Result<Option<&'static str>> {
 
 fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {
     let Some(hold) = Hold::load(node)? else { return Ok(Vec::new()) };
-    let up = online(node)?;
+    let online_members = online(node)?;
     let mut missing = Vec::from_iter(
-        hold.members.iter().filter(|name| !up.contains(name)).map(|name| format!("{name} is not online")),
+        hold.members.iter().filter(|name| !online_members.contains(name)).map(|name| format!("{name} is not online")),
     );
     if hold.osds > 0 {
         missing.extend(match ceph::osds_up(node) {
-            Ok(up) if up < hold.osds => Some(format!("only {up} of {} OSDs are up", hold.osds)),
+            Ok(osds_up) if osds_up < hold.osds => Some(format!("only {osds_up} of {} OSDs are up", hold.osds)),
             Ok(_) => unavailable_ceph_data(node),
             Err(error) => Some(format!("{error:#}")),
         });
@@ -383,7 +383,7 @@ fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {
 /// If the shutdown included Ceph, returns the reason why some of its data is still unavailable.
 fn unavailable_ceph_data(node: &Node) -> Option<String> {
     let query = || {
-        let has_ceph = Outage::load(node)?.is_some_and(|outage| outage.is_noout)
+        let has_ceph = Outage::load(node)?.is_some_and(|outage| outage.has_set_noout)
             || Hold::load(node)?.is_some_and(|hold| hold.osds > 0);
         if has_ceph { ceph::unavailable_reason(node) } else { Ok(None) }
     };

@@ -31,7 +31,7 @@ struct Guest {
 /// The shutdown of this node's running guests.
 pub(super) struct GuestShutdown<'n> {
     node: &'n Node,
-    own: &'n str,
+    own_name: &'n str,
     deadline: Deadline,
     /// The reason why each guest's last shutdown request was refused.
     refused: BTreeMap<u32, String>,
@@ -40,8 +40,8 @@ pub(super) struct GuestShutdown<'n> {
 }
 
 impl<'n> GuestShutdown<'n> {
-    pub(super) fn new(node: &'n Node, own: &'n str, deadline: Deadline) -> Self {
-        Self { node, own, deadline, refused: BTreeMap::new(), notes: Vec::new() }
+    pub(super) fn new(node: &'n Node, own_name: &'n str, deadline: Deadline) -> Self {
+        Self { node, own_name, deadline, refused: BTreeMap::new(), notes: Vec::new() }
     }
 
     /// Requests the shutdown of the guests with this startup order. Waits until they have stopped, their `down` timeout
@@ -49,9 +49,9 @@ impl<'n> GuestShutdown<'n> {
     pub(super) fn shut_down_order(&mut self, order: u64, limit: Deadline) -> anyhow::Result<()> {
         let node = self.node;
         let group = self.running(|guest| guest.config.startup.order() == order)?;
-        let longest =
+        let longest_timeout =
             group.iter().map(|guest| guest.config.startup.down.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs)).max();
-        let limit = limit.within(node, longest.unwrap_or_default());
+        let limit = limit.within(node, longest_timeout.unwrap_or_default());
         let pending = self.request_shutdown(&group, limit);
         limit.wait(node, "the guests to shut down", POLL_INTERVAL, || {
             let is_done =
@@ -68,41 +68,41 @@ impl<'n> GuestShutdown<'n> {
         if orders.is_empty() {
             return Ok(());
         }
-        for (later, order) in orders.into_iter().enumerate().rev() {
-            self.shut_down_order(order, deadline.within(node, time_for_order(deadline.remaining(node), later)))?;
+        for (later_orders, order) in orders.into_iter().enumerate().rev() {
+            self.shut_down_order(order, deadline.within(node, time_for_order(deadline.remaining(node), later_orders)))?;
         }
-        let mut retry = Deadline::after(node, Duration::ZERO);
-        let late = deadline.wait(node, "the guests to shut down", POLL_INTERVAL, || {
-            let mut left = self.running(|_| true)?;
-            if left.is_empty() || deadline.is_expired(node) {
-                return Ok(Progress::Done(left));
+        let mut next_retry = Deadline::after(node, Duration::ZERO);
+        let overdue = deadline.wait(node, "the guests to shut down", POLL_INTERVAL, || {
+            let mut remaining = self.running(|_| true)?;
+            if remaining.is_empty() || deadline.is_expired(node) {
+                return Ok(Progress::Done(remaining));
             }
-            if retry.is_expired(node) {
-                left.retain(|guest| self.refused.contains_key(&guest.id.vmid));
-                self.request_shutdown(&left, Deadline::after(node, DELIVERY_TIMEOUT));
-                retry = Deadline::after(node, RETRY_INTERVAL);
+            if next_retry.is_expired(node) {
+                remaining.retain(|guest| self.refused.contains_key(&guest.id.vmid));
+                self.request_shutdown(&remaining, Deadline::after(node, DELIVERY_TIMEOUT));
+                next_retry = Deadline::after(node, RETRY_INTERVAL);
             }
             Ok(Progress::Pending(String::new()))
         })?;
-        self.force_stop(&late)
+        self.force_stop(&overdue)
     }
 
     /// Returns the running guests that satisfy `matches`. `qm` and `pct` take a second each, so each is called only if
     /// needed.
     fn running(&self, matches: impl Fn(&Guest) -> bool) -> anyhow::Result<Vec<Guest>> {
-        let mut all = Vec::new();
-        for guest in observe::all_guests(self.node)?.remove(self.own).unwrap_or_default() {
+        let mut matching = Vec::new();
+        for guest in observe::all_guests(self.node)?.remove(self.own_name).unwrap_or_default() {
             let id = StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
-            let guest = Guest { config: guests::config(self.node, self.own, id.kind, id.vmid)?, id };
-            all.extend(matches(&guest).then_some(guest));
+            let guest = Guest { config: guests::config(self.node, self.own_name, id.kind, id.vmid)?, id };
+            matching.extend(matches(&guest).then_some(guest));
         }
         for kind in [Kind::Qemu, Kind::Lxc] {
-            if all.iter().any(|guest| guest.id.kind == kind) {
+            if matching.iter().any(|guest| guest.id.kind == kind) {
                 let running = guests::running(self.node, kind, TOOL_TIMEOUT)?;
-                all.retain(|guest| guest.id.kind != kind || running.contains(&guest.id.vmid));
+                matching.retain(|guest| guest.id.kind != kind || running.contains(&guest.id.vmid));
             }
         }
-        Ok(all)
+        Ok(matching)
     }
 
     /// Sends a shutdown request to each guest. Returns the guests that accepted it and may still be running.
@@ -110,7 +110,7 @@ impl<'n> GuestShutdown<'n> {
         let (node, deadline) = (self.node, self.deadline);
         self.resume_paused(group);
         // If the HA state is unreadable, `qm` cannot forward a request to HA either.
-        let managed = resources::managed(node).unwrap_or_default();
+        let managed = resources::managed_guests(node).unwrap_or_default();
         let results = node.parallel_map(group, MAX_PARALLEL, |Guest { id, config }| {
             let timeout = match () {
                 // The command returns immediately, and HA stops the guest forcibly when the timeout expires.
@@ -133,7 +133,7 @@ impl<'n> GuestShutdown<'n> {
             self.refused.remove(&guest.id.vmid);
             match result {
                 Ok(is_pending) => pending.extend(is_pending.then_some(guest.id.vmid)),
-                Err(why) => _ = self.refused.insert(guest.id.vmid, why),
+                Err(reason) => _ = self.refused.insert(guest.id.vmid, reason),
             }
         }
         pending
@@ -156,20 +156,20 @@ impl<'n> GuestShutdown<'n> {
         }
     }
 
-    fn force_stop(&mut self, late: &[Guest]) -> anyhow::Result<()> {
-        if late.is_empty() {
+    fn force_stop(&mut self, overdue: &[Guest]) -> anyhow::Result<()> {
+        if overdue.is_empty() {
             return Ok(());
         }
         let node = self.node;
         // The results are ignored, because the list of running guests shows whether each stop succeeded.
-        node.parallel_map(late, MAX_PARALLEL, |Guest { id, config }| {
+        node.parallel_map(overdue, MAX_PARALLEL, |Guest { id, config }| {
             guests::stop(node, id.kind, id.vmid, config.lock.is_some()).is_ok()
         });
-        let left = Vec::from_iter(self.running(|_| true)?.into_iter().map(|guest| guest.id));
-        for Guest { id, .. } in late.iter().filter(|guest| !left.contains(&guest.id)) {
+        let remaining = Vec::from_iter(self.running(|_| true)?.into_iter().map(|guest| guest.id));
+        for Guest { id, .. } in overdue.iter().filter(|guest| !remaining.contains(&guest.id)) {
             self.notes.push(match self.refused.get(&id.vmid) {
-                Some(why) => format!(
-                    "{} refused to shut down ({why}) and was stopped forcibly at the deadline",
+                Some(reason) => format!(
+                    "{} refused to shut down ({reason}) and was stopped forcibly at the deadline",
                     id.display_name()
                 ),
                 None => format!(
@@ -178,20 +178,20 @@ impl<'n> GuestShutdown<'n> {
                 ),
             });
         }
-        let left = Vec::from_iter(left.iter().map(StoppedGuest::display_name));
+        let remaining = Vec::from_iter(remaining.iter().map(StoppedGuest::display_name));
         ensure!(
-            left.is_empty(),
+            remaining.is_empty(),
             "{}",
-            [&self.notes[..], &[format!("could not stop {}", left.join(", "))]].concat().join("; ")
+            [&self.notes[..], &[format!("could not stop {}", remaining.join(", "))]].concat().join("; ")
         );
         Ok(())
     }
 }
 
 /// Returns how long one startup order may delay the next, given the remaining time and the number of later orders.
-pub(super) fn time_for_order(left: Duration, later: usize) -> Duration {
-    let later = u32::try_from(later).unwrap_or(u32::MAX - 1);
-    left.saturating_sub(RESERVED_PER_ORDER.saturating_mul(later)).max(left / (later + 1))
+pub(super) fn time_for_order(remaining: Duration, later_orders: usize) -> Duration {
+    let later_orders = u32::try_from(later_orders).unwrap_or(u32::MAX - 1);
+    remaining.saturating_sub(RESERVED_PER_ORDER.saturating_mul(later_orders)).max(remaining / (later_orders + 1))
 }
 
 #[cfg(test)]
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn slow_guest_leaves_time_for_the_later_orders() {
-        let seconds = |left, later| time_for_order(Duration::from_secs(left), later).as_secs();
+        let seconds = |remaining, later_orders| time_for_order(Duration::from_secs(remaining), later_orders).as_secs();
         assert_eq!([seconds(500, 0), seconds(500, 4), seconds(60, 5), seconds(0, 3)], [500, 420, 10, 0]);
     }
 }

@@ -81,7 +81,7 @@ fn with_ceph(fake: &Fake, flags: &str) {
         "/etc/pve/ceph.conf",
         "[global]\n\tmon_host = 10.88.0.11 10.88.0.12\n\n[mon.pve1]\n\n[mon.pve2]\n",
     );
-    for (query, answer) in [
+    for (query, response) in [
         ("health --format json", r#"{"checks": {}}"#),
         ("status --format json", r#"{"osdmap": {"num_up_osds": 3}}"#),
         ("osd dump --format json", &format!(r#"{{"flags_set": [{flags}]}}"#)),
@@ -89,7 +89,7 @@ fn with_ceph(fake: &Fake, flags: &str) {
         ("osd set noout", ""),
         ("osd unset noout", ""),
     ] {
-        fake.answer(&format!("{CEPH} {query}"), 0, answer);
+        fake.answer(&format!("{CEPH} {query}"), 0, response);
     }
 }
 
@@ -114,9 +114,9 @@ fn running(fake: &Fake) -> Vec<u32> {
 /// Asserts that calls ending with these suffixes were made in this order.
 fn assert_in_order(fake: &Fake, suffixes: &[&str]) {
     let calls = fake.calls();
-    let mut rest = calls.iter();
-    for suffix in suffixes {
-        assert!(rest.any(|line| line.ends_with(suffix)), "no call ends with {suffix:?} at the expected position: {calls:#?}");
+    let mut remaining_calls = calls.iter();
+    for fragment in suffixes {
+        assert!(remaining_calls.any(|line| line.ends_with(fragment)), "no call ends with {fragment:?} at the expected position: {calls:#?}");
     }
 }
 
@@ -149,10 +149,10 @@ fn cluster_shuts_down_in_order_and_exactly_the_same_guests_start_again() {
     assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests have been started");
     assert_eq!(running(&fake), [100, 101]);
     assert_in_order(&fake, &["pg stat --format json", "start 100", "start 101", "unset noout", " arm-ha"]);
-    let left = read_tree(&fake.path("/")).into_keys().filter(|path| {
-        ["held", "outage.json", "sddc-pve-start"].iter().any(|word| path.to_string_lossy().contains(word))
+    let leftovers = read_tree(&fake.path("/")).into_keys().filter(|path| {
+        ["held", "outage.json", "sddc-pve-start"].iter().any(|fragment| path.to_string_lossy().contains(fragment))
     });
-    assert_eq!(left.count(), 0);
+    assert_eq!(leftovers.count(), 0);
     assert_eq!(start(&fake, &[])["changed"], false);
 }
 
@@ -192,8 +192,8 @@ fn member_without_the_binary_aborts_a_shutdown_unless_on_battery() {
         failed["msg"].to_string().contains("no guest was shut down: pve3") && running(&fake) == [100, 101],
         "{failed:?}"
     );
-    assert!(shutdown::on_battery(&fake.node(), Some("5"), drop).is_err());
-    shutdown::on_battery(&fake.node(), None, drop).unwrap();
+    assert!(shutdown::run_on_battery(&fake.node(), Some("5"), drop).is_err());
+    shutdown::run_on_battery(&fake.node(), None, drop).unwrap();
     assert!(running(&fake).is_empty());
     assert_in_order(&fake, &["root@10.88.0.13 systemctl poweroff", " -"]);
 }
@@ -252,7 +252,7 @@ fn guest_that_fails_to_start_stays_on_record_until_it_is_skipped() {
 fn after_a_restore_guests_start_only_on_request_and_only_if_their_disks_exist() {
     let fake = member();
     fake.machine().guests.running.clear();
-    Hold { awaits_user: true, ..Hold::default() }.place(&fake.node()).unwrap();
+    Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
     fake.write(&format!("{HELD_HA}/resources.cfg"), "ct: 101\n\tstate started\n");
     fake.answer("pvesm status", 0, "local dir active 9 9 9 1%\n");
     fake.answer(
@@ -275,29 +275,29 @@ fn after_a_restore_guests_start_only_on_request_and_only_if_their_disks_exist() 
 
 #[test]
 fn shutdown_and_start_killed_at_any_point_end_with_the_same_guests_running() {
-    for number in 1.. {
+    for command_number in 1.. {
         let fake = member();
         with_ha(&fake);
         with_ceph(&fake, "");
-        let off = invocation(&pve_shutdown::MODULE, json!({"cluster_name": "oracle", "state": "off"}));
-        let is_off = killed_at(&fake, number, |node| run_module(pve_shutdown::run, node, &off)).is_some();
-        if !is_off {
+        let shutdown_call = invocation(&pve_shutdown::MODULE, json!({"cluster_name": "oracle", "state": "off"}));
+        let has_shut_down = killed_at(&fake, command_number, |node| run_module(pve_shutdown::run, node, &shutdown_call)).is_some();
+        if !has_shut_down {
             let result = shut_down(&fake, false);
-            assert!(result.contains_key("changed"), "killed at {number}: {result:?}");
+            assert!(result.contains_key("changed"), "killed at {command_number}: {result:?}");
         }
-        assert!(running(&fake).is_empty(), "killed at {number}");
-        let on = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
-        let is_on = killed_at(&fake, number, |node| run_module(pve_start::run, node, &on)).is_some();
+        assert!(running(&fake).is_empty(), "killed at {command_number}");
+        let start_call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
+        let has_started = killed_at(&fake, command_number, |node| run_module(pve_start::run, node, &start_call)).is_some();
         let result = start(&fake, &[]);
-        assert!(result.contains_key("changed"), "killed at {number}: {result:?}");
+        assert!(result.contains_key("changed"), "killed at {command_number}: {result:?}");
         assert_eq!(
             (running(&fake), fake.machine().read(STATUS)),
             (vec![100, 101], "{}".to_owned()),
-            "killed at {number}"
+            "killed at {command_number}"
         );
-        assert!(!is_holding(&fake.node()) && !fake.path(OUTAGE).exists(), "killed at {number}");
-        if is_off && is_on {
-            assert!(number > 10, "{number}");
+        assert!(!is_holding(&fake.node()) && !fake.path(OUTAGE).exists(), "killed at {command_number}");
+        if has_shut_down && has_started {
+            assert!(command_number > 10, "{command_number}");
             break;
         }
     }

@@ -1,5 +1,5 @@
 //! Converts the messages of the Proxmox upgrade checklists into findings, each with an ID by which the administrator
-//! can accept it. Pure.
+//! can accept it. Performs no I/O.
 
 use formats::finding::{Finding, Severity, Status};
 use tools::upgrade_checklist::{Level, Message};
@@ -17,17 +17,17 @@ pub(super) fn findings(
     messages: &[Message],
     accepted: &[String],
 ) -> Vec<Finding> {
-    let finding = |message: &Message| {
-        let id = id(release, program, message)?;
-        let mut found = Finding::error(&id, &message.text);
+    let to_finding = |message: &Message| {
+        let id = finding_id(release, program, message)?;
+        let mut finding = Finding::error(&id, &message.text);
         if message.level == Level::Notice {
-            found.severity = Severity::Warning;
+            finding.severity = Severity::Warning;
         } else if accepted.contains(&id) {
-            found.status = Status::Ignored;
+            finding.status = Status::Ignored;
         }
-        Some(found)
+        Some(finding)
     };
-    messages.iter().filter_map(finding).collect()
+    messages.iter().filter_map(to_finding).collect()
 }
 
 /// Returns whether a checklist message can have this ID.
@@ -38,18 +38,18 @@ pub(super) fn has_id(release: &Release, id: &str) -> bool {
 
 /// Returns the ID of the message's topic. A message without a topic gets an ID from its first alphabetic words, such as
 /// `pve8to9-storage-enabled-but-not-active`.
-fn id(release: &Release, program: &str, Message { level, text }: &Message) -> Option<String> {
-    let is_about = |topic: &&Topic| {
-        topic.fragments.iter().any(|part| text.contains(part))
+fn finding_id(release: &Release, program: &str, Message { level, text }: &Message) -> Option<String> {
+    let matches_topic = |topic: &&Topic| {
+        topic.fragments.iter().any(|fragment| text.contains(fragment))
             && (topic.id.is_none() || topic.is_failure == (*level == Level::Fail))
     };
-    if let Some(topic) = release.topics.iter().find(is_about) {
+    if let Some(topic) = release.topics.iter().find(matches_topic) {
         return topic.id.map(str::to_owned);
     }
     let words = text.split(' ').map(|word| word.trim_end_matches(['.', ',', ':', '!', '?']));
-    let plain =
+    let alphabetic =
         words.filter(|word| !word.is_empty() && word.chars().all(|letter| letter.is_ascii_alphabetic()));
     // Failures get a suffix, because a failure and a warning may begin with the same words.
     let suffix = if *level == Level::Fail { "-failure" } else { "" };
-    Some(format!("{program}-{}{suffix}", plain.take(ID_WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
+    Some(format!("{program}-{}{suffix}", alphabetic.take(ID_WORDS).collect::<Vec<_>>().join("-").to_lowercase()))
 }

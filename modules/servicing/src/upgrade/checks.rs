@@ -58,7 +58,7 @@ const CHECKS: &[Check<CheckFn>] = &[
         "release",
         "The node runs a Proxmox VE version from which the upgrade is supported.",
         "Run `update` first, and upgrade one major release at a time.",
-        is_recent,
+        has_supported_version,
     ),
     Check::error(
         "up-to-date",
@@ -141,7 +141,7 @@ const CHECKS: &[Check<CheckFn>] = &[
     Check::mandatory(
         "guests",
         "The node's guests can be moved, and the cluster can operate without the node.",
-        "See the refusals of [`maintenance`](#maintenance).",
+        "See the checks of [`maintenance`](#maintenance).",
         can_enter_maintenance,
     ),
     Check::warning(
@@ -166,9 +166,9 @@ pub fn all() -> Vec<Check> {
 
 /// Fails if an accepted ID is unknown, because a misspelt ID would silently accept nothing.
 pub fn ensure_known(release: &Release, accepted: &[String]) -> anyhow::Result<()> {
-    let is_own = |id: &&String| !checklist::has_id(release, id) && *id != install::OLD_LOADER;
-    let own: Vec<String> = accepted.iter().filter(is_own).cloned().collect();
-    Selection::ignoring(&own).ensure_known(&all())
+    let is_builtin = |id: &&String| !checklist::has_id(release, id) && *id != install::OLD_LOADER;
+    let builtin_ids: Vec<String> = accepted.iter().filter(is_builtin).cloned().collect();
+    Selection::ignoring(&builtin_ids).ensure_known(&all())
 }
 
 /// Runs all applicable checks and returns their findings.
@@ -185,29 +185,29 @@ pub fn evaluate(node: &Node, parameters: Parameters<'_>) -> anyhow::Result<Vec<F
         return Ok([selection.run(CHECKS, &subject), ceph_findings].concat());
     }
     let dry_run = sources::simulate_upgrade(node, &sources::for_release(&sources, release), timeout);
-    let list = |program| (program, tools::upgrade_checklist::run(node, program, true, timeout));
-    let checklist_results = super::checklists(node, release)?.into_iter().map(list).collect();
+    let run_checklist = |program| (program, tools::upgrade_checklist::run(node, program, true, timeout));
+    let checklist_results = super::checklists(node, release)?.into_iter().map(run_checklist).collect();
     let subject = Subject { node, parameters, sources, dry_run, checklist_results };
-    let mut found = [Selection::ignoring(accepted).run(CHECKS, &subject), ceph_findings].concat();
+    let mut findings = [Selection::ignoring(accepted).run(CHECKS, &subject), ceph_findings].concat();
     for (program, messages) in &subject.checklist_results {
-        found.extend(checklist::findings(
+        findings.extend(checklist::findings(
             release,
             program,
             messages.as_deref().unwrap_or_default(),
             accepted,
         ));
     }
-    Ok(found)
+    Ok(findings)
 }
 
-fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let Release { major, min_manager_version: least, .. } = subject.parameters.release;
+fn has_supported_version(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Release { major, min_manager_version: minimum, .. } = subject.parameters.release;
     let version = packages::pve_version(subject.node)?.context("pve-manager is not installed")?;
-    let finding = format!("pve-manager {} is installed, and the upgrade to Proxmox VE {major} requires at least {least}", version.manager);
+    let finding = format!("pve-manager {} is installed, and the upgrade to Proxmox VE {major} requires at least {minimum}", version.manager);
     if version.major + 1 < *major {
         return Finding::failed(finding, "upgrade one major release at a time");
     }
-    match packages::missing(subject.node, &[format!("pve-manager>={least}")])?.is_empty() {
+    match packages::missing(subject.node, &[format!("pve-manager>={minimum}")])?.is_empty() {
         true => Finding::passed(finding),
         false => Finding::failed(finding, "run sddc.pve.update first"),
     }
@@ -215,16 +215,16 @@ fn is_recent(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let has_suite =
-        |suite: &str| sources::entries(&subject.sources).any(|one| one.suites.contains(&suite.into()));
+        |suite: &str| sources::entries(&subject.sources).any(|source| source.suites.contains(&suite.into()));
     let is_ceph_only = subject.parameters.only_ceph.is_some();
-    let offered = sources::newest_ceph(&subject.sources);
-    let is_ceph_ahead = ceph::installed(subject.node)?.is_some_and(|own| offered > Some(own));
-    let is_ahead = !is_ceph_only && !has_suite(subject.parameters.release.old_suite);
-    if is_ahead || is_ceph_ahead && (is_ceph_only || ceph::has_daemons(subject.node)?) {
+    let available = sources::newest_ceph(&subject.sources);
+    let has_newer_ceph_source = ceph::installed_release(subject.node)?.is_some_and(|installed_release| available > Some(installed_release));
+    let has_newer_suite = !is_ceph_only && !has_suite(subject.parameters.release.old_suite);
+    if has_newer_suite || has_newer_ceph_source && (is_ceph_only || ceph::has_daemons(subject.node)?) {
         return Finding::skipped("the package sources already point to a later release");
     }
-    let due = update::find_updates(subject.node, subject.parameters.timeout)?;
-    let names: Vec<&str> = due.packages.iter().map(|change| change.name.as_str()).collect();
+    let updates = update::find_updates(subject.node, subject.parameters.timeout)?;
+    let names: Vec<&str> = updates.packages.iter().map(|change| change.name.as_str()).collect();
     match names.is_empty() {
         true => Finding::passed(""),
         false => {
@@ -246,8 +246,8 @@ const SPACE_MIB: [(&str, u64); 3] = [("/", 5 << 10), ("/var/cache/apt", 2 << 10)
 
 fn has_space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let mut problems = Vec::new();
-    let places = if subject.parameters.only_ceph.is_some() { &CEPH_SPACE_MIB[..] } else { &SPACE_MIB };
-    for &(path, needed) in places {
+    let requirements = if subject.parameters.only_ceph.is_some() { &CEPH_SPACE_MIB[..] } else { &SPACE_MIB };
+    for &(path, needed) in requirements {
         let free = tools::mounts::free_kib(subject.node, path)? >> 10;
         if free < needed {
             problems.push(format!("{path} has {free} MiB free, but the upgrade requires {needed} MiB"));
@@ -261,11 +261,11 @@ fn has_known_sources(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let is_known = |uri: &String| {
         let is_vendor = |origin: &String| origin.starts_with("Debian") || origin.starts_with("Proxmox");
         [".debian.org", ".proxmox.com"].iter().any(|domain| host_of(uri).ends_with(domain))
-            || origins.iter().any(|(place, origin)| without_credentials(place) == without_credentials(uri) && is_vendor(origin))
+            || origins.iter().any(|(location, origin)| without_credentials(location) == without_credentials(uri) && is_vendor(origin))
     };
     let uris = sources::entries(&subject.sources).flat_map(|source| source.uris);
     let third_party: BTreeSet<String> = uris.filter(|uri| !is_known(uri)).map(|uri| without_credentials(&uri)).collect();
-    let problems: Vec<String> = third_party.iter().map(|place| format!("{place} is a third-party package source")).collect();
+    let problems: Vec<String> = third_party.iter().map(|location| format!("{location} is a third-party package source")).collect();
     let Release { major, suite, .. } = subject.parameters.release;
     let hint = format!(
         "ask the vendor whether its packages work with Proxmox VE {major}; if you accept this finding, the source is \
@@ -418,6 +418,6 @@ fn abbreviate(names: &[&str]) -> String {
     const SHOWN: usize = 8;
     match names.len().saturating_sub(SHOWN) {
         0 => names.join(", "),
-        more => format!("{} and {more} more", names[..SHOWN].join(", ")),
+        omitted => format!("{} and {omitted} more", names[..SHOWN].join(", ")),
     }
 }

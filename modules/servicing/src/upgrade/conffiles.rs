@@ -16,24 +16,24 @@ const BANNER: &str = "/etc/issue";
 pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String>> {
     let mut adopted = Vec::new();
     for file in release.conffiles {
-        for (new, old) in SUFFIXES {
-            let (offered_at, former_at) = (format!("{}{new}", file.path), format!("{}{old}", file.path));
-            let (Some(own), Some(offered)) = (node.read(file.path)?, node.read(&offered_at)?) else {
+        for (dist_suffix, backup_suffix) in SUFFIXES {
+            let (packaged_path, backup_path) = (format!("{}{dist_suffix}", file.path), format!("{}{backup_suffix}", file.path));
+            let (Some(local), Some(packaged)) = (node.read(file.path)?, node.read(&packaged_path)?) else {
                 continue;
             };
-            let Some(text) = merged(file, &own, &offered) else { continue };
+            let Some(text) = merged(file, &local, &packaged) else { continue };
             node.remove_temp_files(file.path)?;
-            node.remove_temp_files(&former_at)?;
-            if text != own {
-                node.write_like(&former_at, own.as_bytes(), file.path)?;
+            node.remove_temp_files(&backup_path)?;
+            if text != local {
+                node.write_like(&backup_path, local.as_bytes(), file.path)?;
                 node.rewrite(file.path, text.as_bytes())?;
             }
-            let test = Cmd::new(file.test[0], file.test[1..].iter().copied(), TOOL_TIMEOUT);
+            let test = Cmd::new(file.validate_command[0], file.validate_command[1..].iter().copied(), TOOL_TIMEOUT);
             if node.run(&test).is_ok_and(|output| output.is_success()) {
-                node.remove(&offered_at)?;
+                node.remove(&packaged_path)?;
                 adopted.push(file.path.to_owned());
-            } else if let Some(former) = node.read(&former_at)? {
-                node.rewrite(file.path, former.as_bytes())?;
+            } else if let Some(backup) = node.read(&backup_path)? {
+                node.rewrite(file.path, backup.as_bytes())?;
             }
         }
     }
@@ -42,26 +42,26 @@ pub(super) fn adopt(node: &Node, release: &Release) -> anyhow::Result<Vec<String
 
 /// Returns the maintainer's version plus the lines that Proxmox VE added, or `None` if the administrator has added or
 /// removed a setting.
-pub(super) fn merged(file: &Conffile, own: &str, offered: &str) -> Option<String> {
-    let bare = |line: &str| line.split_whitespace().collect::<String>();
+pub(super) fn merged(file: &Conffile, local: &str, packaged: &str) -> Option<String> {
+    let strip_whitespace = |line: &str| line.split_whitespace().collect::<String>();
     let is_setting = |line: &&str| {
         let line = line.trim();
         !line.is_empty() && !line.starts_with('#') && !line.ends_with('{') && line != "}"
     };
-    let is_added = |line: &&str| file.added.iter().any(|start| bare(line).starts_with(start));
-    let (added, others): (Vec<&str>, Vec<&str>) = own.lines().filter(is_setting).partition(is_added);
-    let others: Vec<String> = others.into_iter().map(bare).collect();
-    let offered_settings: Vec<String> = offered.lines().filter(is_setting).map(bare).collect();
-    let is_shipped = |line: &String| file.shipped.contains(&line.as_str());
-    let has_added = others.iter().any(|line| !is_shipped(line) && !offered_settings.contains(line));
-    let has_removed = offered_settings.iter().any(|line| is_shipped(line) && !others.contains(line));
+    let is_added = |line: &&str| file.added_prefixes.iter().any(|prefix| strip_whitespace(line).starts_with(prefix));
+    let (added, other_settings): (Vec<&str>, Vec<&str>) = local.lines().filter(is_setting).partition(is_added);
+    let other_settings: Vec<String> = other_settings.into_iter().map(strip_whitespace).collect();
+    let packaged_settings: Vec<String> = packaged.lines().filter(is_setting).map(strip_whitespace).collect();
+    let is_shipped = |line: &String| file.shipped_settings.contains(&line.as_str());
+    let has_added = other_settings.iter().any(|line| !is_shipped(line) && !packaged_settings.contains(line));
+    let has_removed = packaged_settings.iter().any(|line| is_shipped(line) && !other_settings.contains(line));
     if has_added || has_removed {
         return None;
     }
     let lines: String = added.iter().flat_map(|line| [line.trim(), "\n"]).collect();
     Some(match lines.is_empty() {
-        true => offered.to_owned(),
-        false => format!("{}\n\n{}{lines}{}", offered.trim_end(), file.frame.0, file.frame.1),
+        true => packaged.to_owned(),
+        false => format!("{}\n\n{}{lines}{}", packaged.trim_end(), file.frame.0, file.frame.1),
     })
 }
 
@@ -71,10 +71,10 @@ pub(super) fn unmerged(node: &Node) -> anyhow::Result<Vec<String>> {
     let hashes = node.read("/var/lib/ucf/hashfile")?.unwrap_or_default();
     let dpkg_lines = status.lines().filter(|line| line.starts_with(" /etc/"));
     let paths = dpkg_lines.chain(hashes.lines()).flat_map(str::split_whitespace);
-    let paths = paths.filter(|word| word.starts_with("/etc/") && *word != BANNER);
-    let candidates = paths.flat_map(|path| SUFFIXES.map(|(new, _)| format!("{path}{new}")));
-    let mut found: Vec<String> = candidates.filter(|path| node.exists(path)).collect();
-    found.sort();
-    found.dedup();
-    Ok(found)
+    let paths = paths.filter(|field| field.starts_with("/etc/") && *field != BANNER);
+    let candidates = paths.flat_map(|path| SUFFIXES.map(|(dist_suffix, _)| format!("{path}{dist_suffix}")));
+    let mut existing: Vec<String> = candidates.filter(|path| node.exists(path)).collect();
+    existing.sort();
+    existing.dedup();
+    Ok(existing)
 }

@@ -18,32 +18,32 @@ pub(super) fn version_mismatch(
     major: u32,
     changes: &[Change],
 ) -> anyhow::Result<Option<String>> {
-    let after = match changes.iter().find(|change| change.name == name) {
+    let resulting_version = match changes.iter().find(|change| change.name == name) {
         Some(change) => change.to.clone(),
         // A package whose maintainer script failed counts as present. APT will report why it is not configured.
         None => packages::unpacked_version(node, name)?,
     };
-    Ok(match after {
+    Ok(match resulting_version {
         Some(version) if packages::major(&version) == Some(major) => None,
         Some(version) => Some(format!("{name} would have version {version} instead of major version {major}")),
         None => Some(format!("{name} would be missing")),
     })
 }
 
-/// Installs all remaining packages, unless `problems` objects to the changes. `fix_sources` is called after every
-/// run of dpkg, even a failed one, because repairing the failure requires an APT that can read its sources.
+/// Installs all remaining packages, unless `problems` reports any for the changes. `fix_sources` is called after every
+/// run of dpkg, even a failed one, because APT must be able to read its sources to repair the failure.
 pub(super) fn complete(
     run: &Run<'_>,
     fix_sources: impl Fn(&Node) -> anyhow::Result<()>,
     problems: impl Fn(&Node, &[Change]) -> anyhow::Result<Vec<String>>,
 ) -> anyhow::Result<((), String)> {
-    let limit = || run.deadline.remaining(run.node) + GRACE_PERIOD;
+    let timeout = || run.deadline.remaining(run.node) + GRACE_PERIOD;
     // This fails for packages whose dependencies have not been unpacked yet. APT then installs those, or fails itself.
-    let configure_error = apt_get::configure_pending(run.node, limit()).err().map(|error| format!("{error:#}"));
+    let configure_error = apt_get::configure_pending(run.node, timeout()).err().map(|error| format!("{error:#}"));
     fix_sources(run.node)?;
-    let problems = problems(run.node, &apt::remaining_changes(run.node, limit())?)?;
+    let problems = problems(run.node, &apt::remaining_changes(run.node, timeout())?)?;
     ensure!(problems.is_empty(), "{}", problems.join("; "));
-    let installed = apt::complete_upgrade(run.node, limit());
+    let installed = apt::complete_upgrade(run.node, timeout());
     let sources_fixed = fix_sources(run.node);
     installed.and(sources_fixed).map(|()| ((), configure_error.unwrap_or_default()))
 }

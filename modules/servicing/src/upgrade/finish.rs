@@ -13,19 +13,19 @@ use super::{ceph, checklist, conffiles};
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the manual steps that remain on this node after its upgrade.
-pub fn manual_steps_on_node(node: &Node, release: &Release, limit: Duration) -> anyhow::Result<Vec<String>> {
+pub fn manual_steps_on_node(node: &Node, release: &Release, timeout: Duration) -> anyhow::Result<Vec<String>> {
     let mut steps = Vec::new();
     for program in super::checklists(node, release)? {
-        match tools::upgrade_checklist::run(node, program, false, limit) {
+        match tools::upgrade_checklist::run(node, program, false, timeout) {
             Ok(messages) => {
-                let found = checklist::findings(release, program, &messages, &[]);
-                steps.extend(found.iter().map(|found| format!("{program}: {}", found.finding)));
+                let findings = checklist::findings(release, program, &messages, &[]);
+                steps.extend(findings.iter().map(|finding| format!("{program}: {}", finding.finding)));
             }
-            Err(error) => steps.push(format!("Run {program} manually, because it failed here: {error:#}")),
+            Err(error) => steps.push(format!("Run {program} manually, because it failed during this run: {error:#}")),
         }
     }
-    for offered in conffiles::unmerged(node)? {
-        steps.push(format!("Compare {offered} with the file that was kept, then delete it."));
+    for packaged_path in conffiles::unmerged(node)? {
+        steps.push(format!("Compare {packaged_path} with the file that was kept, then delete it."));
     }
     Ok(steps)
 }
@@ -46,8 +46,8 @@ pub fn manual_steps_in_cluster(node: &Node, release: &Release) -> anyhow::Result
 /// release and none is in maintenance mode. Without HA resources, no manager is active (PVE/HA/Manager.pm,
 /// `try_persistent_group_migration`).
 pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> anyhow::Result<()> {
-    let what = "HA to convert its groups to rules (the log of the HA master shows the reason)";
-    deadline.wait(node, what, POLL_INTERVAL, || {
+    let description = "HA to convert its groups to rules (the log of the HA master shows the reason)";
+    deadline.wait(node, description, POLL_INTERVAL, || {
         let config = ha::Config::read(node)?;
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
             true => Progress::Done(()),

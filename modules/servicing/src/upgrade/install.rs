@@ -24,7 +24,7 @@ const MARK: &str = "upgrade";
 /// The ID of the finding that a copy of GRUB is still outdated when the reboot is due.
 pub(super) const OLD_LOADER: &str = "old-efi-loader";
 
-/// Describes the refusal to reboot after the installation, for the documentation.
+/// Describes the check that can block the reboot after the installation, for the documentation.
 pub const REFUSALS: &[Check] = &[Check::error(
     "old-efi-loader",
     "After the packages are installed, every copy of GRUB on an EFI partition is the new version.",
@@ -48,8 +48,8 @@ pub struct Request {
 }
 
 /// Returns the target of the operation, as recorded in its journal.
-pub fn target(own: &str) -> String {
-    format!("Proxmox VE on {own}")
+pub fn target(own_name: &str) -> String {
+    format!("Proxmox VE on {own_name}")
 }
 
 operation::register!(Request);
@@ -155,9 +155,9 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
         })?;
     }
     run.step("check that the node can boot", |run| {
-        let text = "do not reboot this node. Fix the following problem, then run sddc.pve.upgrade again";
-        let detail = ensure_bootable(run.node, release).context(text)?;
-        if let Some(accepted) = ensure_loaders(run.node, release, &record.accepted).context(text)? {
+        let advice = "do not reboot this node. Fix the following problem, then run sddc.pve.upgrade again";
+        let detail = ensure_bootable(run.node, release).context(advice)?;
+        if let Some(accepted) = ensure_loaders(run.node, release, &record.accepted).context(advice)? {
             run.warn(accepted);
         }
         // Upgraded services restart, and the node must have rejoined the cluster before it is rebooted.
@@ -191,25 +191,25 @@ fn ensure_loaders(node: &Node, release: &Release, accepted: &[String]) -> anyhow
     let result = tools::upgrade_checklist::run(node, program, false, 5 * TOOL_TIMEOUT);
     let mut checklist_error =
         result.as_ref().err().map(|error| format!("{program} did not run to completion: {error:#}"));
-    let refused = checklist_error.take_if(|_| !accepted.iter().any(|id| id == "checklist"));
+    let blocking_error = checklist_error.take_if(|_| !accepted.iter().any(|id| id == "checklist"));
     let mut messages = result.unwrap_or_default();
     messages.retain(|message| {
         let text = message.text.to_lowercase();
         message.level == Level::Fail && (text.contains("boot") || text.contains("grub"))
     });
-    let mut found = checklist::findings(release, program, &messages, accepted);
-    found.extend(refused.map(|text| Finding::error("checklist", text)));
+    let mut findings = checklist::findings(release, program, &messages, accepted);
+    findings.extend(blocking_error.map(|text| Finding::error("checklist", text)));
     if !accepted.iter().any(|id| id == OLD_LOADER) {
         let lines =
             match efi::outdated_loaders(node) {
-                Ok(places) => Vec::from_iter(places.iter().map(|place| {
-                    format!("{place} is not the new version of GRUB: replace it with the new version, or remove it")
+                Ok(loaders) => Vec::from_iter(loaders.iter().map(|loader| {
+                    format!("{loader} is not the new version of GRUB: replace it with the new version, or remove it")
                 })),
                 Err(error) => vec![format!("could not check the EFI partitions: {error:#}")],
             };
-        found.extend(lines.iter().map(|line| Finding::error(OLD_LOADER, line)));
+        findings.extend(lines.iter().map(|line| Finding::error(OLD_LOADER, line)));
     }
-    let fatal = fatal_lines(&found);
+    let fatal = fatal_lines(&findings);
     ensure!(
         fatal.is_empty(),
         "{}. If the node can boot despite a finding, add its ID to pve_upgrade_accept",

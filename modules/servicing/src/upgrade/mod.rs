@@ -27,9 +27,9 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the installed major release of Proxmox VE.
 pub fn installed(node: &Node) -> anyhow::Result<u32> {
-    let text = "pve-manager is not installed, is on hold or is half-configured: to finish an interrupted installation, run \
+    let message = "pve-manager is not installed, is on hold or is half-configured: to finish an interrupted installation, run \
          \"dpkg --configure -a\"";
-    Ok(packages::pve_version(node)?.context(text)?.major)
+    Ok(packages::pve_version(node)?.context(message)?.major)
 }
 
 /// Fails if an upgrade has begun and the node is not yet running the new release.

@@ -49,9 +49,9 @@ fn reboot_marker() -> String {
 
 impl Record {
     pub(super) fn load(node: &Node) -> anyhow::Result<Option<Self>> {
-        let read =
+        let parse =
             |text: String| serde_json::from_str(&text).with_context(|| format!("{:?} is corrupt", path()));
-        node.read(&path())?.map(read).transpose()
+        node.read(&path())?.map(parse).transpose()
     }
 
     pub(super) fn save(&mut self, node: &Node, stage: Stage) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! The data that differs between major upgrades. To support another release, add an entry to [`RELEASES`]. Pure.
+//! The data that differs between major upgrades. To support another release, add an entry to [`RELEASES`].
 
 use anyhow::Context;
 
@@ -51,13 +51,13 @@ pub struct Conffile {
     /// The absolute path of the file.
     pub path: &'static str,
     /// The settings that the package shipped, with whitespace removed.
-    pub shipped: &'static [&'static str],
+    pub shipped_settings: &'static [&'static str],
     /// Prefixes of the settings that Proxmox VE adds. These settings are carried over.
-    pub added: &'static [&'static str],
+    pub added_prefixes: &'static [&'static str],
     /// The text that precedes and follows the carried-over settings in the new file.
     pub frame: (&'static str, &'static str),
     /// A command that fails if the file is invalid.
-    pub test: &'static [&'static str],
+    pub validate_command: &'static [&'static str],
 }
 
 const RELEASES: &[Release] = &[Release {
@@ -76,37 +76,37 @@ const RELEASES: &[Release] = &[Release {
         handled(&["updates for the following packages", "free space on root file system"]),
         handled(&["old for upgrade", "multiple running versions", "overall version mismatch"]),
         handled(&["Ceph health reported as"]),
-        named("boot-loader", &["systemd-boot package installed on legacy-boot"]),
-        named("grub-efi-package", &["grub-efi-amd64 meta-package not installed"]),
-        named("removable-boot-loader", &["Removable bootloader found"]),
+        warning("boot-loader", &["systemd-boot package installed on legacy-boot"]),
+        warning("grub-efi-package", &["grub-efi-amd64 meta-package not installed"]),
+        warning("removable-boot-loader", &["Removable bootloader found"]),
         failure("systemd-boot-package", &["systemd-boot meta-package installed"]),
-        named("old-cgroups", &["'lxc.cgroup' keys"]),
+        warning("old-cgroups", &["'lxc.cgroup' keys"]),
         failure("hybrid-cgroups", &["legacy hybrid cgroup hierarchy"]),
         failure("old-containers", &["does not support running in a unified cgroup"]),
-        named("lvm-autoactivation", &["autoactivation"]),
-        named("hibernated-vms", &["hibernated with an old machine version"]),
-        named("old-live-snapshots", &["live snapshots with an old machine version"]),
-        named("old-machine-versions", &["old machine version"]),
+        warning("lvm-autoactivation", &["autoactivation"]),
+        warning("hibernated-vms", &["hibernated with an old machine version"]),
+        warning("old-live-snapshots", &["live snapshots with an old machine version"]),
+        warning("old-machine-versions", &["old machine version"]),
         failure("vm-monitor-privilege", &["'VM.Monitor'"]),
-        named("kernel-modules", &["dkms modules"]),
-        named("nvidia-vgpu", &["NVIDIA vGPU"]),
-        named("running-kernel", &["installed kernel", "a suitable kernel"]),
-        named("udev-rules", &["Old udev rules file"]),
-        named("sysctl-conf", &["/etc/sysctl.conf"]),
-        named("microcode", &["microcode package"]),
+        warning("kernel-modules", &["dkms modules"]),
+        warning("nvidia-vgpu", &["NVIDIA vGPU"]),
+        warning("running-kernel", &["installed kernel", "a suitable kernel"]),
+        warning("udev-rules", &["Old udev rules file"]),
+        warning("sysctl-conf", &["/etc/sysctl.conf"]),
+        warning("microcode", &["microcode package"]),
     ],
     conffiles: &[
         Conffile {
             path: "/etc/lvm/lvm.conf",
-            shipped: &[],
+            shipped_settings: &[],
             // From debian/postinst of pve-manager, which recognises its own lines by the comment in `frame`.
-            added: &["global_filter=[\"r|/dev/zd.*|\"", "scan_lvs=0"],
+            added_prefixes: &["global_filter=[\"r|/dev/zd.*|\"", "scan_lvs=0"],
             frame: ("devices {\n# added by pve-manager to avoid scanning ZFS zvols and Ceph rbds\n", "}\n"),
-            test: &["lvmconfig", "--validate"],
+            validate_command: &["lvmconfig", "--validate"],
         },
         Conffile {
             path: "/etc/ssh/sshd_config",
-            shipped: &[
+            shipped_settings: &[
                 "Include/etc/ssh/sshd_config.d/*.conf",
                 "ChallengeResponseAuthenticationno",
                 "KbdInteractiveAuthenticationno",
@@ -116,9 +116,9 @@ const RELEASES: &[Release] = &[Release {
                 "AcceptEnvLANGLC_*",
                 "Subsystemsftp/usr/lib/openssh/sftp-server",
             ],
-            added: &["PermitRootLogin"],
+            added_prefixes: &["PermitRootLogin"],
             frame: ("", ""),
-            test: &["sshd", "-t"],
+            validate_command: &["sshd", "-t"],
         },
     ],
     converts_ha_groups: true,
@@ -134,7 +134,7 @@ const fn handled(fragments: &'static [&'static str]) -> Topic {
     Topic { fragments, id: None, is_failure: false }
 }
 
-const fn named(id: &'static str, fragments: &'static [&'static str]) -> Topic {
+const fn warning(id: &'static str, fragments: &'static [&'static str]) -> Topic {
     Topic { fragments, id: Some(id), is_failure: false }
 }
 
@@ -150,7 +150,7 @@ pub fn topic_ids() -> impl Iterator<Item = &'static str> {
 /// Returns the release with this major version.
 pub fn find(major: u32) -> anyhow::Result<&'static Release> {
     RELEASES.iter().find(|release| release.major == major).with_context(|| {
-        let known: Vec<String> = RELEASES.iter().map(|release| release.major.to_string()).collect();
-        format!("this collection does not support an upgrade to Proxmox VE {major}, only to {}", known.join(", "))
+        let supported: Vec<String> = RELEASES.iter().map(|release| release.major.to_string()).collect();
+        format!("this collection does not support an upgrade to Proxmox VE {major}, only to {}", supported.join(", "))
     })
 }

@@ -57,12 +57,12 @@ pub(super) fn newest_ceph(files: &Files) -> Option<u32> {
 
 /// Returns the sources with every older Ceph release replaced by this one.
 pub(super) fn for_ceph(files: &Files, number: u32) -> Files {
-    let renamed = |word: &str| {
-        let (old, new) = (ceph_release_of(word).filter(|old| *old < number)?, release::name(number)?);
-        let (before, after) = word.rsplit_once(release::name(old)?)?;
+    let rewrite_token = |token: &str| {
+        let (old, new) = (ceph_release_of(token).filter(|old| *old < number)?, release::name(number)?);
+        let (before, after) = token.rsplit_once(release::name(old)?)?;
         Some(format!("{before}{new}{after}"))
     };
-    files.iter().map(|(path, text)| (path.clone(), apt_sources::replace_tokens(path, text, renamed))).collect()
+    files.iter().map(|(path, text)| (path.clone(), apt_sources::replace_tokens(path, text, rewrite_token))).collect()
 }
 
 /// Returns the sources for the next release. Backports are disabled, because Proxmox does not test the upgrade with
@@ -71,9 +71,9 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
     let Release { old_suite, suite, .. } = release;
     let is_backport = |suite: &String| suite.starts_with(&format!("{old_suite}-backports"));
     let old_key = format!("/etc/apt/trusted.gpg.d/proxmox-release-{old_suite}.gpg");
-    let renamed = |word: &str| {
+    let rewrite_token = |token: &str| {
         if let Some(rest) =
-            word.strip_prefix(old_suite).filter(|rest| rest.is_empty() || rest.starts_with('-'))
+            token.strip_prefix(old_suite).filter(|rest| rest.is_empty() || rest.starts_with('-'))
         {
             // If a backports suite shares its entry with other suites, only that suite is removed.
             return Some(if rest.starts_with("-backports") {
@@ -82,39 +82,39 @@ pub(super) fn for_release(files: &Files, release: &Release) -> Files {
                 format!("{suite}{rest}")
             });
         }
-        if word.contains(&old_key) {
-            return Some(word.replace(&old_key, KEYRING));
+        if token.contains(&old_key) {
+            return Some(token.replace(&old_key, KEYRING));
         }
-        if ceph_release_of(word).is_none() && word.contains("://") {
+        if ceph_release_of(token).is_none() && token.contains("://") {
             // Some vendors also include the suite in the URI.
-            let parts = word.split('/').map(|part| if part == *old_suite { suite } else { part });
+            let parts = token.split('/').map(|part| if part == *old_suite { suite } else { part });
             return Some(parts.collect::<Vec<_>>().join("/"));
         }
-        release.components.iter().find(|(old, _)| *old == word).map(|(_, new)| (*new).to_owned())
+        release.components.iter().find(|(old, _)| *old == token).map(|(_, new)| (*new).to_owned())
     };
-    let switched = |(path, text): (String, String)| {
+    let rewrite_file = |(path, text): (String, String)| {
         let text =
             disable_entries(&path, text, |source| !source.suites.is_empty() && source.suites.iter().all(is_backport));
-        let text = apt_sources::replace_tokens(&path, &text, renamed);
+        let text = apt_sources::replace_tokens(&path, &text, rewrite_token);
         (path, text)
     };
-    for_ceph(files, release.ceph).into_iter().map(switched).collect()
+    for_ceph(files, release.ceph).into_iter().map(rewrite_file).collect()
 }
 
 /// Returns the newly added source files, with the enterprise repository disabled unless it replaces an entry that was
 /// in use. pve-manager ships a file for that repository. APT fails on it if the node has no subscription, and reads no
 /// sources at all if another file lists the same repository with a different key.
-pub(super) fn disable_new_enterprise_sources(now: &Files, before: &Files) -> Files {
-    let places = |files: &Files| -> Vec<String> {
+pub(super) fn disable_new_enterprise_sources(current: &Files, before: &Files) -> Files {
+    let locations = |files: &Files| -> Vec<String> {
         entries(files).flat_map(|source| source.uris).map(|uri| host_and_path(&uri).to_owned()).collect()
     };
-    let (mut old, mut new) = (now.clone(), now.clone());
+    let (mut old, mut new) = (current.clone(), current.clone());
     old.retain(|path, _| before.contains_key(path));
     new.retain(|path, _| !before.contains_key(path));
-    let (wanted, still_present) = (places(before), places(&old));
+    let (used_before, still_present) = (locations(before), locations(&old));
     let is_needed = |uri: &String| {
-        let has = |places: &[String]| places.iter().any(|place| place == host_and_path(uri));
-        has(&wanted) && !has(&still_present)
+        let is_in = |locations: &[String]| locations.iter().any(|location| location == host_and_path(uri));
+        is_in(&used_before) && !is_in(&still_present)
     };
     let is_unwanted = |source: &Source| source.uses_host(apt::ENTERPRISE_HOST) && !source.uris.iter().any(is_needed);
     new.into_iter().map(|(path, text)| (path.clone(), disable_entries(&path, text, is_unwanted))).collect()
@@ -132,11 +132,11 @@ fn disable_entries(path: &str, mut text: String, is_unwanted: impl Fn(&Source) -
 
 /// Returns the package changes that an upgrade with these sources would make. The node's own sources and package lists
 /// are not modified.
-pub(super) fn simulate_upgrade(node: &Node, files: &Files, limit: Duration) -> anyhow::Result<Vec<Change>> {
+pub(super) fn simulate_upgrade(node: &Node, files: &Files, timeout: Duration) -> anyhow::Result<Vec<Change>> {
     let dry_run = DryRun::begin(node)?;
     for (path, text) in files {
         dry_run.add_source_file(path, text.as_bytes())?;
     }
-    dry_run.refresh(limit)?;
-    dry_run.simulate(&["dist-upgrade"], limit)
+    dry_run.refresh(timeout)?;
+    dry_run.simulate(&["dist-upgrade"], timeout)
 }

@@ -63,15 +63,15 @@ fn ceph_source_is_never_downgraded() {
 
 #[test]
 fn enterprise_source_added_by_a_package_is_enabled_only_if_it_replaces_one() {
-    let line = ("old.list", "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
+    let existing = ("old.list", "deb https://enterprise.proxmox.com/debian/pve trixie pve-enterprise\n");
     let shipped =
         ("new.sources", "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
-    let is_enabled = |now: &[(&str, &str)], before: &[(&str, &str)]| {
-        sources::entries(&sources::disable_new_enterprise_sources(&files(now), &files(before))).count() == 1
+    let is_enabled = |current: &[(&str, &str)], before: &[(&str, &str)]| {
+        sources::entries(&sources::disable_new_enterprise_sources(&files(current), &files(before))).count() == 1
     };
     assert!(!is_enabled(&[shipped], &[]));
-    assert!(!is_enabled(&[line, shipped], &[line]));
-    assert!(is_enabled(&[shipped], &[line]));
+    assert!(!is_enabled(&[existing, shipped], &[existing]));
+    assert!(is_enabled(&[shipped], &[existing]));
 }
 
 const SSHD: &str = "Include /etc/ssh/sshd_config.d/*.conf\nKbdInteractiveAuthentication no\nUsePAM yes\n";
@@ -79,22 +79,22 @@ const SSHD: &str = "Include /etc/ssh/sshd_config.d/*.conf\nKbdInteractiveAuthent
 #[test]
 fn maintainer_version_is_adopted_only_if_no_local_setting_is_lost() {
     let [lvm, sshd] = release_9().conffiles else { panic!("expected two configuration files") };
-    let new = format!("# new\n{SSHD}");
-    let merged = |own: &str| conffiles::merged(sshd, own, &new);
+    let packaged = format!("# new\n{SSHD}");
+    let merged = |local: &str| conffiles::merged(sshd, local, &packaged);
     assert_eq!(
         merged(&format!("PermitRootLogin yes\n{SSHD}")),
-        Some(format!("{new}\nPermitRootLogin yes\n"))
+        Some(format!("{packaged}\nPermitRootLogin yes\n"))
     );
     assert_eq!(merged(&format!("{SSHD}Port 2222\n")), None);
     assert_eq!(merged(&SSHD.replace("UsePAM yes\n", "")), None);
-    let own =
+    let local =
         "devices {\n\t# filter = []\n}\ndevices {\n  global_filter=[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n";
-    let adopted = conffiles::merged(lvm, own, "# new\n").unwrap();
+    let adopted = conffiles::merged(lvm, local, "# new\n").unwrap();
     assert!(
         adopted.starts_with("# new\n") && adopted.ends_with("[\"r|/dev/zd.*|\",\"r|/dev/rbd.*|\"]\n}\n"),
         "{adopted}"
     );
-    assert_eq!(conffiles::merged(lvm, &own.replace("# filter", "filter"), "# new\n"), None);
+    assert_eq!(conffiles::merged(lvm, &local.replace("# filter", "filter"), "# new\n"), None);
 }
 
 #[test]
@@ -109,10 +109,10 @@ fn file_that_fails_validation_is_not_adopted_and_is_left_to_the_administrator() 
     assert_eq!(fake.machine().read(PATH), SSHD);
     assert_eq!(conffiles::unmerged(&fake.node()).unwrap(), [format!("{PATH}.ucf-dist")]);
     fake.answer("sshd -t", 0, "");
-    let drafts = ["/etc/ssh/.sshd_config.sddc.hNRWCW", "/etc/ssh/.sshd_config.ucf-old.sddc.x7Gk2a"];
-    drafts.iter().for_each(|draft| fake.write(draft, "of a run that was killed"));
+    let temp_files = ["/etc/ssh/.sshd_config.sddc.hNRWCW", "/etc/ssh/.sshd_config.ucf-old.sddc.x7Gk2a"];
+    temp_files.iter().for_each(|temp_file| fake.write(temp_file, "of a run that was killed"));
     assert_eq!(conffiles::adopt(&fake.node(), release_9()).unwrap(), [PATH]);
-    assert!(!drafts.iter().any(|draft| fake.path(draft).exists()));
+    assert!(!temp_files.iter().any(|temp_file| fake.path(temp_file).exists()));
     assert!(
         fake.machine().read(PATH).starts_with("# new")
             && conffiles::unmerged(&fake.node()).unwrap().is_empty()
@@ -122,10 +122,10 @@ fn file_that_fails_validation_is_not_adopted_and_is_left_to_the_administrator() 
 #[test]
 fn nic_names_are_pinned_unless_already_pinned_or_unsafe_to_pin() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let listed = [("eno1", 1), ("lan", 2), ("eth0", 3), ("wan1", 4), ("wan2", 4)].map(|(name, mac)| {
+    let ip_output = [("eno1", 1), ("lan", 2), ("eth0", 3), ("wan1", 4), ("wan2", 4)].map(|(name, mac)| {
         serde_json::json!({"ifname": name, "link_type": "ether", "address": format!("02:00:00:00:00:0{mac}"), "flags": ["UP"]})
     });
-    fake.answer("ip -json -details address", 0, &serde_json::to_string(&listed).unwrap());
+    fake.answer("ip -json -details address", 0, &serde_json::to_string(&ip_output).unwrap());
     for (name, index, file) in
         [("eno1", 2, "/usr/lib/systemd/network/99-default"), ("lan", 3, "/etc/systemd/network/70-lan")]
     {
@@ -133,8 +133,8 @@ fn nic_names_are_pinned_unless_already_pinned_or_unsafe_to_pin() {
         fake.write(&format!("/run/udev/data/n{index}"), format!("E:ID_NET_LINK_FILE={file}.link\n"));
     }
     fake.write("/etc/systemd/network/70-lan.link", "[Link]\nName=lan\n");
-    let doubtful = nic_names::inspect(&fake.node()).unwrap().problems;
-    assert_eq!(doubtful.iter().map(|text| &text[..4]).collect::<Vec<_>>(), ["eth0", "wan1", "wan2"]);
+    let problems = nic_names::inspect(&fake.node()).unwrap().problems;
+    assert_eq!(problems.iter().map(|text| &text[..4]).collect::<Vec<_>>(), ["eth0", "wan1", "wan2"]);
     assert_eq!(nic_names::pin(&fake.node()).unwrap(), ["eno1"]);
     let pin = fake.machine().read("/etc/systemd/network/50-sddc-pve-eno1.link");
     assert!(pin.contains("MACAddress=02:00:00:00:00:01\n") && pin.ends_with("Name=eno1\n"), "{pin}");
@@ -152,9 +152,9 @@ fn link_file_keeps_a_nic_name_only_if_it_assigns_that_name() {
         ("[Link]\nName=eno1\n", "[Link]\nNamePolicy=path\n", false),
     ] {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let listed =
+        let ip_output =
             r#"[{"ifname": "eno1", "link_type": "ether", "address": "02:00:00:00:00:01", "flags": ["UP"]}]"#;
-        fake.answer("ip -json -details address", 0, listed);
+        fake.answer("ip -json -details address", 0, ip_output);
         fake.write("/sys/class/net/eno1/ifindex", "2\n");
         // udev recorded the path that the file has in the initramfs.
         fake.write("/run/udev/data/n2", "E:ID_NET_LINK_FILE=/usr/lib/systemd/network/10-own.link\n");
@@ -171,16 +171,16 @@ const CHECKLIST_OUTPUT: &str = include_str!("../../tests/checklist/pve8to9-8.4.2
 #[test]
 fn each_checklist_warning_and_failure_has_an_id_unless_the_upgrade_handles_it() {
     let messages = parse(CHECKLIST_OUTPUT).unwrap();
-    let ids = |found: &[Finding]| -> Vec<String> {
-        found.iter().filter(|found| found.is_fatal()).map(|found| found.id.clone()).collect()
+    let ids = |findings: &[Finding]| -> Vec<String> {
+        findings.iter().filter(|finding| finding.is_fatal()).map(|finding| finding.id.clone()).collect()
     };
-    let found = checklist::findings(release_9(), "pve8to9", &messages, &[]);
-    assert_eq!(ids(&found), ["running-kernel", "vm-monitor-privilege", "sysctl-conf", "microcode"]);
-    assert!(found.last().unwrap().finding.ends_with("and run: apt install intel-microcode"));
+    let findings = checklist::findings(release_9(), "pve8to9", &messages, &[]);
+    assert_eq!(ids(&findings), ["running-kernel", "vm-monitor-privilege", "sysctl-conf", "microcode"]);
+    assert!(findings.last().unwrap().finding.ends_with("and run: apt install intel-microcode"));
     let unknown = parse("WARN: storage 'nas' enabled but not active!\nWARNINGS: 1\nFAILURES: 0\n").unwrap();
     let id = checklist::findings(release_9(), "pve8to9", &unknown, &[]).remove(0).id;
     assert!(id == "pve8to9-storage-enabled-but-not-active" && checklist::has_id(release_9(), &id), "{id}");
-    assert!(fatal_lines(&checklist::findings(release_9(), "pve8to9", &messages, &ids(&found))).is_empty());
+    assert!(fatal_lines(&checklist::findings(release_9(), "pve8to9", &messages, &ids(&findings))).is_empty());
 }
 
 #[test]
@@ -193,10 +193,10 @@ fn truncated_or_unrecognised_checklist_output_is_an_error() {
 #[test]
 fn temporary_file_of_an_interrupted_source_write_is_removed() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let draft = "/etc/apt/sources.list.d/.ceph.list.sddc.hNRWCW";
-    fake.write(draft, "deb");
+    let temp_file = "/etc/apt/sources.list.d/.ceph.list.sddc.hNRWCW";
+    fake.write(temp_file, "deb");
     sources::write(&fake.node(), &files(&[("/etc/apt/sources.list.d/ceph.list", "deb x")])).unwrap();
-    assert!(!fake.path(draft).exists());
+    assert!(!fake.path(temp_file).exists());
 }
 
 #[test]

@@ -118,7 +118,7 @@ fn hold(node: &Node, is_check: bool) -> anyhow::Result<Outcome> {
     let hold = Hold::active(node)?;
     let is_due = is_new && !hold.awaits_user;
     if is_due && !is_check {
-        Hold { awaits_user: true, ..hold }.place(node)?;
+        Hold { awaits_user: true, ..hold }.activate(node)?;
     }
     if is_standalone && !is_check {
         hold_services(node)?;
@@ -141,19 +141,19 @@ fn hold_failback(
 ) -> anyhow::Result<Outcome> {
     let (is_quorate, mut lines) = (observe::is_pmxcfs_quorate(node)?, Vec::new());
     for name in names.iter().filter(|_| is_quorate) {
-        let returning = failback::returning(node, name)?;
+        let returning = failback::resources_failing_back(node, name)?;
         steps.warnings.extend(returning.in_groups.iter().map(|sid| {
             format!("HA will move {sid} to {name} as soon as that node has joined, before its storage is checked: to \
                  prevent this, set nofailback in the resource's HA group")
         }));
-        if !returning.held.is_empty() {
+        if !returning.suspendable.is_empty() {
             lines.push(format!(
                 "failback is disabled for {} until {name} is fully reinstated",
-                Vec::from_iter(returning.held.clone()).join(", ")
+                Vec::from_iter(returning.suspendable.clone()).join(", ")
             ));
         }
         if !is_check {
-            failback::hold(node, name, &returning.held)?;
+            failback::hold(node, name, &returning.suspendable)?;
         }
     }
     Ok(if lines.is_empty() {

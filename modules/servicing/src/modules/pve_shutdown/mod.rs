@@ -22,7 +22,7 @@ use spec::{Args, State};
 pub static MODULE: Module =
     Module { spec: &spec::SPEC, run: |call| module_support::requirements::on_proxmox(call, run) };
 
-const FORCE_HINT: &str = "to continue anyway, set force (pve_shutdown_force=true)";
+const FORCE_HINT: &str = "to continue anyway, set the option \"force\" (pve_shutdown_force=true)";
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
@@ -34,36 +34,36 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
 }
 
-fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
+fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
     ensure!(
-        conf.cluster_name() == Some(wanted),
-        "this node is not in cluster {wanted:?}, so nothing was shut down"
+        conf.cluster_name() == Some(expected),
+        "this node is not in cluster {expected:?}, so nothing was shut down"
     );
     Ok(())
 }
 
 fn prepare(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<Outcome> {
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let obstacles = if args.force { Vec::new() } else { member::obstacles(node)? };
-    ensure!(obstacles.is_empty(), "{own} is busy because {}: wait until that has finished; {FORCE_HINT}", obstacles.join(" and "));
+    ensure!(obstacles.is_empty(), "{own_name} is busy because {}: wait until that has finished; {FORCE_HINT}", obstacles.join(" and "));
     // A forced shutdown continues even if the guests' locks cannot be read.
-    let locked = member::locked_guests(node, &own)
+    let locked = member::locked_guests(node, &own_name)
         .or_else(|error| if args.force { Ok(Vec::new()) } else { Err(error) })?;
     let outcome = |msg: String| locked.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if is_check {
-        let guests = Vec::from_iter(running_guests(node, &own)?.iter().map(|(vmid, _)| vmid.to_string()));
+        let guests = Vec::from_iter(running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()));
         let guests = if guests.is_empty() { "none".to_owned() } else { guests.join(", ") };
-        return Ok(outcome(format!("running guests on {own}: {guests}")));
+        return Ok(outcome(format!("running guests on {own_name}: {guests}")));
     }
     // Every operation installs the same copy of the binary, so this does not count as a change.
     let program = operation::install(node)?;
-    Ok(outcome(format!("{own} is ready; to shut the cluster down, run \"{program} {}\"", shutdown::COMMAND)))
+    Ok(outcome(format!("{own_name} is ready; to shut the cluster down, run \"{program} {}\"", shutdown::COMMAND)))
 }
 
 fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     let cluster = args.cluster_name;
-    let _reporting = (!is_check).then(|| {
+    let _report_lock = (!is_check).then(|| {
         // If an earlier run still holds the lock, the node waits for that run before it powers off.
         node.create_private_dir(RUNTIME_DIR)
             .and_then(|()| node.lock(member::REPORT_LOCK, Deadline::after(node, Duration::ZERO)))
@@ -74,7 +74,7 @@ fn lead(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     session.describe_attempt(&cluster, None, Vec::new());
     let is_forced = args.force || shutdown::has_begun(node);
     if !is_forced && session.attached.is_none() {
-        let problems = session.inspect("check the cluster", shutdown::refusals)?;
+        let problems = session.inspect("check the cluster", shutdown::find_problems)?;
         if !problems.is_empty() {
             return Err(session.refusal(&format!("nothing was shut down; {FORCE_HINT}"), &problems));
         }

@@ -24,9 +24,9 @@ pub static MODULE: Module =
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
-    let id = |word: &String| word.parse().with_context(|| format!("{word:?} is not a guest ID"));
-    let skip = comma_list::split(&args.skip).iter().map(id).collect::<anyhow::Result<Vec<u32>>>()?;
-    let (own, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
+    let parse_id = |value: &String| value.parse().with_context(|| format!("{value:?} is not a guest ID"));
+    let skip = comma_list::split(&args.skip).iter().map(parse_id).collect::<anyhow::Result<Vec<u32>>>()?;
+    let (own_name, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
     let will_start = !is_check && start::is_due(node, true)?;
     if will_start {
         start::await_node(node, Deadline::after(node, timeout))?;
@@ -34,9 +34,9 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     ensure_cluster(node, &args.cluster_name)?;
     if !args.wait && !is_check {
         let mut steps = Steps::start(node);
-        let ended = start_in_background(node, &args, &own, &skip, &mut steps)
+        let background_result = start_in_background(node, &args, &own_name, &skip, &mut steps)
             .map(|outcome| outcome.with("started", [0; 0]).with("attached", false));
-        return steps.finish(node, ended);
+        return steps.finish(node, background_result);
     }
     let deadline = Deadline::after(node, timeout);
     let missing = if will_start { start::await_cluster(node, deadline)? } else { Vec::new() };
@@ -45,23 +45,23 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     session.audit = args.audit;
     if !is_check {
         session.warnings.extend(start::take_warnings(node)?);
-        let running_guests = if skip.is_empty() { Vec::new() } else { running_guests(node, &own)? };
+        let running_guests = if skip.is_empty() { Vec::new() } else { running_guests(node, &own_name)? };
         let already_running = running_guests.iter().filter(|(vmid, _)| skip.contains(vmid));
         session.warnings.extend(
             already_running.map(|(vmid, _)| format!("guest {vmid} was to be skipped but is already running")),
         );
     }
-    session.warnings.extend(missing.iter().map(|what| format!("{own} timed out waiting for the cluster and continued: {what}")));
+    session.warnings.extend(missing.iter().map(|reason| format!("{own_name} timed out waiting for the cluster and continued: {reason}")));
     if !start::is_due(node, true)? {
         let outcome =
-            session.outcome(session.attached.is_some(), format!("{own} has no guests left to start"));
+            session.outcome(session.attached.is_some(), format!("{own_name} has no guests left to start"));
         return Ok(outcome.with("started", [0; 0]));
     }
-    let selection = session.inspect("choose the guests", |node| Selection::of(node, &own, &skip))?;
+    let selection = session.inspect("select the guests", |node| Selection::compute(node, &own_name, &skip))?;
     session.warnings.extend(selection.notes.iter().cloned());
     if is_check {
-        let sdn = if sdn::is_outdated(node)? { "reload its network configuration for SDN and " } else { "" };
-        let msg = format!("{own} would {sdn}start {}", list(selection.guests.iter().map(|guest| guest.vmid)));
+        let sdn_note = if sdn::is_outdated(node)? { "reload its network configuration for SDN and " } else { "" };
+        let msg = format!("{own_name} would {sdn_note}start {}", format_ids(selection.guests.iter().map(|guest| guest.vmid)));
         return Ok(session.outcome(true, msg).with("started", [0; 0]));
     }
     args.audit
@@ -70,49 +70,50 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         .map_err(|error| session.failure(error))?;
     let request = Request {
         cluster_name: args.cluster_name,
-        own: own.clone(),
-        patience: deadline.remaining(node),
-        is_last: false,
+        own: own_name.clone(),
+        storage_timeout: deadline.remaining(node),
+        is_last_attempt: false,
     };
     let mut result = session.perform(request)?;
     let started: Vec<u32> = serde_json::from_value(result["started"].take()).unwrap_or_default();
     let waiting = result["waiting"].as_str().map(|text| format!("; {text}")).unwrap_or_default();
     let msg = match started.is_empty() {
-        true => format!("{own} has no guests left to start{waiting}"),
-        false => format!("{own} has started {}{waiting}", list(started.iter().copied())),
+        true => format!("{own_name} has no guests left to start{waiting}"),
+        false => format!("{own_name} has started {}{waiting}", format_ids(started.iter().copied())),
     };
     Ok(session.outcome(true, msg).with("started", started))
 }
 
 /// Selects the guests and lets the node's boot unit start them in the background.
-fn start_in_background(node: &Node, args: &Args, own: &str, skip: &[u32], steps: &mut Steps) -> anyhow::Result<Outcome> {
+fn start_in_background(node: &Node, args: &Args, own_name: &str, skip: &[u32], steps: &mut Steps) -> anyhow::Result<Outcome> {
     if !start::is_due(node, true)? {
-        return Ok(Outcome::unchanged(format!("{own} has no guests left to start")));
+        return Ok(Outcome::unchanged(format!("{own_name} has no guests left to start")));
     }
-    // The unit holds the lock only during an attempt. Until then, it still picks up a new selection.
+    // The unit holds the lock only during an attempt. Before the attempt begins, the unit still picks up a new
+    // selection.
     let is_needed = !skip.is_empty() || !start::is_unit_running(node)?;
     let Some(_lock) = is_needed.then(|| start::try_lock(node)).transpose()?.flatten() else {
-        return Ok(Outcome::unchanged(format!("{own} is starting its guests")));
+        return Ok(Outcome::unchanged(format!("{own_name} is starting its guests")));
     };
     args.audit.ensure_writable(node)?;
-    let selection = steps.attempt(node, "choose the guests", || Selection::of(node, own, skip))?;
+    let selection = steps.attempt(node, "select the guests", || Selection::compute(node, own_name, skip))?;
     steps.warnings.extend(selection.notes.iter().cloned());
     selection.apply(node)?;
     start::start_unit(node)?;
     Ok(Outcome::changed(format!(
-        "{own} is starting {}",
-        list(selection.guests.iter().map(|guest| guest.vmid))
+        "{own_name} is starting {}",
+        format_ids(selection.guests.iter().map(|guest| guest.vmid))
     )))
 }
 
-fn list(ids: impl Iterator<Item = u32>) -> String {
+fn format_ids(ids: impl Iterator<Item = u32>) -> String {
     let ids = Vec::from_iter(ids.map(|vmid| vmid.to_string()));
     if ids.is_empty() { "no guests".to_owned() } else { ids.join(", ") }
 }
 
-fn ensure_cluster(node: &Node, wanted: &str) -> anyhow::Result<()> {
+fn ensure_cluster(node: &Node, expected: &str) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.unwrap_or_default();
-    let name = conf.cluster_name().unwrap_or(wanted);
-    ensure!(name == wanted, "this node is in cluster {name:?}, not in {wanted:?}, so nothing was started");
+    let name = conf.cluster_name().unwrap_or(expected);
+    ensure!(name == expected, "this node is in cluster {name:?}, not in {expected:?}, so nothing was started");
     Ok(())
 }

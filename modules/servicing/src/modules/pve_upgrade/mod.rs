@@ -39,14 +39,14 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         settings::ensure_member(node, &args.cluster_name)?;
     }
     // If an earlier run left any of these operations unfinished, the session waits for it.
-    let earlier = operation::unfinished(node)?.filter(|journal| KINDS.contains(&journal.kind.as_str()));
-    let kind = earlier.as_ref().map_or(Request::KIND, |journal| &journal.kind);
-    let target = |own: &str| earlier.as_ref().map_or_else(|| install::target(own), |it| it.target.clone());
+    let unfinished = operation::unfinished(node)?.filter(|journal| KINDS.contains(&journal.kind.as_str()));
+    let kind = unfinished.as_ref().map_or(Request::KIND, |journal| &journal.kind);
+    let target = |own_name: &str| unfinished.as_ref().map_or_else(|| install::target(own_name), |journal| journal.target.clone());
     let mut session = Session::begin(node, args.timeout, is_check, kind, target)?;
     session.audit = args.audit;
-    let own = session.facts.node.clone();
-    session.describe_attempt(&args.cluster_name, None, vec![own.clone()]);
-    let stage = session.inspect("look at the upgrade", upgrade::stage)?;
+    let own_name = session.facts.node.clone();
+    session.describe_attempt(&args.cluster_name, None, vec![own_name.clone()]);
+    let stage = session.inspect("read the upgrade stage", upgrade::stage)?;
     let (changed, msg, manual_steps) = match (session.unfinished.take(), args.state) {
         (Some(text), _) => (true, text, Vec::new()),
         (None, State::Finished) => close(&mut session, release, stage, is_check)?,
@@ -57,44 +57,44 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
                 Some(Stage::Installed | Stage::Rebooted) => false,
                 None | Some(Stage::Fetching) => {
                     args.state == State::Present
-                        && session.inspect("look at the node", |node| may_begin(node, &args, is_check))?
+                        && session.inspect("check whether the upgrade can begin", |node| may_begin(node, &args, is_check))?
                 }
             };
             if is_due && !is_check {
                 let request =
-                    Request { cluster_name: args.cluster_name, own: own.clone(), to: args.to, accepted };
+                    Request { cluster_name: args.cluster_name, own: own_name.clone(), to: args.to, accepted };
                 session.perform(request)?;
             }
             let msg = match (is_due, is_check) {
-                (true, true) => format!("{own} would be upgraded to Proxmox VE {}", args.to),
-                (true, false) => format!("{own} has been upgraded to Proxmox VE {} and must be rebooted", args.to),
-                (false, _) => format!("there is nothing to install on {own}"),
+                (true, true) => format!("{own_name} would be upgraded to Proxmox VE {}", args.to),
+                (true, false) => format!("{own_name} has been upgraded to Proxmox VE {} and must be rebooted", args.to),
+                (false, _) => format!("there is nothing to install on {own_name}"),
             };
             (is_due || session.attached.is_some(), msg, Vec::new())
         }
     };
-    let stage = session.inspect("look at the result", upgrade::stage)?;
+    let stage = session.inspect("read the resulting upgrade stage", upgrade::stage)?;
     Ok(session.outcome(changed, msg).with("stage", stage).with("left", manual_steps))
 }
 
 /// Returns whether the node needs the upgrade, and fails if the upgrade must not begin now.
 fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
-    let (own, to, release) = (names::own_name(node)?, args.to, releases::find(args.to)?);
+    let (own_name, to, release) = (names::own_name(node)?, args.to, releases::find(args.to)?);
     let installed = upgrade::installed(node)?;
     if installed >= to {
         return Ok(false);
     }
     settings::ensure_member(node, &args.cluster_name)?;
-    ensure!(installed + 1 == to, "{own} runs Proxmox VE {installed}: upgrade one major release at a time");
+    ensure!(installed + 1 == to, "{own_name} runs Proxmox VE {installed}: upgrade one major release at a time");
     if !is_check {
         ensure!(
-            ceph::oldest(node)?.is_none_or(|oldest| oldest >= release.ceph),
+            ceph::oldest_release(node)?.is_none_or(|oldest| oldest >= release.ceph),
             "Ceph must be upgraded to release {} first: use sddc.pve.upgrade, which does this",
             release.ceph
         );
         ensure!(
-            maintenance::out_of_service(node)?.contains(&own),
-            "{own} is in service and its guests must be moved away first: use sddc.pve.upgrade, which does this"
+            maintenance::out_of_service(node)?.contains(&own_name),
+            "{own_name} is in service and its guests must be moved away first: use sddc.pve.upgrade, which does this"
         );
     }
     Ok(true)
@@ -103,10 +103,10 @@ fn may_begin(node: &Node, args: &Args, is_check: bool) -> anyhow::Result<bool> {
 type StateResult = Result<(bool, String, Vec<String>), Failure>;
 
 fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_check: bool) -> StateResult {
-    let limit = session.timeout();
-    let manual_steps = session.inspect("list what is left", |node| {
+    let timeout = session.timeout();
+    let manual_steps = session.inspect("list the remaining manual steps", |node| {
         upgrade::ensure_not_in_progress(node)?;
-        finish::manual_steps_on_node(node, release, limit)
+        finish::manual_steps_on_node(node, release, timeout)
     })?;
     if !is_check {
         session.inspect("close the upgrade", finish::close)?;
@@ -117,8 +117,8 @@ fn close(session: &mut Session<'_>, release: &Release, stage: Option<Stage>, is_
 fn complete(session: &mut Session<'_>, release: &Release, is_check: bool) -> StateResult {
     let deadline = session.deadline();
     if !is_check {
-        session.inspect("wait for high availability", |node| finish::wait_for_rules(node, release, deadline))?;
+        session.inspect("wait for HA to convert its groups", |node| finish::wait_for_rules(node, release, deadline))?;
     }
-    let manual_steps = session.inspect("list what is left", |node| finish::manual_steps_in_cluster(node, release))?;
+    let manual_steps = session.inspect("list the remaining manual steps", |node| finish::manual_steps_in_cluster(node, release))?;
     Ok((false, format!("the cluster runs Proxmox VE {}", release.major), manual_steps))
 }

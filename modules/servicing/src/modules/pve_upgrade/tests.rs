@@ -30,23 +30,23 @@ fn with_packages(fake: &Fake, names: &[&str]) {
 /// The fake APT. It fails if its command line contains the text in `/fails`, and also simulates the changes listed in
 /// `/more`.
 fn apt(machine: &mut Machine, cmd: &Cmd) -> Output {
-    let (line, fails) = (cmd.line(), machine.read("/fails"));
-    if !fails.is_empty() && line.contains(&fails) {
+    let (line, failure_trigger) = (cmd.line(), machine.read("/fails"));
+    if !failure_trigger.is_empty() && line.contains(&failure_trigger) {
         return Output {
             code: Some(100),
             stderr: "E: No space left on device\n".into(),
             ..Output::default()
         };
     }
-    let is_offered = line.contains("rehearsal") || machine.read(LIST).contains("trixie");
+    let is_available = line.contains("rehearsal") || machine.read(LIST).contains("trixie");
     let is_old = machine.read("/var/lib/dpkg/status").contains("8.4.14");
-    if line.contains("--yes --fix-broken") && is_offered {
+    if line.contains("--yes --fix-broken") && is_available {
         install(machine, ["9.1.10", "9.1.0", "13.8"]);
         machine
             .write(SHIPPED_SOURCE, "Types: deb\nURIs: https://enterprise.proxmox.com/debian/pve\nSuites: trixie\n");
         machine.write("/boot/vmlinuz-6.17.2-1-pve", "");
     }
-    let lists_changes = line.contains("--simulate") && is_offered && is_old;
+    let lists_changes = line.contains("--simulate") && is_available && is_old;
     let stdout = if lists_changes { machine.read("/more") + CHANGES } else { String::new() };
     Output { code: Some(0), stdout, ..Output::default() }
 }
@@ -95,8 +95,8 @@ fn findings(fake: &Fake, accept: &[&str]) -> Vec<String> {
     let result =
         fields(run_module(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)));
     let Some(checks) = result.get("checks") else { return vec![result["msg"].to_string()] };
-    let found: Vec<formats::finding::Finding> = serde_json::from_value(checks.clone()).unwrap();
-    found.into_iter().filter(|found| found.is_fatal()).map(|found| found.id).collect()
+    let parsed: Vec<formats::finding::Finding> = serde_json::from_value(checks.clone()).unwrap();
+    parsed.into_iter().filter(|finding| finding.is_fatal()).map(|finding| finding.id).collect()
 }
 
 #[test]
@@ -113,9 +113,9 @@ fn all_findings_are_reported_together_and_only_mandatory_ones_cannot_be_accepted
         0,
         "head\n/dev/md0 498000 400000 61440 87% /boot\n",
     );
-    let all = ["space", "third-party-sources", "new-packages", "kernel", "network-at-boot", "kernel-modules"];
-    assert_eq!(findings(&fake, &[]), all);
-    assert_eq!(findings(&fake, &all), ["new-packages"]);
+    let all_ids = ["space", "third-party-sources", "new-packages", "kernel", "network-at-boot", "kernel-modules"];
+    assert_eq!(findings(&fake, &[]), all_ids);
+    assert_eq!(findings(&fake, &all_ids), ["new-packages"]);
     assert!(findings(&fake, &["spcae"])[0].contains("there is no check"));
     assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
 }
@@ -129,11 +129,11 @@ fn node_is_upgraded_once_and_is_finished_only_after_its_reboot() {
     assert_eq!(call(&fake, "resumed")["changed"], false);
     assert_eq!(fake.machine().read(LIST), OLD_SOURCES);
 
-    let done = call(&fake, "present");
+    let result = call(&fake, "present");
     assert_eq!(
-        (done.get("changed"), done.get("stage")),
+        (result.get("changed"), result.get("stage")),
         (Some(&json!(true)), Some(&json!("installed"))),
-        "{done:?}"
+        "{result:?}"
     );
     assert!(fake.machine().read(SHIPPED_SOURCE).starts_with("Enabled: no\n"));
     assert_eq!(call(&fake, "present")["changed"], false);
@@ -211,24 +211,24 @@ fn with_two_efi_partitions() -> Fake {
     fake.write("/sys/firmware/efi/fw_platform_size", "64");
     [CORE, LOADER, "/twin"].iter().for_each(|path| fake.write(path, "grub_mod_init 2.06"));
     fake.write("/boot/efi/EFI/BOOT/BOOTX64.EFI", "shim");
-    let listed = [
+    let partitions = [
         ("sda1", "vfat", Some("/boot/efi")),
         ("sdb1", "vfat", None),
         ("sdc1", "linux_raid_member", None),
         ("zd0p1", "vfat", None),
     ]
-    .map(|(name, kind, at)| {
-        json!({"path": format!("/dev/{name}"), "parttype": "c12a7328-f81f-11d2-ba4b-00a0c93ec93b", "fstype": kind, "mountpoints": [at]})
+    .map(|(name, kind, mount_point)| {
+        json!({"path": format!("/dev/{name}"), "parttype": "c12a7328-f81f-11d2-ba4b-00a0c93ec93b", "fstype": kind, "mountpoints": [mount_point]})
     });
     fake.on(move |machine, cmd| {
         let mut stdout = String::new();
         match (cmd.program.as_str(), &cmd.args[..]) {
-            ("lsblk", _) => stdout = json!({"blockdevices": listed}).to_string(),
-            ("mount", [.., device, at]) => {
+            ("lsblk", _) => stdout = json!({"blockdevices": partitions}).to_string(),
+            ("mount", [.., device, mount_point]) => {
                 assert_eq!(device, "/dev/sdb1");
-                machine.write(&format!("{at}/EFI/BOOT/BOOTX64.EFI"), machine.read("/twin"));
+                machine.write(&format!("{mount_point}/EFI/BOOT/BOOTX64.EFI"), machine.read("/twin"));
             }
-            ("umount", [at]) => drop(std::fs::remove_dir_all(machine.path(&format!("{at}/EFI")))),
+            ("umount", [mount_point]) => drop(std::fs::remove_dir_all(machine.path(&format!("{mount_point}/EFI")))),
             _ => return None,
         }
         Some(Ok(Output { code: Some(0), stdout, ..Output::default() }))
@@ -281,21 +281,21 @@ fn missing_boot_disk_blocks_the_upgrade_if_the_grub_package_would_prompt_for_it(
     with_packages(&fake, &["grub-pc"]);
     fake.write("/boot/grub/i386-pc/core.img", "");
     fake.write("/dev/disk/by-id/ata-A", "");
-    let refused = || findings(&fake, &["kernel-modules"]);
-    assert_eq!(refused(), [""; 0], "without debconf");
+    let blocking_ids = || findings(&fake, &["kernel-modules"]);
+    assert_eq!(blocking_ids(), [""; 0], "without debconf");
     for (disks, is_empty_allowed, is_refused) in [
         ("/dev/disk/by-id/ata-A", false, false),
         ("/dev/disk/by-id/ata-A, /dev/disk/by-id/ata-B", true, true),
         ("", true, false),
         ("", false, true),
     ] {
-        let shown =
+        let debconf_output =
             format!("* grub-pc/install_devices: {disks}\n  grub-pc/install_devices_empty: {is_empty_allowed}\n");
-        fake.answer("debconf-show grub-pc", 0, &shown);
-        assert_eq!(refused() == ["grub-disks"], is_refused, "{shown}");
+        fake.answer("debconf-show grub-pc", 0, &debconf_output);
+        assert_eq!(blocking_ids() == ["grub-disks"], is_refused, "{debconf_output}");
     }
     std::fs::remove_file(fake.path("/boot/grub/i386-pc/core.img")).unwrap();
-    assert_eq!(refused(), [""; 0], "GRUB for BIOS is not installed on any disk");
+    assert_eq!(blocking_ids(), [""; 0], "GRUB for BIOS is not installed on any disk");
 }
 
 /// Returns a node that uses proxmox-boot-tool. Its checklist fails as long as the package systemd-boot is installed.
@@ -356,7 +356,7 @@ fn backup_server_on_the_node_is_reported_and_checked_by_its_own_checklist() {
 #[test]
 fn accepting_a_warning_does_not_accept_a_failure_or_a_more_serious_warning() {
     let fake = member();
-    let listed = "WARN: systemd-boot package installed on legacy-boot system is not necessary\n\
+    let checklist_output = "WARN: systemd-boot package installed on legacy-boot system is not necessary\n\
         WARN: System booted in uefi mode but grub-efi-amd64 meta-package not installed\n\
         WARN: Removable bootloader found at 'X'. Then reinstall GRUB with 'apt install --reinstall grub-efi-amd64'\n\
         FAIL: systemd-boot meta-package installed.\n\
@@ -366,10 +366,10 @@ fn accepting_a_warning_does_not_accept_a_failure_or_a_more_serious_warning() {
         FAIL: Failed to read '/etc/sysctl.conf'\n\
         WARN: VMs with the following IDs are hibernated with an old machine version\n\
         FAIL: storage 'b' is odd\nWARNINGS: 5\nFAILURES: 5\n";
-    fake.answer("pve8to9 --full", 0, listed);
+    fake.answer("pve8to9 --full", 0, checklist_output);
     let harmless =
         ["boot-loader", "old-cgroups", "sysctl-conf", "old-machine-versions", "pve8to9-storage-is-odd"];
-    let others = [
+    let serious = [
         "grub-efi-package",
         "removable-boot-loader",
         "systemd-boot-package",
@@ -379,6 +379,6 @@ fn accepting_a_warning_does_not_accept_a_failure_or_a_more_serious_warning() {
         "hibernated-vms",
         "pve8to9-storage-is-odd-failure",
     ];
-    assert_eq!(findings(&fake, &harmless), others);
-    assert_eq!(findings(&fake, &[&harmless[..], &others].concat()), [""; 0]);
+    assert_eq!(findings(&fake, &harmless), serious);
+    assert_eq!(findings(&fake, &[&harmless[..], &serious].concat()), [""; 0]);
 }

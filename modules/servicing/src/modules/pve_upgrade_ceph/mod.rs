@@ -22,24 +22,24 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let Args { cluster_name, to, part, may_pause, audit, timeout } = args;
     let mut session = Session::begin(node, timeout, is_check, Request::KIND, ceph::target)?;
     session.audit = audit;
-    let own = session.facts.node.clone();
-    session.describe_attempt(&cluster_name, None, vec![own.clone()]);
+    let own_name = session.facts.node.clone();
+    session.describe_attempt(&cluster_name, None, vec![own_name.clone()]);
     if let Some(text) = session.unfinished.take() {
         return Ok(session.outcome(true, text));
     }
-    let request = Request { cluster_name, own: own.clone(), to, part, may_pause };
-    let is_due = session.inspect("look at Ceph", |node| {
+    let request = Request { cluster_name, own: own_name.clone(), to, part, may_pause };
+    let is_due = session.inspect("inspect Ceph", |node| {
         settings::ensure_member(node, &request.cluster_name)?;
         request.is_due(node)
     })?;
     let (changed, msg) = match (is_due, is_check) {
-        (false, _) => (session.attached.is_some(), format!("{own} has nothing to do in this step of the upgrade to Ceph {to}")),
-        (true, true) => (true, format!("{own} would perform this step of the upgrade to Ceph {to}")),
+        (false, _) => (session.attached.is_some(), format!("{own_name} has nothing to do in this step of the upgrade to Ceph {to}")),
+        (true, true) => (true, format!("{own_name} would perform this step of the upgrade to Ceph {to}")),
         (true, false) => {
             session.perform(request)?;
-            (true, format!("{own} has completed this step of the upgrade to Ceph {to}"))
+            (true, format!("{own_name} has completed this step of the upgrade to Ceph {to}"))
         }
     };
-    let manual_steps = if part == Part::Require { session.inspect("look at Ceph", ceph::manual_steps)? } else { Vec::new() };
+    let manual_steps = if part == Part::Require { session.inspect("list the remaining manual steps", ceph::manual_steps)? } else { Vec::new() };
     Ok(session.outcome(changed, msg).with("left", manual_steps))
 }

@@ -47,8 +47,8 @@ fn member() -> Fake {
     fake.write("/changes", "");
     for kind in KINDS {
         fake.write(&format!("/var/lib/ceph/{kind}/ceph-3/keyring"), "");
-        let show = format!("systemctl show --property=Id,ActiveState,UnitFileState ceph-{kind}@3.service");
-        fake.answer(&show, 0, "ActiveState=active\n");
+        let show_command = format!("systemctl show --property=Id,ActiveState,UnitFileState ceph-{kind}@3.service");
+        fake.answer(&show_command, 0, "ActiveState=active\n");
     }
     fake.on(|machine, cmd| {
         let skipped = [("ceph", 4), ("systemctl", 0)].iter().find(|(program, _)| *program == cmd.program)?.1;

@@ -29,19 +29,19 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
 fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     let release = releases::find(args.to)?;
     let only_ceph =
-        args.ceph.as_deref().map(ceph::releases::named).transpose()?.map(|release| release.number);
+        args.ceph.as_deref().map(ceph::releases::find_by_name).transpose()?.map(|release| release.number);
     let mut accepted = comma_list::split(&args.accept);
     checks::ensure_known(release, &accepted)?;
     settings::ensure_member(node, &args.cluster_name)?;
-    let (own, stage) = (names::own_name(node)?, upgrade::stage(node)?);
+    let (own_name, stage) = (names::own_name(node)?, upgrade::stage(node)?);
     let has_begun = stage.is_some_and(|stage| stage != Stage::Fetching);
     let (is_due, oldest) = match only_ceph {
         Some(to) => {
-            let client_release = if ceph::has_source(node)? { ceph::unpacked(node)? } else { None };
-            let oldest = ceph::oldest(node)?.or(client_release);
+            let client_release = if ceph::has_source(node)? { ceph::unpacked_release(node)? } else { None };
+            let oldest = ceph::oldest_release(node)?.or(client_release);
             (oldest.is_some_and(|oldest| oldest < to), oldest)
         }
-        None if !has_begun && upgrade::installed(node)? < args.to => (true, ceph::oldest(node)?),
+        None if !has_begun && upgrade::installed(node)? < args.to => (true, ceph::oldest_release(node)?),
         None => (false, None),
     };
     if args.ignore.iter().any(|id| id == "ceph-forecast") {
@@ -49,8 +49,8 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
     }
     // The release pre-check does not apply, because the guests return only after the node has the new release.
     let ignore = [args.ignore, vec![RELEASE_FORECAST.to_owned()]].concat();
-    let leaving = maintenance::Request {
-        own: own.clone(),
+    let maintenance_request = maintenance::Request {
+        own: own_name.clone(),
         shut_down: args.shutdown,
         local_disks: args.local_disks,
         migrates_back: args.migrate_back.given_or(args.bring_home),
@@ -59,24 +59,24 @@ fn inspect(node: &Node, args: Args, steps: &mut Steps) -> anyhow::Result<Outcome
     };
     let timeout = Duration::from_secs(args.timeout);
     let parameters =
-        Parameters { release, only_ceph, accepted: &accepted, nodes: &args.nodes, maintenance: &leaving, timeout };
-    let found = if is_due { steps.attempt(node, "check", || checks::evaluate(node, parameters))? } else { Vec::new() };
+        Parameters { release, only_ceph, accepted: &accepted, nodes: &args.nodes, maintenance: &maintenance_request, timeout };
+    let findings = if is_due { steps.attempt(node, "check", || checks::evaluate(node, parameters))? } else { Vec::new() };
     let target = only_ceph.map_or_else(
         || format!("Proxmox VE {}", args.to),
-        |to| format!("Ceph {}", ceph::releases::title(to)),
+        |to| format!("Ceph {}", ceph::releases::display_name(to)),
     );
     let msg = match (is_due, has_begun) {
-        (true, _) => format!("{own} needs an upgrade to {target}"),
-        (_, true) => format!("the upgrade of {own} is not finished"),
-        _ if only_ceph.is_some() && oldest.is_none() => format!("{own} does not use Ceph"),
-        _ => format!("{own} already has {target}"),
+        (true, _) => format!("{own_name} needs an upgrade to {target}"),
+        (_, true) => format!("the upgrade of {own_name} is not finished"),
+        _ if only_ceph.is_some() && oldest.is_none() => format!("{own_name} does not use Ceph"),
+        _ => format!("{own_name} already has {target}"),
     };
     Ok(Outcome::unchanged(msg)
         .with("is_due", is_due)
         .with("stage", stage)
-        .with("is_in_maintenance", maintenance::out_of_service(node)?.contains(&own))
+        .with("is_in_maintenance", maintenance::out_of_service(node)?.contains(&own_name))
         .with("ceph_daemons", tools::ceph::local_daemons(node)?)
         .with("ceph_release", oldest)
-        .with("ceph_newest", if oldest.is_some() { ceph::newest(node)? } else { None })
-        .with("checks", found))
+        .with("ceph_newest", if oldest.is_some() { ceph::newest_release(node)? } else { None })
+        .with("checks", findings))
 }

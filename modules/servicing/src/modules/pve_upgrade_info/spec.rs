@@ -38,7 +38,7 @@ pub struct Args {
     /// Former name of O(migrate_back). Ignored if that option is given.
     #[option(default = true)]
     pub bring_home: bool,
-    /// IDs of the refusals of M(sddc.pve.pve_maintenance) to ignore.
+    /// IDs of the checks of M(sddc.pve.pve_maintenance) to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,
     /// Timeout in seconds for each refresh of the package lists, and for the Proxmox upgrade checklist.
@@ -66,8 +66,8 @@ const TABLE: Spec = Spec {
             "ceph_release",
             Kind::Int,
             &[
-                "The oldest release that Ceph runs or admits. C(null) if the node is not due for an upgrade or has \
-                 no daemon.",
+                "The oldest release that Ceph runs or still accepts. C(null) if the node is not due for an upgrade \
+                 or has no daemon.",
                 "With O(ceph), a node that has a Ceph package source but no daemon reports the release of its \
                  packages.",
             ],

@@ -1,5 +1,5 @@
-//! `pve_upgrade_plan_info`: reports everything that prevents a major upgrade, or else the order of the upgrade. Pure:
-//! it uses only its arguments.
+//! `pve_upgrade_plan_info`: reports everything that prevents a major upgrade or, if nothing does, the order of the
+//! upgrade. Uses only its arguments.
 
 mod plan;
 pub mod spec;

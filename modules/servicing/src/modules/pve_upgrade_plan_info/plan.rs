@@ -8,7 +8,7 @@ use module_support::comma_list;
 use serde::{Deserialize, Serialize};
 
 use super::spec::Args;
-use crate::upgrade::ceph::releases::title;
+use crate::upgrade::ceph::releases::display_name;
 use crate::upgrade::ceph::{self, DAEMONS, Part};
 use crate::upgrade::{Stage, checks, releases};
 
@@ -65,23 +65,23 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         nodes.insert(name, NodeInfo::deserialize(result).with_context(invalid)?);
     }
     let only = comma_list::split(&args.only);
-    if let Some(named) = &args.ceph {
+    if let Some(ceph_name) = &args.ceph {
         ensure!(
             only.is_empty(),
             "nothing was changed: Ceph must be upgraded on all nodes together, so do not set pve_upgrade_nodes"
         );
-        return plan_ceph_only(nodes, ceph::releases::named(named)?.number);
+        return plan_ceph_only(nodes, ceph::releases::find_by_name(ceph_name)?.number);
     }
     for name in &only {
         ensure!(nodes.contains_key(name.as_str()), "there is no node {name:?} to upgrade");
     }
-    let is_chosen = |name: &str| only.is_empty() || only.iter().any(|one| one == name);
+    let is_selected = |name: &str| only.is_empty() || only.iter().any(|entry| entry == name);
     let mut order: Vec<&str> =
-        nodes.keys().copied().filter(|name| nodes[name].is_due && is_chosen(name)).collect();
+        nodes.keys().copied().filter(|name| nodes[name].is_due && is_selected(name)).collect();
     // Nodes with a monitor are upgraded before the others, because the new release also includes a newer Ceph.
     order.sort_by_key(|name| (!nodes[name].is_in_maintenance, !nodes[name].has_daemon("mon")));
     let mut plan = Plan {
-        is_last: nodes.iter().all(|(name, info)| !info.is_due || is_chosen(name)),
+        is_last: nodes.iter().all(|(name, info)| !info.is_due || is_selected(name)),
         warnings: merge_lines(&nodes, warning_lines),
         ..Plan::default()
     };
@@ -93,9 +93,9 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
                 .push(format!("Ceph: from release {from} to {to} on all nodes, before the first node is upgraded"));
         }
     }
-    let rest = nodes.keys().filter(|name| !order.contains(name));
-    for name in order.iter().chain(rest) {
-        plan.report.push(format!("{name}: {}", nodes[name].report_line(args.to, is_chosen(name))));
+    let other_nodes = nodes.keys().filter(|name| !order.contains(name));
+    for name in order.iter().chain(other_nodes) {
+        plan.report.push(format!("{name}: {}", nodes[name].report_line(args.to, is_selected(name))));
     }
     plan.order = order.into_iter().map(str::to_owned).collect();
     Ok(plan)
@@ -112,7 +112,7 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
     // Once the Ceph upgrade has begun, pending updates are ignored. An update may reboot a node, whose daemons would
     // then run the new release too early.
     if nodes.values().any(|info| info.ceph_newest > info.ceph_release) {
-        nodes.values_mut().for_each(|info| info.checks.retain(|found| found.id != "up-to-date"));
+        nodes.values_mut().for_each(|info| info.checks.retain(|finding| finding.id != "up-to-date"));
     }
     let nodes = &nodes;
     ensure!(
@@ -124,8 +124,8 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
     {
         bail!(
             "nothing was changed: Ceph is already at {} and cannot be downgraded to {}",
-            title(newest),
-            title(to)
+            display_name(newest),
+            display_name(to)
         );
     }
     let mut plan = Plan {
@@ -135,28 +135,28 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
     };
     for (from, to) in release_hops(nodes, to)? {
         let hop_steps = ceph_steps(nodes, to);
-        plan.report.push(format!("Ceph: from {} to {}, one node at a time", title(from), title(to)));
-        for (part, what) in PARTS {
+        plan.report.push(format!("Ceph: from {} to {}, one node at a time", display_name(from), display_name(to)));
+        for (part, label) in PARTS {
             let names = Vec::from_iter(hop_steps.iter().filter(|step| step.part == part).map(|step| &*step.node));
-            plan.report.extend((!names.is_empty()).then(|| format!("  {what}: {}", names.join(", "))));
+            plan.report.extend((!names.is_empty()).then(|| format!("  {label}: {}", names.join(", "))));
         }
         plan.ceph.extend(hop_steps);
     }
-    let mut found = nodes.values().flat_map(|info| &info.checks);
-    let modules = found.find(|found| found.id == "ceph-modules" && !found.finding.is_empty());
-    plan.report.extend(modules.map(|found| format!("  {}", found.finding)));
+    let mut findings = nodes.values().flat_map(|info| &info.checks);
+    let modules = findings.find(|finding| finding.id == "ceph-modules" && !finding.finding.is_empty());
+    plan.report.extend(modules.map(|finding| format!("  {}", finding.finding)));
     if plan.ceph.is_empty() {
-        plan.report.push(format!("Ceph is already at {}", title(to)));
+        plan.report.push(format!("Ceph is already at {}", display_name(to)));
         // This step changes nothing, but it reports the manual steps, which an interrupted run may not have shown.
         plan.ceph.extend(ceph_steps(nodes, to).into_iter().filter(|step| step.part == Part::Require));
     }
-    let without =
+    let without_source =
         Vec::from_iter(nodes.iter().filter(|(_, info)| info.ceph_release.is_none()).map(|(name, _)| *name));
-    if !without.is_empty() {
+    if !without_source.is_empty() {
         plan.warnings.push(format!(
             "{}: the Ceph library will not be upgraded, because there is no Ceph package source. Add the source that \
              the other nodes use, and run the playbook again",
-            without.join(", ")
+            without_source.join(", ")
         ));
     }
     plan.report.push("Proxmox VE will not be upgraded, because pve_upgrade_ceph is set".to_owned());
@@ -167,9 +167,9 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
 /// finished first.
 fn release_hops(nodes: &Nodes<'_>, to: u32) -> anyhow::Result<Vec<(u32, u32)>> {
     let oldest = nodes.values().filter_map(|info| info.ceph_release).min().unwrap_or(to);
-    let begun =
+    let in_progress =
         nodes.values().filter_map(|info| info.ceph_newest).max().unwrap_or(oldest).min(to).max(oldest);
-    let path = [ceph::releases::upgrade_path(oldest, begun)?, ceph::releases::upgrade_path(begun, to)?].concat();
+    let path = [ceph::releases::upgrade_path(oldest, in_progress)?, ceph::releases::upgrade_path(in_progress, to)?].concat();
     let numbers = path.iter().map(|release| release.number);
     Ok([oldest].into_iter().chain(numbers.clone()).zip(numbers).collect())
 }
@@ -178,13 +178,13 @@ fn release_hops(nodes: &Nodes<'_>, to: u32) -> anyhow::Result<Vec<(u32, u32)>> {
 /// already known must not leave the cluster on mixed releases.
 fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
     let mut lines = merge_lines(nodes, fatal_lines);
-    for name in order.iter().filter(|name| args.controllers.iter().any(|one| one == *name)) {
+    for name in order.iter().filter(|name| args.controllers.iter().any(|entry| entry == *name)) {
         lines.push(format!(
             "{name}: the playbook is running on {name}, which must be rebooted. Run it from another host"
         ));
     }
-    let others = nodes.iter().filter(|(name, info)| info.is_in_maintenance && **name != order[0]);
-    for (name, _) in others.filter(|(_, info)| info.stage.is_none()) {
+    let out_of_service = nodes.iter().filter(|(name, info)| info.is_in_maintenance && **name != order[0]);
+    for (name, _) in out_of_service.filter(|(_, info)| info.stage.is_none()) {
         lines.push(format!("{name}: the node is out of service. Return it to service with sddc.pve.maintenance first"));
     }
     lines.extend(acceptance_hint(nodes));
@@ -193,13 +193,13 @@ fn refusals(args: &Args, nodes: &Nodes<'_>, order: &[&str]) -> Vec<String> {
 
 /// Returns a hint on how to accept findings, if any blocking finding comes from a check that is not mandatory.
 fn acceptance_hint(nodes: &Nodes<'_>) -> Option<String> {
-    let all = checks::all();
-    let is_mandatory = |id: &str| all.iter().any(|check| check.id == id && check.is_mandatory);
-    let found = nodes.values().flat_map(|info| &info.checks);
-    let open = found.filter(|found| found.is_fatal() || found.status == Status::Ignored);
-    let open: Vec<&Finding> = open.filter(|found| !is_mandatory(&found.id)).collect();
-    let ids: BTreeSet<&str> = open.iter().map(|found| found.id.as_str()).collect();
-    open.iter().any(|found| found.is_fatal()).then(|| {
+    let all_checks = checks::all();
+    let is_mandatory = |id: &str| all_checks.iter().any(|check| check.id == id && check.is_mandatory);
+    let findings = nodes.values().flat_map(|info| &info.checks);
+    let acceptable = findings.filter(|finding| finding.is_fatal() || finding.status == Status::Ignored);
+    let acceptable: Vec<&Finding> = acceptable.filter(|finding| !is_mandatory(&finding.id)).collect();
+    let ids: BTreeSet<&str> = acceptable.iter().map(|finding| finding.id.as_str()).collect();
+    acceptable.iter().any(|finding| finding.is_fatal()).then(|| {
         let ids = Vec::from_iter(ids).join(",");
         format!("Resolve each finding, or accept those that you have reviewed: pve_upgrade_accept={ids}")
     })
@@ -207,28 +207,28 @@ fn acceptance_hint(nodes: &Nodes<'_>) -> Option<String> {
 
 /// Returns each distinct line once, prefixed with the nodes that reported it.
 fn merge_lines(nodes: &Nodes<'_>, lines: fn(&[Finding]) -> Vec<String>) -> Vec<String> {
-    let mut found: Vec<(String, Vec<&str>)> = Vec::new();
+    let mut merged: Vec<(String, Vec<&str>)> = Vec::new();
     for (name, info) in nodes {
         for line in lines(&info.checks) {
-            match found.iter_mut().find(|(known, _)| *known == line) {
+            match merged.iter_mut().find(|(existing, _)| *existing == line) {
                 Some((_, names)) if names.contains(name) => {}
                 Some((_, names)) => names.push(name),
-                None => found.push((line, vec![name])),
+                None => merged.push((line, vec![name])),
             }
         }
     }
-    found.into_iter().map(|(line, names)| format!("{}: {line}", names.join(", "))).collect()
+    merged.into_iter().map(|(line, names)| format!("{}: {line}", names.join(", "))).collect()
 }
 
 fn ceph_steps(nodes: &Nodes<'_>, to: u32) -> Vec<CephStep> {
-    let with = |part: Part, kind: &'static str| {
+    let steps_for = |part: Part, kind: &'static str| {
         let names = nodes.iter().filter(move |(_, info)| info.has_daemon(kind));
         names.map(move |(name, _)| CephStep { node: (*name).to_owned(), to, part })
     };
-    let daemons = DAEMONS.into_iter().flat_map(|(part, kind)| with(part, kind));
+    let daemons = DAEMONS.into_iter().flat_map(|(part, kind)| steps_for(part, kind));
     let has_packages = nodes.iter().filter(|(_, info)| info.has_daemon("") || info.ceph_release.is_some());
     let packages = has_packages.map(|(name, _)| CephStep { node: (*name).to_owned(), to, part: Part::Packages });
-    packages.chain(daemons).chain(with(Part::Require, "").take(1)).collect()
+    packages.chain(daemons).chain(steps_for(Part::Require, "").take(1)).collect()
 }
 
 impl NodeInfo {
@@ -236,17 +236,17 @@ impl NodeInfo {
         self.ceph_daemons.iter().any(|daemon| daemon.starts_with(kind))
     }
 
-    fn report_line(&self, to: u32, is_chosen: bool) -> String {
+    fn report_line(&self, to: u32, is_selected: bool) -> String {
         match (self.is_due, self.stage) {
             (false, None) => format!("already runs Proxmox VE {to}"),
             (false, Some(_)) => "has an upgrade in progress, which will be finished first".to_owned(),
-            (true, _) if !is_chosen => "is left for a later run".to_owned(),
+            (true, _) if !is_selected => "is left for a later run".to_owned(),
             (true, _) => {
                 let shown = ["new-packages", "removed-packages", "card-names", "guests"];
-                let passed = self.checks.iter().filter(|found| found.status == Status::Passed);
+                let passed = self.checks.iter().filter(|finding| finding.status == Status::Passed);
                 let details =
-                    passed.filter(|found| shown.contains(&found.id.as_str()) && !found.finding.is_empty());
-                let parts: Vec<String> = details.map(|found| format!("; {}", found.finding)).collect();
+                    passed.filter(|finding| shown.contains(&finding.id.as_str()) && !finding.finding.is_empty());
+                let parts: Vec<String> = details.map(|finding| format!("; {}", finding.finding)).collect();
                 format!("will be upgraded to Proxmox VE {to}{}", parts.concat())
             }
         }
@@ -328,8 +328,8 @@ mod tests {
     fn ceph_upgrade_in_progress_is_finished_before_the_next_one() {
         for (newest, expected) in [(19, &[19, 20][..]), (20, &[20])] {
             let steps = planned_ceph_only(&with_ceph(18, newest), "tentacle", &[]).unwrap().ceph;
-            let ends = steps.iter().filter(|step| step.part == Part::Require);
-            assert_eq!(Vec::from_iter(ends.map(|step| step.to)), expected);
+            let final_steps = steps.iter().filter(|step| step.part == Part::Require);
+            assert_eq!(Vec::from_iter(final_steps.map(|step| step.to)), expected);
         }
     }
 

@@ -4,17 +4,17 @@ use super::*;
 
 /// Makes VM 100 stop the given number of seconds after its first shutdown request.
 fn slow_vm(fake: &Fake, seconds: u64) {
-    let mut off = None;
+    let mut stops_at = None;
     fake.on(move |machine, cmd| {
         let is_request = cmd.line().starts_with("qm shutdown 100 ");
         if is_request {
-            let off = *off.get_or_insert(machine.clock + Duration::from_secs(seconds));
+            let stops_at = *stops_at.get_or_insert(machine.clock + Duration::from_secs(seconds));
             machine.clock =
-                off.min(machine.clock + Duration::from_secs(cmd.args[3].parse().unwrap())).max(machine.clock);
+                stops_at.min(machine.clock + Duration::from_secs(cmd.args[3].parse().unwrap())).max(machine.clock);
         }
-        let is_off = off.is_some_and(|off| machine.clock >= off);
-        machine.guests.running.retain(|vmid| *vmid != 100 || !is_off);
-        exited(if is_off { 0 } else { 255 }, "").filter(|_| is_request)
+        let is_stopped = stops_at.is_some_and(|stops_at| machine.clock >= stops_at);
+        machine.guests.running.retain(|vmid| *vmid != 100 || !is_stopped);
+        exited(if is_stopped { 0 } else { 255 }, "").filter(|_| is_request)
     });
 }
 
@@ -67,7 +67,7 @@ fn slow_guest_is_not_stopped_forcibly_when_there_are_many_startup_orders() {
         fake.machine().put_guest(200 + order, "lxc", "pve1", &format!("startup: order={order}\n"));
     }
     slow_vm(&fake, 100);
-    shutdown::on_battery(&fake.node(), Some("300"), drop).unwrap();
+    shutdown::run_on_battery(&fake.node(), Some("300"), drop).unwrap();
     assert!(running(&fake).is_empty() && !was_forced(&fake), "{:#?}", fake.calls());
 }
 
@@ -126,7 +126,7 @@ fn on_battery_the_leader_powers_off_last() {
     let fake = member();
     with_ceph(&fake, "");
     fake.write("/etc/pve/ceph.conf", "[global]\n\n[mon.pve2]\n");
-    shutdown::on_battery(&fake.node(), None, drop).unwrap();
+    shutdown::run_on_battery(&fake.node(), None, drop).unwrap();
     assert_in_order(&fake, &["__shutdown off 150 pve3", "__shutdown off 150 -", "last 225 pve2,pve3"]);
 }
 

@@ -14,10 +14,10 @@ fn pve2_reports(fake: &Fake, status: &'static str, seconds: u64) {
 /// Returns a cell that receives the time at which the command is first run.
 fn time_of(fake: &Fake, line: &'static str) -> Arc<OnceLock<u64>> {
     let time = Arc::new(OnceLock::new());
-    let seen = time.clone();
+    let recorded = time.clone();
     fake.on(move |machine, cmd| {
         if cmd.line() == line {
-            seen.get_or_init(|| machine.clock.as_secs());
+            recorded.get_or_init(|| machine.clock.as_secs());
         }
         None
     });
@@ -79,17 +79,17 @@ fn member_that_is_not_starting_delays_the_others_only_briefly() {
 #[test]
 fn member_reports_its_next_order_until_the_startup_delay_expires() {
     let fake = member();
-    let next = || {
-        let answer = member::run_step(&fake.node(), &["status".to_owned(), "0".to_owned()]).unwrap();
-        serde_json::from_str::<Value>(&answer).unwrap()["next_order"].clone()
+    let next_order = || {
+        let response = member::run_step(&fake.node(), &["status".to_owned(), "0".to_owned()]).unwrap();
+        serde_json::from_str::<Value>(&response).unwrap()["next_order"].clone()
     };
     fake.write(CT_101, "startup: order=2,up=30\n");
     shut_down(&fake, false);
-    assert_eq!(next(), 1);
+    assert_eq!(next_order(), 1);
     start(&fake, &[]);
-    assert_eq!(next(), 2);
+    assert_eq!(next_order(), 2);
     fake.node().sleep(Duration::from_secs(30));
-    assert_eq!(next(), Value::Null);
+    assert_eq!(next_order(), Value::Null);
 }
 
 #[test]
@@ -97,11 +97,11 @@ fn ha_and_later_orders_wait_for_storage_that_comes_up_late() {
     for seconds in [300, 1500] {
         let fake = shut_down_with_ha();
         late_storage(&fake, seconds);
-        let (later, armed) =
+        let (container_started_at, armed_at) =
             (time_of(&fake, "pct start 101"), time_of(&fake, "ha-manager crm-command arm-ha"));
         assert_eq!(start::at_boot(&fake.node()).unwrap(), "the guests have been started");
-        assert!(armed.get() >= Some(&seconds) && running(&fake).len() == 2, "{armed:?}");
-        assert!((seconds.min(600)..620).contains(later.get().unwrap()), "{later:?}");
+        assert!(armed_at.get() >= Some(&seconds) && running(&fake).len() == 2, "{armed_at:?}");
+        assert!((seconds.min(600)..620).contains(container_started_at.get().unwrap()), "{container_started_at:?}");
     }
 }
 
@@ -203,13 +203,13 @@ fn stale_backup_lock_is_removed_and_a_vm_paused_by_a_running_backup_is_resumed()
 fn sdn_configuration_is_loaded_before_guests_start_unless_a_reload_has_side_effects() {
     const FILE: &str =
         "iface vmbr0 inet static\n\taddress 10.88.0.11/24\nsource /etc/network/interfaces.d/*\n";
-    let moved = FILE.replace(".11", ".99");
+    let changed_address = FILE.replace(".11", ".99");
     for (path, text, obstacle) in [
         ("interfaces", FILE, None),
         ("interfaces.new", FILE, Some("pending changes")),
         ("interfaces", "iface lo inet loopback\n", Some("lacks the line")),
         ("interfaces.d/sdn", "iface vmbr0\n", Some("may remove vmbr0")),
-        ("interfaces", &moved, Some("would remove the address 10.88.0.11")),
+        ("interfaces", &changed_address, Some("would remove the address 10.88.0.11")),
     ] {
         let fake = member();
         shut_down(&fake, false);

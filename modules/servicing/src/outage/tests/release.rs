@@ -5,14 +5,14 @@ use super::*;
 const HELD: &str = "/etc/pve/priv/sddc-pve";
 const REPLICATION: &str = "/etc/pve/replication.cfg";
 const DISABLED: &str = "local: 100-0\n\ttarget pve2\n\tdisable 1\n\n";
-const COPY: &str = "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
+const REPLICA_DATASETS: &str = "tank\t9\ntank/vm-100-disk-0\t0\ntank/vm-100-disk-0@__replicate_100-0_1__\t512\n";
 
 /// Returns pve1 after a restore. VM 100 has a held HA resource and is replicated to pve2. The disk of VM 102 is
 /// missing.
 fn restored(zfs_on_pve2: String) -> Fake {
     let fake = member();
     fake.machine().guests.running.clear();
-    Hold { awaits_user: true, ..Hold::default() }.place(&fake.node()).unwrap();
+    Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
     fake.write(&format!("{HELD_HA}/resources.cfg"), "vm: 100\n\nvm: 102\n\tstate started\n");
     fake.write(&format!("{HELD}/held-jobs/jobs.cfg"), b"vzdump: nightly\n\tcomment n\xe4chtlich\n");
     fake.write(&format!("{HELD}/held-jobs/vzdump.cron"), "PATH=/bin\n0 2 * * * root vzdump --all\n");
@@ -23,7 +23,7 @@ fn restored(zfs_on_pve2: String) -> Fake {
     let content = r#"[{"volid": "local:100/vm-100-disk-0.raw"}]"#;
     fake.answer("pvesh get /nodes/pve1/storage/local/content --output-format json", 0, content);
     fake.on(move |_, cmd| match cmd.program.as_str() {
-        "zfs" => exited(0, COPY),
+        "zfs" => exited(0, REPLICA_DATASETS),
         _ => exited(if zfs_on_pve2 == "no zfs" { 127 } else { 0 }, &zfs_on_pve2)
             .filter(|_| cmd.line().contains(" zfs list ")),
     });
@@ -34,11 +34,11 @@ fn restored(zfs_on_pve2: String) -> Fake {
 fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
     let (newer, unknown) = (Some("pve2 has a newer copy"), Some("100-0 of VM 100 stays disabled"));
     for (remote_datasets, warning) in [
-        (format!("{COPY}tank/vm-1000-disk-0\t9\nbackup/vm-100-disk-0\t9\n"), None),
-        (COPY.replace("\t0", "\t4096"), newer),
-        (format!("{COPY}tank/vm-100-disk-0@before-upgrade\t0\n"), newer),
-        (format!("{COPY}other/vm-100-disk-1\t0\n"), unknown),
-        (format!("{COPY}tank/vm-100-disk-1\t0\n"), newer),
+        (format!("{REPLICA_DATASETS}tank/vm-1000-disk-0\t9\nbackup/vm-100-disk-0\t9\n"), None),
+        (REPLICA_DATASETS.replace("\t0", "\t4096"), newer),
+        (format!("{REPLICA_DATASETS}tank/vm-100-disk-0@before-upgrade\t0\n"), newer),
+        (format!("{REPLICA_DATASETS}other/vm-100-disk-1\t0\n"), unknown),
+        (format!("{REPLICA_DATASETS}tank/vm-100-disk-1\t0\n"), newer),
         (String::new(), unknown),
         ("no zfs".to_owned(), unknown),
     ] {
@@ -57,7 +57,7 @@ fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
 
 #[test]
 fn last_member_releases_jobs_and_ha_and_keeps_entries_added_since_the_restore() {
-    let fake = restored(COPY.to_owned());
+    let fake = restored(REPLICA_DATASETS.to_owned());
     fake.write("/etc/pve/jobs.cfg", "vzdump: added\n\tall 1\n");
     let mut is_first = true;
     fake.on(move |_, cmd| {
@@ -81,16 +81,16 @@ fn last_member_releases_jobs_and_ha_and_keeps_entries_added_since_the_restore() 
 
 #[test]
 fn release_killed_at_any_point_never_starts_the_older_copy() {
-    for number in 1.. {
-        let fake = restored(COPY.replace("\t0", "\t4096"));
+    for command_number in 1.. {
+        let fake = restored(REPLICA_DATASETS.replace("\t0", "\t4096"));
         let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle", "timeout": 9}));
-        let has_ended = killed_at(&fake, number, |node| run_module(pve_start::run, node, &call)).is_some();
+        let has_finished = killed_at(&fake, command_number, |node| run_module(pve_start::run, node, &call)).is_some();
         let result = start(&fake, &[]);
-        assert!(result.contains_key("changed") && running(&fake).is_empty(), "killed at {number}: {result:?}");
-        assert_eq!(fake.machine().read(REPLICATION), DISABLED, "killed at {number}");
-        assert_eq!(fake.machine().read(ha::RESOURCES).matches("state stopped").count(), 2, "killed at {number}");
-        if has_ended {
-            assert!(number > 5, "{number}");
+        assert!(result.contains_key("changed") && running(&fake).is_empty(), "killed at {command_number}: {result:?}");
+        assert_eq!(fake.machine().read(REPLICATION), DISABLED, "killed at {command_number}");
+        assert_eq!(fake.machine().read(ha::RESOURCES).matches("state stopped").count(), 2, "killed at {command_number}");
+        if has_finished {
+            assert!(command_number > 5, "{command_number}");
             break;
         }
     }
@@ -100,10 +100,10 @@ fn release_killed_at_any_point_never_starts_the_older_copy() {
 fn replicas_are_checked_even_if_the_job_is_disabled_reversed_or_missing() {
     let reversed = "local: 100-0\n\ttarget pve1\n\tsource pve3\n\tdisable 1\n";
     for (jobs, remote_datasets, warning) in [
-        (DISABLED, COPY.replace("\t0", "\t4096"), "pve2 has a newer copy"),
-        (DISABLED, COPY.to_owned(), ""),
-        (reversed, COPY.replace("\t0", "\t4096"), "pve3 has a newer copy"),
-        ("", COPY.to_owned(), "guest 100 was replicated by a job that is not in the archive"),
+        (DISABLED, REPLICA_DATASETS.replace("\t0", "\t4096"), "pve2 has a newer copy"),
+        (DISABLED, REPLICA_DATASETS.to_owned(), ""),
+        (reversed, REPLICA_DATASETS.replace("\t0", "\t4096"), "pve3 has a newer copy"),
+        ("", REPLICA_DATASETS.to_owned(), "guest 100 was replicated by a job that is not in the archive"),
     ] {
         let fake = restored(remote_datasets);
         fake.node().remove(&format!("{HELD}/held-replication/100-0")).unwrap();
@@ -116,7 +116,7 @@ fn replicas_are_checked_even_if_the_job_is_disabled_reversed_or_missing() {
 
 #[test]
 fn cluster_is_not_released_while_a_member_is_offline() {
-    let fake = restored(COPY.to_owned());
+    let fake = restored(REPLICA_DATASETS.to_owned());
     fake.machine().online = Some(["pve2".to_owned()].into());
     assert!(start(&fake, &[])["msg"].to_string().contains("until sddc.pve.start has run on pve3"));
     assert!(!fake.path(ha::RESOURCES).exists());
@@ -127,7 +127,7 @@ fn guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
     let config = |onboot: u8| {
         format!("#onboot: 1\nonboot: {onboot}\nscsi0: local:100/vm-100-disk-0.raw\n\n[before]\nonboot: 1\n")
     };
-    for (remote_datasets, onboot) in [(COPY.to_owned(), 1), (COPY.replace("\t0", "\t4096"), 0)] {
+    for (remote_datasets, onboot) in [(REPLICA_DATASETS.to_owned(), 1), (REPLICA_DATASETS.replace("\t0", "\t4096"), 0)] {
         let fake = restored(remote_datasets);
         fake.write(VM_100, config(1));
         let result = start(&fake, &[]);
@@ -143,7 +143,7 @@ fn reinstated() -> Fake {
     fake.write(ha::RESOURCES, "vm: 100\n\tstate started\n");
     fake.write(VM_100, "scsi0: nas:100/vm-100-disk-0.raw\n");
     fake.answer("pvesm status", 0, "nas nfs inactive 0 0 0 0%\n");
-    Hold { awaits_user: true, ..Hold::default() }.place(&fake.node()).unwrap();
+    Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
     hold_services(&fake.node()).unwrap();
     fake
 }

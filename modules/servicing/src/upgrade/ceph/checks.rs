@@ -11,8 +11,8 @@ use formats::inventory::DesiredNode;
 use host::Node;
 use tools::{ceph, names, packages};
 
-use super::releases::{self, Release, title};
-use super::{PACKAGE, package_problems, has_source, installed, has_daemons, inspect};
+use super::releases::{self, Release, display_name};
+use super::{PACKAGE, package_problems, has_source, installed_release, has_daemons, inspect};
 use crate::upgrade::{self, sources};
 
 /// The IDs of the findings that guest I/O would pause: the first for a monitor or metadata server, the second for OSDs.
@@ -59,7 +59,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "ceph-modules",
-        "No Ceph manager module is in use that the new release lacks.",
+        "No Ceph manager module that the new release lacks is in use.",
         "Replace anything that depends on the module, then accept this finding. The upgrade disables the \
          module.",
         uses_no_removed_module,
@@ -73,18 +73,17 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         PAUSE_IDS[1],
         "No placement group falls below its C(min_size) while the node's OSDs restart.",
-        "Give the pool more copies on more nodes, or accept that guest I/O pauses while the node's OSDs \
-         restart.",
-        |subject| stays_available(subject, &["osd"], "give the pool more copies on more nodes"),
+        "Give the pool more replicas on more nodes, or accept that guest I/O pauses while the node's OSDs restart.",
+        |subject| stays_available(subject, &["osd"], "give the pool more replicas on more nodes"),
     ),
 ];
 
 impl Subject<'_> {
     /// Returns the releases through which this node's packages have to be upgraded.
     fn package_upgrade_path(&self) -> anyhow::Result<Vec<&'static Release>> {
-        let takes_part = has_daemons(self.node)? || self.is_ceph_only && has_source(self.node)?;
-        match installed(self.node)? {
-            Some(own) if takes_part => releases::upgrade_path(own, self.to),
+        let is_affected = has_daemons(self.node)? || self.is_ceph_only && has_source(self.node)?;
+        match installed_release(self.node)? {
+            Some(current_release) if is_affected => releases::upgrade_path(current_release, self.to),
             _ => Ok(Vec::new()),
         }
     }
@@ -92,13 +91,13 @@ impl Subject<'_> {
     /// Returns the releases through which the cluster's daemons have to be upgraded. The list is empty on a node
     /// without daemons.
     fn daemon_upgrade_path(&self) -> anyhow::Result<Vec<&'static Release>> {
-        super::oldest(self.node)?.map_or(Ok(Vec::new()), |oldest| releases::upgrade_path(oldest, self.to))
+        super::oldest_release(self.node)?.map_or(Ok(Vec::new()), |oldest| releases::upgrade_path(oldest, self.to))
     }
 }
 
 fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (node, path) = (subject.node, subject.package_upgrade_path()?);
-    let Some(first) = path.first() else { return Finding::skipped("the node's Ceph packages do not need an upgrade") };
+    let Some(first_release) = path.first() else { return Finding::skipped("the node's Ceph packages do not need an upgrade") };
     if let Err(error) = upgrade::ensure_not_in_progress(node) {
         return Finding::failed(error.to_string(), "do not set pve_upgrade_ceph for that run");
     }
@@ -107,7 +106,7 @@ fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     for release in &path {
         let Some((_, minimum)) = release.proxmox.iter().find(|(major, _)| *major == proxmox.major) else {
             let finding =
-                format!("Ceph {} is not available for Proxmox VE {}", title(release.number), proxmox.major);
+                format!("Ceph {} is not available for Proxmox VE {}", display_name(release.number), proxmox.major);
             return Finding::failed(
                 finding,
                 "to upgrade to the next Proxmox VE release, run sddc.pve.upgrade without pve_upgrade_ceph",
@@ -115,17 +114,17 @@ fn is_upgrade_supported(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         };
         requirements.push(format!("pve-manager>={minimum}"));
     }
-    let own = installed(node)?;
-    let minimum = first.from.iter().filter(|(number, _)| Some(*number) == own);
+    let current_release = installed_release(node)?;
+    let minimum = first_release.from.iter().filter(|(number, _)| Some(*number) == current_release);
     requirements.extend(minimum.map(|(_, minimum)| format!("{PACKAGE}>={minimum}")));
     let missing = packages::missing(node, &requirements)?;
     if !missing.is_empty() {
-        let finding = format!("Ceph {} requires {}", title(subject.to), missing.join(", "));
+        let finding = format!("Ceph {} requires {}", display_name(subject.to), missing.join(", "));
         return Finding::failed(finding, "run sddc.pve.update first");
     }
     match path.iter().find(|release| !release.has_filestore) {
         Some(release) if has_daemons(node)? && inspect::filestore_count(node)? > 0 => Finding::failed(
-            format!("Ceph {} does not support OSDs that use FileStore", title(release.number)),
+            format!("Ceph {} does not support OSDs that use FileStore", display_name(release.number)),
             "find them with \"ceph osd metadata\", and replace each one by running sddc.pve.ceph -e \
              pve_ceph_replace=ID",
         ),
@@ -140,20 +139,20 @@ fn has_packages(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let files = sources::read(node)?;
     // APT cannot simulate an upgrade while packages are half-installed.
-    if sources::newest_ceph(&files) > installed(node)? && !packages::unfinished(node)?.is_empty() {
+    if sources::newest_ceph(&files) > installed_release(node)? && !packages::unfinished(node)?.is_empty() {
         return Finding::skipped("an earlier run has already begun to install the packages");
     }
-    let name = installed(node)?.and_then(release::name).unwrap_or_default();
+    let name = installed_release(node)?.and_then(release::name).unwrap_or_default();
     let hint = format!(
         "the node needs a package source whose URI ends with ceph-{name}, and the same URI must exist for the next \
          release"
     );
     let mut problems = Vec::new();
-    for next in path {
-        match sources::simulate_upgrade(node, &sources::for_ceph(&files, next.number), subject.timeout) {
-            Ok(changes) => problems.extend(package_problems(node, next.number, &changes)?),
+    for next_release in path {
+        match sources::simulate_upgrade(node, &sources::for_ceph(&files, next_release.number), subject.timeout) {
+            Ok(changes) => problems.extend(package_problems(node, next_release.number, &changes)?),
             Err(error) => {
-                problems.push(format!("APT fails with the package source for {}: {error:#}", title(next.number)))
+                problems.push(format!("APT fails with the package source for {}: {error:#}", display_name(next_release.number)))
             }
         }
     }
@@ -165,7 +164,7 @@ fn has_no_external_daemons(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         return Finding::skipped("Ceph does not need an upgrade");
     }
     let is_member = |host: &String| subject.nodes.iter().any(|node| node.name == *host);
-    let hosts = inspect::hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
+    let hosts = inspect::daemon_hosts(subject.node)?.into_iter().filter(|host| !is_member(host));
     let problems: Vec<String> = hosts.map(|host| format!("Ceph has daemons on {host}, which is not a cluster member")).collect();
     Finding::failed_if_any(
         &problems,
@@ -176,15 +175,15 @@ fn has_no_external_daemons(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn uses_no_removed_module(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let removed: Vec<&str> =
         subject.daemon_upgrade_path()?.iter().flat_map(|release| release.removed_modules).copied().collect();
-    let enabled = inspect::modules(subject.node, &removed)?;
-    let all = Vec::from_iter(enabled.iter().map(|module| module.name)).join(", ");
-    let used = Vec::from_iter(enabled.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
-    let finding = format!("the upgrade disables these manager modules: {all} (not available in {})", title(subject.to));
-    match (enabled.is_empty(), used.is_empty()) {
+    let enabled = inspect::enabled_modules(subject.node, &removed)?;
+    let enabled_names = Vec::from_iter(enabled.iter().map(|module| module.name)).join(", ");
+    let used_names = Vec::from_iter(enabled.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
+    let finding = format!("the upgrade disables these manager modules: {enabled_names} (not available in {})", display_name(subject.to));
+    match (enabled.is_empty(), used_names.is_empty()) {
         (true, _) => Finding::passed(""),
         (false, true) => Finding::passed(finding),
         (false, false) => Finding::failed(
-            format!("{finding}; module {used} is in use"),
+            format!("{finding}; module {used_names} is in use"),
             "replace anything that depends on the module, then accept this finding",
         ),
     }
@@ -199,7 +198,7 @@ fn stays_available(subject: &Subject<'_>, kinds: &[&str], remedy: &str) -> anyho
         return Finding::skipped("this node has no Ceph daemons");
     }
     // The query requires a manager, which may be the next daemon to restart. It is repeated before each restart.
-    if super::oldest(node)? < installed(node)? {
+    if super::oldest_release(node)? < installed_release(node)? {
         return Finding::skipped("the upgrade has already begun");
     }
     let hint = format!("{remedy}, or accept that guest I/O pauses while these daemons restart");

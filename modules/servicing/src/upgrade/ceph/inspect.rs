@@ -31,57 +31,57 @@ pub fn has_daemons(node: &Node) -> anyhow::Result<bool> {
 /// Returns whether this node has Ceph packages and a release-specific Ceph package source. A client may have both
 /// without running a daemon.
 pub fn has_source(node: &Node) -> anyhow::Result<bool> {
-    Ok(sources::newest_ceph(&sources::read(node)?).is_some() && unpacked(node)?.is_some())
+    Ok(sources::newest_ceph(&sources::read(node)?).is_some() && unpacked_release(node)?.is_some())
 }
 
 /// Returns the release of this node's Ceph packages.
-pub fn installed(node: &Node) -> anyhow::Result<Option<u32>> {
+pub fn installed_release(node: &Node) -> anyhow::Result<Option<u32>> {
     Ok(packages::versions(node, &[PACKAGE])?.get(PACKAGE).and_then(|version| packages::major(version)))
 }
 
 /// Returns the release of this node's Ceph packages, even if they are only half-installed.
-pub fn unpacked(node: &Node) -> anyhow::Result<Option<u32>> {
+pub fn unpacked_release(node: &Node) -> anyhow::Result<Option<u32>> {
     Ok(packages::unpacked_version(node, PACKAGE)?.and_then(|version| packages::major(&version)))
 }
 
-/// Returns the oldest release that is running, installed on this node or admitted by the cluster. Returns `None` if
-/// this node has no daemon.
-pub fn oldest(node: &Node) -> anyhow::Result<Option<u32>> {
+/// Returns the oldest release that is running, installed on this node or still accepted by the cluster. Returns `None`
+/// if this node has no daemon.
+pub fn oldest_release(node: &Node) -> anyhow::Result<Option<u32>> {
     if !has_daemons(node)? {
         return Ok(None);
     }
-    Ok(running(node)?.into_iter().chain([required(node)?]).chain(installed(node)?).min())
+    Ok(running_releases(node)?.into_iter().chain([required_osd_release(node)?]).chain(installed_release(node)?).min())
 }
 
 /// Returns the newest release that a daemon is running, or that a daemon on this node would start with. Returns `None`
 /// if this node has no daemon.
-pub fn newest(node: &Node) -> anyhow::Result<Option<u32>> {
+pub fn newest_release(node: &Node) -> anyhow::Result<Option<u32>> {
     if !has_daemons(node)? {
         return Ok(None);
     }
-    Ok(running(node)?.into_iter().chain(unpacked(node)?).max())
+    Ok(running_releases(node)?.into_iter().chain(unpacked_release(node)?).max())
 }
 
-fn running(node: &Node) -> anyhow::Result<Vec<u32>> {
+fn running_releases(node: &Node) -> anyhow::Result<Vec<u32>> {
     let versions = query_json(node, &["versions"])?;
     Ok(DAEMONS.iter().flat_map(|(_, kind)| releases_of(&versions, kind)).collect())
 }
 
 /// Returns the names of all hosts that have a daemon.
-pub(super) fn hosts(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let listed = query_json(node, &["node", "ls"])?;
+pub(super) fn daemon_hosts(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    let node_list = query_json(node, &["node", "ls"])?;
     let hosts =
-        DAEMONS.iter().filter_map(|(_, kind)| listed[kind].as_object()).flat_map(|hosts| hosts.keys());
+        DAEMONS.iter().filter_map(|(_, kind)| node_list[kind].as_object()).flat_map(|hosts| hosts.keys());
     Ok(hosts.map(|host| node_name(host).to_owned()).collect())
 }
 
 /// Returns those of the given manager modules that are enabled.
-pub(super) fn modules(node: &Node, names: &[&'static str]) -> anyhow::Result<Vec<Module>> {
+pub(super) fn enabled_modules(node: &Node, names: &[&'static str]) -> anyhow::Result<Vec<Module>> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
     let map = query_json(node, &["mgr", "dump"])?;
-    let is_enabled = |name: &&&str| map["modules"].as_array().is_some_and(|on| on.iter().any(|one| one == **name));
+    let is_enabled = |name: &&&str| map["modules"].as_array().is_some_and(|enabled| enabled.iter().any(|entry| entry == **name));
     let module = |name: &&'static str| Module {
         name,
         is_used: *name != DEFAULT_MODULE || map["services"].get(name).is_some(),
@@ -102,14 +102,14 @@ pub(super) fn filestore_count(node: &Node) -> anyhow::Result<u64> {
 /// Returns the MDS map of each CephFS.
 pub(super) fn filesystems(node: &Node) -> anyhow::Result<Vec<Value>> {
     let dump = query_json(node, &["fs", "dump"])?;
-    Ok(dump["filesystems"].as_array().into_iter().flatten().map(|one| one["mdsmap"].clone()).collect())
+    Ok(dump["filesystems"].as_array().into_iter().flatten().map(|entry| entry["mdsmap"].clone()).collect())
 }
 
 /// Returns the oldest release whose OSDs may join the cluster.
-pub(super) fn required(node: &Node) -> anyhow::Result<u32> {
+pub(super) fn required_osd_release(node: &Node) -> anyhow::Result<u32> {
     let name = &query_json(node, &["osd", "dump"])?["require_osd_release"];
     name.as_str().and_then(release::number).with_context(|| {
-        format!("Ceph admits OSDs of release {name}, which this collection does not recognise: finish that Ceph upgrade \
+        format!("Ceph accepts OSDs of release {name}, which this collection does not recognise: finish that Ceph upgrade \
              first")
     })
 }
@@ -117,7 +117,7 @@ pub(super) fn required(node: &Node) -> anyhow::Result<u32> {
 /// Returns the release with which a daemon was last started.
 pub(super) fn release_of(node: &Node, kind: &str, id: &str) -> anyhow::Result<u32> {
     let metadata = query_json(node, &[kind, "metadata", id])?;
-    metadata["ceph_version"].as_str().and_then(number).with_context(|| format!("{kind}.{id} does not report a version"))
+    metadata["ceph_version"].as_str().and_then(parse_release).with_context(|| format!("{kind}.{id} does not report a version"))
 }
 
 /// Returns the oldest release among the running daemons of one type.
@@ -128,10 +128,10 @@ pub(super) fn oldest_of(versions: &Value, kind: &str) -> Option<u32> {
 /// Returns the releases of the running daemons of one type. `ceph versions` counts them like this: `{"mon": {"ceph
 /// version 18.2.7 (…) reef (stable)": 3}}`.
 fn releases_of(versions: &Value, kind: &str) -> impl Iterator<Item = u32> {
-    versions[kind].as_object().into_iter().flatten().filter_map(|(text, _)| number(text))
+    versions[kind].as_object().into_iter().flatten().filter_map(|(text, _)| parse_release(text))
 }
 
-fn number(text: &str) -> Option<u32> {
+fn parse_release(text: &str) -> Option<u32> {
     packages::major(text.split_whitespace().nth(2)?)
 }
 

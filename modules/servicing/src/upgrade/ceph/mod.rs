@@ -25,8 +25,8 @@ use tools::{ceph, packages, services};
 use super::dist_upgrade::{complete, version_mismatch};
 use super::sources;
 use crate::maintenance::update;
-use inspect::{filesystems, query_json, oldest_of, release_of, required};
-pub use inspect::{has_source, installed, has_daemons, newest, oldest, unpacked};
+use inspect::{filesystems, query_json, oldest_of, release_of, required_osd_release};
+pub use inspect::{has_source, installed_release, has_daemons, newest_release, oldest_release, unpacked_release};
 
 /// The package that every node with Ceph has. All daemons have the same version as this package.
 pub(super) const PACKAGE: &str = "ceph-common";
@@ -89,7 +89,7 @@ struct ChangedSettings {
     /// Version of the file format.
     version: u32,
     /// Nodes on which the upgrade has set `noout`.
-    waits_for: BTreeSet<String>,
+    #[serde(rename = "waits_for")] noout_nodes: BTreeSet<String>,
     /// The original `max_mds` and `allow_standby_replay` of each changed file system.
     filesystems: BTreeMap<String, (u64, bool)>,
 }
@@ -97,17 +97,17 @@ struct ChangedSettings {
 /// Returns the reasons why these changes would not install this Ceph release safely.
 fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<Vec<String>> {
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
-    let lost =
+    let critical =
         update::essential_removals(changes).into_iter().chain(removed.filter(|name| DAEMON_PACKAGES.contains(name)));
-    let mut problems: Vec<String> = lost.map(|name| format!("APT would remove {name}")).collect();
+    let mut problems: Vec<String> = critical.map(|name| format!("APT would remove {name}")).collect();
     problems.extend(version_mismatch(node, PACKAGE, to, changes)?);
-    if let Some(Change { from: Some(from), to: Some(offered), .. }) =
-        changes.iter().find(|one| one.name == PACKAGE)
+    if let Some(Change { from: Some(from), to: Some(new_version), .. }) =
+        changes.iter().find(|candidate| candidate.name == PACKAGE)
     {
         for (since, minimum) in releases::find(to)?.successors {
-            if packages::is_at_least(node, from, since)? && !packages::is_at_least(node, offered, minimum)? {
+            if packages::is_at_least(node, from, since)? && !packages::is_at_least(node, new_version, minimum)? {
                 problems.push(format!(
-                    "{PACKAGE} would be upgraded to {offered}, but only {minimum} or later can follow {from}"
+                    "{PACKAGE} would be upgraded to {new_version}, but {from} can only be upgraded to {minimum} or later"
                 ));
             }
         }
@@ -117,8 +117,8 @@ fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<
 
 /// Returns the manual steps that remain after Ceph has been upgraded.
 pub fn manual_steps(node: &Node) -> anyhow::Result<Vec<String>> {
-    let guests = "Running VMs keep using the old Ceph library until they are migrated, or stopped and started.";
-    Ok([guests].into_iter().chain(insecure_keys_step(node)?).map(str::to_owned).collect())
+    let library_note = "Running VMs keep using the old Ceph library until they are migrated, or stopped and started.";
+    Ok([library_note].into_iter().chain(insecure_keys_step(node)?).map(str::to_owned).collect())
 }
 
 /// Returns a manual step if Ceph requires keys of a newer type.
@@ -128,8 +128,8 @@ pub(super) fn insecure_keys_step(node: &Node) -> anyhow::Result<Option<&'static 
 }
 
 /// Returns the target of the operation, as recorded in its journal.
-pub fn target(own: &str) -> String {
-    format!("Ceph on {own}")
+pub fn target(own_name: &str) -> String {
+    format!("Ceph on {own_name}")
 }
 
 impl Request {
@@ -140,31 +140,31 @@ impl Request {
             return Ok(false);
         }
         Ok(match self.part {
-            Part::Packages => installed(node)? < Some(self.to) || !packages::unfinished(node)?.is_empty(),
-            Part::Require => required(node)? < self.to || node.pmxcfs().exists(CEPH_UPGRADE)?,
-            Part::Osd if ChangedSettings::load(node)?.waits_for.contains(&self.own) => true,
-            _ => !self.outdated(node)?.is_empty(),
+            Part::Packages => installed_release(node)? < Some(self.to) || !packages::unfinished(node)?.is_empty(),
+            Part::Require => required_osd_release(node)? < self.to || node.pmxcfs().exists(CEPH_UPGRADE)?,
+            Part::Osd if ChangedSettings::load(node)?.noout_nodes.contains(&self.own) => true,
+            _ => !self.outdated_daemons(node)?.is_empty(),
         })
     }
 
-    fn kind(&self) -> &'static str {
+    fn daemon_type(&self) -> &'static str {
         DAEMONS.iter().find(|(part, _)| *part == self.part).map_or("", |(_, kind)| kind)
     }
 
     /// Returns the IDs of this node's daemons of the requested type that run an older release. A stopped daemon is
     /// omitted because it will start with the new release, but a manager that failed to restart on its own is included.
-    fn outdated(&self, node: &Node) -> anyhow::Result<Vec<String>> {
-        let (kind, here) = (self.kind(), ceph::local_daemons(node)?);
-        let mut found = Vec::new();
-        for id in here.iter().filter_map(|daemon| daemon.strip_prefix(kind)?.strip_prefix('.')) {
+    fn outdated_daemons(&self, node: &Node) -> anyhow::Result<Vec<String>> {
+        let (kind, local_daemons) = (self.daemon_type(), ceph::local_daemons(node)?);
+        let mut outdated_ids = Vec::new();
+        for id in local_daemons.iter().filter_map(|daemon| daemon.strip_prefix(kind)?.strip_prefix('.')) {
             let unit = format!("ceph-{kind}@{id}");
             let service = &services::query(node, &[&unit], COMMAND_TIMEOUT)?[&unit];
             let has_failed = self.part == Part::Mgr && service.active == "failed";
             if has_failed || service.is_active() && release_of(node, kind, id)? < self.to {
-                found.push(id.to_owned());
+                outdated_ids.push(id.to_owned());
             }
         }
-        Ok(found)
+        Ok(outdated_ids)
     }
 }
 
@@ -188,8 +188,8 @@ impl Operation for Request {
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        let read = |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
-        let request: Option<Self> = run.mark_value(MARK).map(read).transpose()?;
+        let parse = |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
+        let request: Option<Self> = run.mark_value(MARK).map(parse).transpose()?;
         request.map(|request| run_part(run, &request)).transpose()
     }
 }
@@ -208,11 +208,11 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     }
     run.step("check the order", |run| ensure_upgrade_order(run, request).map(|()| ((), String::new())))?;
     match request.part {
-        Part::Require => require(run, request.to)?,
+        Part::Require => finalise(run, request.to)?,
         Part::Mds => {
             run.step("leave each file system one metadata server", |run| Ok((reduce_to_one_mds(run)?, String::new())))?;
             // The servers are restarted one at a time, because one may be the standby for the other.
-            for id in request.outdated(run.node)? {
+            for id in request.outdated_daemons(run.node)? {
                 restart(run, request, &[id])?;
             }
         }
@@ -221,23 +221,23 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
                 let mut changed = ChangedSettings::load(run.node)?;
                 // A flag that the upgrade did not set is not recorded, so it stays set afterwards.
                 if !ceph::is_node_noout(run.node, &request.own)? {
-                    changed.waits_for.insert(request.own.clone());
+                    changed.noout_nodes.insert(request.own.clone());
                     changed.save(run.node)?;
                     ceph::set_node_noout(run.node, &request.own, true)?;
                 }
                 Ok(((), String::new()))
             })?;
-            restart(run, request, &request.outdated(run.node)?)?;
+            restart(run, request, &request.outdated_daemons(run.node)?)?;
             run.step("stop Ceph from waiting for the node", |run| {
                 let mut changed = ChangedSettings::load(run.node)?;
-                if changed.waits_for.remove(&request.own) {
+                if changed.noout_nodes.remove(&request.own) {
                     ceph::set_node_noout(run.node, &request.own, false)?;
                     changed.save(run.node)?;
                 }
                 Ok(((), String::new()))
             })?;
         }
-        _ => restart(run, request, &request.outdated(run.node)?)?,
+        _ => restart(run, request, &request.outdated_daemons(run.node)?)?,
     }
     Ok(Value::Null)
 }
@@ -254,7 +254,7 @@ fn prepare_managers(run: &Run<'_>, to: u32) -> anyhow::Result<String> {
             services::systemctl(run.node, &["reset-failed", &unit], COMMAND_TIMEOUT)?;
         }
     }
-    let obsolete = inspect::modules(run.node, releases::find(to)?.removed_modules)?;
+    let obsolete = inspect::enabled_modules(run.node, releases::find(to)?.removed_modules)?;
     for module in &obsolete {
         run.node.run_ok(&ceph::command(&["mgr", "module", "disable", module.name], COMMAND_TIMEOUT))?;
     }
@@ -281,12 +281,12 @@ fn install(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
 /// newer than those.
 fn ensure_upgrade_order(run: &Run<'_>, request: &Request) -> anyhow::Result<()> {
     let to = request.to;
-    ensure!(installed(run.node)? >= Some(to), "the Ceph {to} packages are not installed on this node");
+    ensure!(installed_release(run.node)? >= Some(to), "the Ceph {to} packages are not installed on this node");
     // A daemon that has just restarted may still be counted under its old release.
     run.deadline.within(run.node, COMMAND_TIMEOUT).wait(run.node, "the daemons that must be upgraded first", POLL_INTERVAL, || {
         let versions = query_json(run.node, &["versions"])?;
-        let mut before = DAEMONS.iter().filter(|(part, _)| *part < request.part);
-        Ok(match before.find(|(_, kind)| oldest_of(&versions, kind).is_some_and(|oldest| oldest < to)) {
+        let mut earlier_parts = DAEMONS.iter().filter(|(part, _)| *part < request.part);
+        Ok(match earlier_parts.find(|(_, kind)| oldest_of(&versions, kind).is_some_and(|oldest| oldest < to)) {
             Some((_, kind)) => Progress::Pending(format!("\"ceph versions\" shows {kind} daemons older than release {to}")),
             None => Progress::Done(()),
         })
@@ -294,16 +294,16 @@ fn ensure_upgrade_order(run: &Run<'_>, request: &Request) -> anyhow::Result<()> 
 }
 
 fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Result<()> {
-    let kind = request.kind();
+    let kind = request.daemon_type();
     let names = ids.iter().map(|id| format!("{kind}.{id}")).collect::<Vec<_>>().join(", ");
     let has_failed = |node: &Node, id: &str| -> anyhow::Result<bool> {
         let unit = format!("ceph-{kind}@{id}");
         Ok(request.part == Part::Mgr && services::query(node, &[&unit], COMMAND_TIMEOUT)?[&unit].active == "failed")
     };
     // A manager that had already failed is restarted too, but does not block the upgrade if it fails again.
-    let mut broken = Vec::new();
+    let mut already_failed = Vec::new();
     for id in ids {
-        broken.extend(has_failed(run.node, id)?.then_some(id));
+        already_failed.extend(has_failed(run.node, id)?.then_some(id));
     }
     if !ids.is_empty() {
         run.step(&format!("restart {names}"), |run| {
@@ -337,7 +337,7 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
         run.deadline.wait(run.node, &format!("Ceph to recover with release {}", request.to), POLL_INTERVAL, || {
             let mut reasons = ceph::risks(run.node)?;
             for id in ids {
-                if broken.contains(&id) && has_failed(run.node, id)? {
+                if already_failed.contains(&id) && has_failed(run.node, id)? {
                     continue;
                 }
                 // Errors are retried, because monitors do not respond during an election and a daemon is unknown while
@@ -378,33 +378,33 @@ fn reduce_to_one_mds(run: &Run<'_>) -> anyhow::Result<()> {
         }
     }
     run.deadline.wait(run.node, "the additional metadata servers to stop", POLL_INTERVAL, || {
-        let is_shared = |map: &Value| map["info"].as_object().is_some_and(|serving| serving.len() > 1);
-        Ok(match filesystems(run.node)?.iter().find(|map| is_shared(map)) {
+        let has_several_servers = |map: &Value| map["info"].as_object().is_some_and(|serving| serving.len() > 1);
+        Ok(match filesystems(run.node)?.iter().find(|map| has_several_servers(map)) {
             Some(map) => Progress::Pending(format!("file system {} still has several metadata servers", map["fs_name"])),
             None => Progress::Done(()),
         })
     })
 }
 
-fn require(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
+fn finalise(run: &mut Run<'_>, to: u32) -> anyhow::Result<()> {
     run.step("put the settings of Ceph back", |run| {
         let changed = ChangedSettings::load(run.node)?;
         for (name, original) in &changed.filesystems {
             set_filesystem(run.node, name, *original)?;
         }
-        for name in &changed.waits_for {
+        for name in &changed.noout_nodes {
             ceph::set_node_noout(run.node, name, false)?;
         }
         run.node.remove(CEPH_UPGRADE).map(|_| ((), String::new()))
     })?;
     // This step comes last, because it is how a later run recognises that the upgrade has finished.
     run.step("admit no older OSD", |run| {
-        if required(run.node)? < to {
+        if required_osd_release(run.node)? < to {
             let name = release::name(to).unwrap_or_default();
             run.node.run_ok(&ceph::command(&["osd", "require-osd-release", name], COMMAND_TIMEOUT))?;
         }
-        let now = required(run.node)?;
-        ensure!(now >= to, "Ceph still admits OSDs of release {now}");
+        let required_release = required_osd_release(run.node)?;
+        ensure!(required_release >= to, "Ceph still accepts OSDs of release {required_release}");
         Ok(((), String::new()))
     })
 }
@@ -422,8 +422,8 @@ impl ChangedSettings {
     }
 }
 
-fn set_filesystem(node: &Node, name: &str, (ranks, replays): (u64, bool)) -> anyhow::Result<()> {
-    for (key, value) in [("allow_standby_replay", replays.to_string()), ("max_mds", ranks.to_string())] {
+fn set_filesystem(node: &Node, name: &str, (ranks, standby_replay): (u64, bool)) -> anyhow::Result<()> {
+    for (key, value) in [("allow_standby_replay", standby_replay.to_string()), ("max_mds", ranks.to_string())] {
         let args = ["fs", "set", name, key, &value, CONFIRM_FLAG];
         // Since Tentacle, Ceph requires confirmation while a metadata server has a health warning, such as a missing
         // standby.

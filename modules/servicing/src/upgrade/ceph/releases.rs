@@ -1,5 +1,5 @@
 //! The Ceph releases that can be upgraded to, with their requirements. To support another release, add an entry to
-//! [`RELEASES`]. Pure.
+//! [`RELEASES`].
 
 use anyhow::Context;
 use ceph::release;
@@ -66,17 +66,17 @@ pub fn find(number: u32) -> anyhow::Result<&'static Release> {
 }
 
 /// Returns the release that the user specified by name or number, such as `tentacle` or `20`.
-pub fn named(text: &str) -> anyhow::Result<&'static Release> {
+pub fn find_by_name(text: &str) -> anyhow::Result<&'static Release> {
     find(release::number(text).with_context(|| unsupported_message(&format!("{text:?}")))?)
 }
 
-fn unsupported_message(what: &str) -> String {
-    let known: Vec<String> = RELEASES.iter().map(|release| title(release.number)).collect();
-    format!("this collection does not support an upgrade to Ceph {what}, only to {}", known.join(", "))
+fn unsupported_message(requested: &str) -> String {
+    let supported: Vec<String> = RELEASES.iter().map(|release| display_name(release.number)).collect();
+    format!("this collection does not support an upgrade to Ceph {requested}, only to {}", supported.join(", "))
 }
 
 /// Formats a release for display, such as `tentacle (20)`.
-pub fn title(number: u32) -> String {
+pub fn display_name(number: u32) -> String {
     release::name(number).map_or_else(|| number.to_string(), |name| format!("{name} ({number})"))
 }
 
@@ -86,10 +86,10 @@ pub fn upgrade_path(from: u32, to: u32) -> anyhow::Result<Vec<&'static Release>>
     if from >= to {
         return Ok(Vec::new());
     }
-    let last = find(to)?;
-    let is_direct = last.from.iter().any(|(number, _)| *number == from);
+    let target = find(to)?;
+    let is_direct = target.from.iter().any(|(number, _)| *number == from);
     let mut path = if is_direct { Vec::new() } else { upgrade_path(from, to - 1)? };
-    path.push(last);
+    path.push(target);
     Ok(path)
 }
 
@@ -110,10 +110,10 @@ mod tests {
     #[test]
     fn release_is_found_by_name_or_number() {
         for text in ["tentacle", " Tentacle", "20", "20.2"] {
-            assert_eq!(named(text).unwrap().number, 20);
+            assert_eq!(find_by_name(text).unwrap().number, 20);
         }
         for text in ["latest", "", "21", "true"] {
-            assert!(named(text).unwrap_err().to_string().ends_with("squid (19), tentacle (20)"), "{text}");
+            assert!(find_by_name(text).unwrap_err().to_string().ends_with("squid (19), tentacle (20)"), "{text}");
         }
     }
 }

@@ -54,11 +54,11 @@ fn info(fake: &Fake, accept: &[&str]) -> Map<String, Value> {
     fields(run_module(pve_upgrade_info::run, &fake.node(), &invocation(&pve_upgrade_info::MODULE, args)))
 }
 
-fn refusals(fake: &Fake, accept: &[&str]) -> String {
+fn blocking_findings(fake: &Fake, accept: &[&str]) -> String {
     let result = info(fake, accept);
-    let found: Vec<Finding> =
+    let findings: Vec<Finding> =
         serde_json::from_value(result.get("checks").unwrap_or_else(|| panic!("{result:?}")).clone()).unwrap();
-    fatal_lines(&found).join("\n")
+    fatal_lines(&findings).join("\n")
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn output_of_both_ceph_releases_is_parsed() {
         let (fake, _) = member(release);
         let (node, result) = (fake.node(), info(&fake, &[]));
         assert_eq!([&result["ceph_release"], &result["ceph_newest"]], [&json!(release); 2], "{result:?}");
-        assert_eq!((&result["is_due"], refusals(&fake, &[])), (&json!(release < 20), String::new()));
+        assert_eq!((&result["is_due"], blocking_findings(&fake, &[])), (&json!(release < 20), String::new()));
         for (kind, id) in [("mon", "pve1"), ("mgr", "pve1"), ("osd", "0"), ("mds", "pve1")] {
             assert_eq!(release_of(&node, kind, id).unwrap(), release);
         }
@@ -88,7 +88,7 @@ fn each_requirement_of_a_release_is_checked_before_the_upgrade() {
         ("ceph-next", "FileStore", |_, ceph| {
             ceph["osd count-metadata osd_objectstore"]["filestore"] = json!(1)
         }),
-        ("ceph-packages", "only 20.2.4 or later can follow 19.2.6", |fake, _| {
+        ("ceph-packages", "19.2.6-pve1 can only be upgraded to 20.2.4 or later", |fake, _| {
             install(fake, "9.1.10", "19.2.6-pve1");
             fake.write("/offered", "Inst ceph-common [19.2.6-pve1] (20.2.2-pve1 P [amd64])\n");
         }),
@@ -117,15 +117,15 @@ fn each_requirement_of_a_release_is_checked_before_the_upgrade() {
             );
         }),
     ];
-    for (id, text, breakage) in cases {
+    for (id, expected, breakage) in cases {
         let (fake, answers) = member(18);
         breakage(&fake, &mut answers.lock().unwrap());
-        let found = refusals(&fake, &[]);
+        let findings = blocking_findings(&fake, &[]);
         assert!(
-            found.starts_with(&format!("[ERROR {id}]")) && found.contains(text) && !found.contains('\n'),
-            "{found}"
+            findings.starts_with(&format!("[ERROR {id}]")) && findings.contains(expected) && !findings.contains('\n'),
+            "{findings}"
         );
-        assert_eq!(refusals(&fake, &[id]).is_empty(), !["ceph-next", "ceph-packages"].contains(&id), "{id}");
+        assert_eq!(blocking_findings(&fake, &[id]).is_empty(), !["ceph-next", "ceph-packages"].contains(&id), "{id}");
         assert!(!fake.machine().read(LIST).contains("tentacle"));
     }
 }
@@ -136,8 +136,8 @@ fn run_step(fake: &Fake, part: &str) -> Map<String, Value> {
 }
 
 fn set_manager_state(fake: &Fake, state: &str) {
-    let show = "systemctl show --property=Id,ActiveState,UnitFileState ceph-mgr@pve1.service";
-    fake.answer(show, 0, &format!("ActiveState={state}\n"));
+    let show_command = "systemctl show --property=Id,ActiveState,UnitFileState ceph-mgr@pve1.service";
+    fake.answer(show_command, 0, &format!("ActiveState={state}\n"));
     for line in
         ["reset-failed ceph-mgr@pve1", "reset-failed ceph-mgr@pve1.service", "restart ceph-mgr@pve1.service"]
     {
@@ -151,13 +151,13 @@ fn removed_manager_module_is_disabled_before_any_package_is_installed() {
     set_manager_state(&fake, "active");
     answers.lock().unwrap()["mgr dump"]["modules"] = json!(["iostat", "restful"]);
     answers.lock().unwrap()["mgr module disable restful"] = json!({});
-    assert_eq!(refusals(&fake, &[]), "");
-    let done = run_step(&fake, "packages");
-    assert_eq!(done.get("changed"), Some(&json!(true)), "{done:?}");
-    let at = |text: &str| {
+    assert_eq!(blocking_findings(&fake, &[]), "");
+    let result = run_step(&fake, "packages");
+    assert_eq!(result.get("changed"), Some(&json!(true)), "{result:?}");
+    let position_of = |text: &str| {
         fake.calls().iter().position(|line| line.contains(text)).unwrap_or_else(|| panic!("{text}"))
     };
-    assert!(at("disable restful") < at("--yes") && at("--yes") < at("try-reload-or-restart pvedaemon"));
+    assert!(position_of("disable restful") < position_of("--yes") && position_of("--yes") < position_of("try-reload-or-restart pvedaemon"));
     assert!(fake.machine().read(LIST).contains("/ceph-tentacle trixie"));
 }
 
@@ -188,15 +188,15 @@ fn proxmox_upgrade_runs_the_same_ceph_checks() {
     fake.write("/offered", "Inst ceph-common [18.2.7-pve1] (19.2.3-pve1~bpo12+1 P [amd64])\n");
     let timeout = Duration::from_secs(60);
     let subject = checks::Subject { node: &fake.node(), to: 19, is_ceph_only: false, nodes: &[], timeout };
-    let found = fatal_lines(&formats::check::Selection::default().run(checks::CHECKS, &subject));
-    assert!(found.len() == 1 && found[0].starts_with("[ERROR ceph-elsewhere]"), "{found:?}");
+    let findings = fatal_lines(&formats::check::Selection::default().run(checks::CHECKS, &subject));
+    assert!(findings.len() == 1 && findings[0].starts_with("[ERROR ceph-elsewhere]"), "{findings:?}");
 }
 
 #[test]
 fn packages_are_also_upgraded_on_a_client_without_daemons() {
     let (fake, _) = member(18);
     std::fs::remove_dir_all(fake.path("/var/lib/ceph")).unwrap();
-    assert_eq!((&info(&fake, &[])["ceph_release"], refusals(&fake, &[])), (&json!(18), String::new()));
+    assert_eq!((&info(&fake, &[])["ceph_release"], blocking_findings(&fake, &[])), (&json!(18), String::new()));
     assert_eq!([&run_step(&fake, "mon")["changed"], &run_step(&fake, "packages")["changed"]], [false, true]);
     fake.write(LIST, "");
     assert_eq!(info(&fake, &[])["msg"], "pve1 does not use Ceph");
@@ -205,13 +205,13 @@ fn packages_are_also_upgraded_on_a_client_without_daemons() {
 #[test]
 fn file_system_change_is_confirmed_when_tentacle_requires_it() {
     let (fake, answers) = member(20);
-    let set = "ceph --conf /etc/pve/ceph.conf --connect-timeout 25 fs set files max_mds 2";
+    let set_command = "ceph --conf /etc/pve/ceph.conf --connect-timeout 25 fs set files max_mds 2";
     answers.lock().unwrap()["fs set files allow_standby_replay true"] = json!({});
-    answers.lock().unwrap()[format!("fs set files max_mds 2 {REALLY}")] = json!({});
-    fake.answer(set, 1, "no such file system");
+    answers.lock().unwrap()[format!("fs set files max_mds 2 {CONFIRM_FLAG}")] = json!({});
+    fake.answer(set_command, 1, "no such file system");
     assert!(set_filesystem(&fake.node(), "files", (2, true)).is_err());
     fake.answer(
-        set,
+        set_command,
         1,
         "One or more file system health warnings are present. To proceed, pass --yes-i-really-mean-it",
     );
