@@ -57,17 +57,17 @@ pub struct Request {
 }
 
 impl Request {
-    fn command(&self) -> Vec<String> {
+    fn pvecm_args(&self) -> Vec<String> {
         let mut args = vec!["create".to_owned(), self.cluster_name.clone()];
         for link in &self.links {
             args.push(format!("--link{}", link.number));
             args.push(link_value(link));
         }
-        let mut option = |name: &str, value: u32| args.extend([name.to_owned(), value.to_string()]);
-        option("--nodeid", self.nodeid);
-        option("--votes", self.votes);
+        let mut add_option = |name: &str, value: u32| args.extend([name.to_owned(), value.to_string()]);
+        add_option("--nodeid", self.nodeid);
+        add_option("--votes", self.votes);
         if let Some(coefficient) = self.token_coefficient {
-            option("--token-coefficient", coefficient);
+            add_option("--token-coefficient", coefficient);
         }
         args
     }
@@ -84,14 +84,14 @@ pub fn link_value(link: &LinkAddress) -> String {
 /// Returns why `name` is not a valid cluster name, if it is not. Proxmox VE requires 1 to 15 characters in node name
 /// syntax.
 pub fn name_problem(name: &str) -> Option<String> {
-    let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+    let is_allowed_char = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let (first, last) = (name.bytes().next(), name.bytes().next_back());
-    let is_edge = |byte: Option<u8>| byte.is_some_and(|byte| byte.is_ascii_alphanumeric());
+    let is_alphanumeric = |byte: Option<u8>| byte.is_some_and(|byte| byte.is_ascii_alphanumeric());
     let problem = match name.len() {
         0 => "it is empty".to_owned(),
         length if length > MAX_NAME_LENGTH => format!("it has {length} characters"),
-        _ if !name.bytes().all(is_inner) => "it contains invalid characters".to_owned(),
-        _ if !is_edge(first) || !is_edge(last) => "it starts or ends with a hyphen".to_owned(),
+        _ if !name.bytes().all(is_allowed_char) => "it contains invalid characters".to_owned(),
+        _ if !is_alphanumeric(first) || !is_alphanumeric(last) => "it starts or ends with a hyphen".to_owned(),
         _ => return None,
     };
     Some(format!(
@@ -120,7 +120,7 @@ impl Operation for Request {
     fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
         run.step("take a snapshot", |run| {
             let id = run.id().to_owned();
-            // The snapshot is recorded before it is created, so that it is cleaned up wherever the operation is
+            // The snapshot is recorded before it is created, so that it is cleaned up no matter where the operation is
             // interrupted.
             run.mark("snapshot", &id)?;
             Snapshot::begin(run.node, &id)?.take(&MODIFIED_PATHS)?;
@@ -132,14 +132,14 @@ impl Operation for Request {
         let is_armed = lrm::is_armed(run.node, &self.node, &lrm::ManagerStatus::read(run.node)?)?;
         run.step("pvecm create", |run| {
             run.mark("began", &self.cluster_name)?;
-            let cmd = Cmd::new("pvecm", self.command(), run.deadline.remaining(run.node));
+            let cmd = Cmd::new("pvecm", self.pvecm_args(), run.deadline.remaining(run.node));
             let (output, head_start_result) = head_start::with_early_corosync_start(run.node, || run.node.run(&cmd));
             let output = output?;
             // The exit code is unreliable, so check for the configuration and report the command's output if it is
             // missing.
             ensure!(
                 run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF),
-                "pvecm create did not write a configuration: {}",
+                "\"pvecm create\" did not write a configuration: {}",
                 output.tail()
             );
             let head_start_note = head_start_result.err().map(|error| format!(" | corosync could not be started before pmxcfs: {error:#}"));
@@ -238,17 +238,17 @@ fn complete(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result
     }))
 }
 
-/// Removes cloud-init's root login blocks from the shared keys if this node's own file also has them. Otherwise joining
-/// nodes would block the same keys.
+/// Removes the cloud-init entries that block root login from the shared authorized_keys, if this node's own key file
+/// also has them. Otherwise the same keys would be blocked on every node that joins.
 fn unshare_cloud_init_blocks(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let own = run.node.read(sshd::OWN_KEYS)?.unwrap_or_default();
-    let shared = run.node.read(root_keys::SHARED)?.unwrap_or_default();
-    let mut blocks = root_keys::effective_lines(&shared);
-    blocks.retain(|line| line.is_cloud_init_disable_root() && own.lines().any(|kept| kept.trim() == line.text));
-    if blocks.is_empty() {
+    let local_keys = run.node.read(sshd::OWN_KEYS)?.unwrap_or_default();
+    let shared_keys = run.node.read(root_keys::SHARED)?.unwrap_or_default();
+    let mut blocking_lines = root_keys::effective_lines(&shared_keys);
+    blocking_lines.retain(|line| line.is_cloud_init_disable_root() && local_keys.lines().any(|local_line| local_line.trim() == line.text));
+    if blocking_lines.is_empty() {
         return Ok(());
     }
-    let keys: Vec<String> = blocks.iter().map(|line| line.key.to_owned()).collect();
+    let keys: Vec<String> = blocking_lines.iter().map(|line| line.key.to_owned()).collect();
     run.step("keep cloud-init's refusals of root to this node", |run| {
         authorized_keys::drop_refusals_in(run, &keys)?;
         Ok(((), format!("moved from {} to {}", root_keys::SHARED, sshd::OWN_KEYS)))
@@ -259,17 +259,17 @@ const KNOWN_HOSTS: &str = "/etc/pve/priv/known_hosts";
 
 fn check_configuration(node: &Node, request: &Request) -> anyhow::Result<()> {
     let conf = observe::shared_conf(node)?.context("/etc/pve/corosync.conf is missing")?;
-    let own = conf
+    let own_entry = conf
         .node(&request.node)
         .with_context(|| format!("the new corosync.conf does not list this node {:?}", request.node))?;
     let requested = corosync_conf::by_number(&request.links);
     ensure!(
-        own.links == requested && own.nodeid == request.nodeid && own.votes == request.votes,
+        own_entry.links == requested && own_entry.nodeid == request.nodeid && own_entry.votes == request.votes,
         "the new corosync.conf has links {:?}, node ID {} and {} votes, but links {requested:?}, node ID {} and {} \
          votes were requested",
-        own.links,
-        own.nodeid,
-        own.votes,
+        own_entry.links,
+        own_entry.nodeid,
+        own_entry.votes,
         request.nodeid,
         request.votes
     );
@@ -303,7 +303,7 @@ mod tests {
             token_coefficient: Some(125),
         };
         assert_eq!(
-            request.command().join(" "),
+            request.pvecm_args().join(" "),
             "create oracle --link0 10.88.0.11,priority=20 --link1 10.89.0.11 --nodeid 1 --votes 1 \
              --token-coefficient 125"
         );

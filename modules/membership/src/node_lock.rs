@@ -1,8 +1,8 @@
 //! The lock that a controller takes on a node before it creates a cluster.
 //!
-//! Until the cluster exists, the nodes share no state that could warn a second controller. So only the controller that
-//! has locked every node may proceed. The lock is one line in a file below /run, with its expiry time in Unix seconds
-//! and its owner.
+//! Until the cluster exists, the nodes share no state that could warn a second controller, so only the controller that
+//! has locked every node may proceed. The lock is a one-line file under /run that holds the expiry time in Unix seconds
+//! and the owner.
 
 use std::time::Duration;
 
@@ -30,14 +30,14 @@ pub fn acquire(node: &Node, owner: &str, lifetime: u64) -> anyhow::Result<()> {
     ensure!(!owner.is_empty(), "option \"claim\" is empty: set it to a unique name for this run");
     node.create_private_dir(RUNTIME_DIR)?;
     let _lock = node.lock(FLOCK_FILE, Deadline::after(node, Duration::from_secs(10)))?;
-    is_held(node, owner)?;
+    check_ownership(node, owner)?;
     let line = format!("{} {owner}", unix_seconds(node) + lifetime);
     node.write(LOCK_FILE, line.as_bytes(), FileMode::Private).map(drop)
 }
 
 /// Releases the lock if `owner` holds it.
 pub fn release(node: &Node, owner: &str) -> anyhow::Result<()> {
-    match is_held(node, owner) {
+    match check_ownership(node, owner) {
         Ok(true) => node.remove(LOCK_FILE).map(drop),
         // Another owner's lock is left in place.
         _ => Ok(()),
@@ -46,17 +46,17 @@ pub fn release(node: &Node, owner: &str) -> anyhow::Result<()> {
 
 /// Fails unless `owner` holds the lock or, if no owner is given, the node is not locked.
 pub fn check(node: &Node, owner: Option<&str>) -> anyhow::Result<()> {
-    let is_owner = is_held(node, owner.unwrap_or_default())?;
+    let is_owner = check_ownership(node, owner.unwrap_or_default())?;
     ensure!(is_owner || owner.is_none(), "the lock on this node has expired: run this again");
     Ok(())
 }
 
 /// Returns whether `owner` holds the lock. Fails if another owner holds it.
-fn is_held(node: &Node, owner: &str) -> anyhow::Result<bool> {
+fn check_ownership(node: &Node, owner: &str) -> anyhow::Result<bool> {
     let line = node.read(LOCK_FILE)?.unwrap_or_default();
-    let (expiry, holder) = line.split_once(' ').unwrap_or_default();
+    let (expiry, current_owner) = line.split_once(' ').unwrap_or_default();
     let remaining_secs = expiry.parse::<u64>().unwrap_or_default().saturating_sub(unix_seconds(node));
-    ensure!(remaining_secs == 0 || holder == owner, AlreadyLocked { remaining_secs });
+    ensure!(remaining_secs == 0 || current_owner == owner, AlreadyLocked { remaining_secs });
     Ok(remaining_secs > 0)
 }
 

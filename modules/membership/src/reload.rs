@@ -21,11 +21,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Writes /etc/pve/corosync.conf with the next config version. Fails if the file would have a problem that is not in
-/// `known`. The caller must hold the Proxmox VE lock on the file.
-pub(crate) fn write_next_version(node: &Node, mut conf: CorosyncConf, known: &[String]) -> anyhow::Result<()> {
+/// `existing_problems`. The caller must hold the Proxmox VE lock on the file.
+pub(crate) fn write_next_version(node: &Node, mut conf: CorosyncConf, existing_problems: &[String]) -> anyhow::Result<()> {
     conf.increment_version();
-    let new: Vec<String> = conf.problems().into_iter().filter(|found| !known.contains(found)).collect();
-    ensure!(new.is_empty(), "corosync.conf was not changed, because the result would be invalid: {}", new.join("; "));
+    let new_problems: Vec<String> = conf.problems().into_iter().filter(|problem| !existing_problems.contains(problem)).collect();
+    ensure!(new_problems.is_empty(), "corosync.conf was not changed, because the result would be invalid: {}", new_problems.join("; "));
     node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public).map(drop)
 }
 
@@ -44,9 +44,9 @@ pub fn wait_until_loaded(node: &Node, deadline: Deadline) -> anyhow::Result<u64>
     wait_until_loaded_for(node, &[], deadline)
 }
 
-/// Like [`wait_until_loaded`], but also succeeds without quorum if `joiners`, which are in the node list, will restore
-/// quorum by joining.
-pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline) -> anyhow::Result<u64> {
+/// Like [`wait_until_loaded`], but also succeeds without quorum if `joining_nodes`, which are in the node list, will
+/// restore quorum by joining.
+pub fn wait_until_loaded_for(node: &Node, joining_nodes: &[String], deadline: Deadline) -> anyhow::Result<u64> {
     let last_request = Cell::new(node.monotonic());
     deadline.wait(
         node,
@@ -56,43 +56,43 @@ pub fn wait_until_loaded_for(node: &Node, joiners: &[String], deadline: Deadline
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
             let version = conf.config_version().context("corosync.conf has no config_version")?;
             let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
-            let is_member = |listed: &ConfNode| {
-                quorum.members.contains(&listed.nodeid) || node.exists(&certificate_path(&listed.name))
+            let is_member = |conf_node: &ConfNode| {
+                quorum.members.contains(&conf_node.nodeid) || node.exists(&certificate_path(&conf_node.name))
             };
             let is_first_batch = quorum.members.len() == 1
                 && (conf.nodes().len() == 2
-                    || conf.nodes().iter().filter(|listed| is_member(listed)).count() == 1);
+                    || conf.nodes().iter().filter(|conf_node| is_member(conf_node)).count() == 1);
             let joiners_restore_quorum = || {
-                anyhow::Ok(!joiners.is_empty() && MembershipState::query(node, &conf)?.after_joining(joiners).is_quorate)
+                anyhow::Ok(!joining_nodes.is_empty() && MembershipState::query(node, &conf)?.after_joining(joining_nodes).is_quorate)
             };
             if !quorum.quorate && !is_first_batch && (quorum.members.is_empty() || !joiners_restore_quorum()?) {
                 return Ok(Progress::Pending("there is no quorum".to_owned()));
             }
             let versions = cmapctl::config_versions(node, TOOL_TIMEOUT)?;
-            let name = |id: &u32| {
-                let listed = conf.nodes().into_iter().find(|listed| listed.nodeid == *id);
-                listed.map_or_else(|| format!("node ID {id}"), |listed| listed.name)
+            let name_of = |id: &u32| {
+                let conf_node = conf.nodes().into_iter().find(|conf_node| conf_node.nodeid == *id);
+                conf_node.map_or_else(|| format!("node ID {id}"), |conf_node| conf_node.name)
             };
-            let behind: Vec<String> = quorum
+            let outdated: Vec<String> = quorum
                 .members
                 .iter()
                 .filter(|id| versions.get(*id) != Some(&version))
                 .map(|id| match versions.get(id) {
-                    Some(loaded) => format!("{} has config version {loaded}, not {version}", name(id)),
-                    None => format!("{} reports no config version", name(id)),
+                    Some(loaded_version) => format!("{} has config version {loaded_version}, not {version}", name_of(id)),
+                    None => format!("{} reports no config version", name_of(id)),
                 })
                 .collect();
-            if behind.is_empty() {
+            if outdated.is_empty() {
                 return Ok(Progress::Done(version));
             }
             if node.monotonic().saturating_sub(last_request.get()) >= RELOAD_INTERVAL {
                 last_request.set(node.monotonic());
                 // The request gets no response while the ring is changing.
                 if let Err(error) = request_reload(node) {
-                    return Ok(Progress::Pending(format!("{}; {error:#}", behind.join(", "))));
+                    return Ok(Progress::Pending(format!("{}; {error:#}", outdated.join(", "))));
                 }
             }
-            Ok(Progress::Pending(behind.join(", ")))
+            Ok(Progress::Pending(outdated.join(", ")))
         },
     )
 }
@@ -172,8 +172,8 @@ mod tests {
         let text = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let mut conf = formats::corosync_conf::CorosyncConf::parse(&text).unwrap();
         conf.remove_node("pve3");
-        let second = Fake::member("pve1", "10.88.0.11", &conf.render());
-        second.machine().online = Some(["pve1".to_owned()].into());
-        assert_eq!(wait(&second).unwrap(), 3);
+        let two_node_member = Fake::member("pve1", "10.88.0.11", &conf.render());
+        two_node_member.machine().online = Some(["pve1".to_owned()].into());
+        assert_eq!(wait(&two_node_member).unwrap(), 3);
     }
 }

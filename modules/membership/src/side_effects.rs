@@ -65,18 +65,18 @@ pub(super) fn restore_root_login_setting(run: &mut Run<'_>) -> anyhow::Result<()
     run.step("keep sshd as strict as it was", |run| {
         let node = run.node;
         let is_root_denied = || {
-            let own = sshd::own_address(node);
-            let login = sshd::settings(node, &own, &own)?.unwrap_or_default().root_login;
-            anyhow::Ok(["no", "forced-commands-only"].contains(&login.as_str()))
+            let own_address = sshd::own_address(node);
+            let root_login = sshd::settings(node, &own_address, &own_address)?.unwrap_or_default().root_login;
+            anyhow::Ok(["no", "forced-commands-only"].contains(&root_login.as_str()))
         };
         // If an included file takes precedence, the line written by Proxmox VE has had no effect.
         let is_root_allowed = !is_root_denied()?;
         snapshot.restore(&[SSHD_CONFIG])?;
         if is_root_allowed && is_root_denied()? {
-            let keys_only = format!("{SETTING} prohibit-password");
-            node.rewrite(SSHD_CONFIG, current.replace(&format!("{SETTING} yes"), &keys_only).as_bytes())?;
+            let key_only_setting = format!("{SETTING} prohibit-password");
+            node.rewrite(SSHD_CONFIG, current.replace(&format!("{SETTING} yes"), &key_only_setting).as_bytes())?;
             run.warn(format!(
-                "{SSHD_CONFIG} did not allow root to log in and was changed to {keys_only:?}, because members must \
+                "{SSHD_CONFIG} did not allow root to log in and was changed to {key_only_setting:?}, because members must \
                  log in to each other"
             ));
         }

@@ -49,7 +49,7 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let status = quorumtool::query(subject.node, subject.timeout)?.unwrap_or_default();
     let hint = "start the QNetd host, open TCP port 5403 on it, and run sddc.pve.qdevice";
-    if let Some(problem) = qdevice::problem(&conf, &status) {
+    if let Some(problem) = qdevice::device_problem(&conf, &status) {
         return Finding::failed(problem, hint);
     }
     let unit = services::query(subject.node, &[qdevice::UNIT], subject.timeout)?;

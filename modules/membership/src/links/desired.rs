@@ -1,5 +1,5 @@
-//! Computes the desired links from the inventory. A remaining link keeps any address or setting that the inventory does
-//! not specify. Performs no I/O.
+//! Computes the desired links from the inventory. A link that is retained keeps any address or setting that the
+//! inventory does not specify. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use formats::network::{Network, addresses_equal};
 
 use crate::plan::links::links_of;
 
-/// Returns the desired links, or every problem that prevents them. The `links` of each node must contain only
+/// Returns the desired links, or all problems found in the inventory. The `links` of each node must contain only
 /// explicitly specified links, without defaults.
 pub fn desired_links(
     conf: &CorosyncConf,
@@ -19,9 +19,9 @@ pub fn desired_links(
     networks: &[(u8, Network)],
 ) -> Result<Links, Vec<String>> {
     let (mut specified, mut problems) = (Vec::new(), Vec::new());
-    for listed in conf.nodes() {
-        let Some(node) = nodes.iter().find(|node| node.name == listed.name) else {
-            problems.push(format!("member {} is not in the inventory: add it", listed.name));
+    for member in conf.nodes() {
+        let Some(node) = nodes.iter().find(|node| node.name == member.name) else {
+            problems.push(format!("member {} is not in the inventory: add it", member.name));
             continue;
         };
         match links_of(node, networks) {
@@ -49,35 +49,35 @@ pub fn desired_links(
         problems.extend(address_family_problem(conf, number, &link));
         links.insert(number, link);
     }
-    let mut after = conf.clone();
-    after.set_links(&links);
+    let mut new_conf = conf.clone();
+    new_conf.set_links(&links);
     if problems.is_empty() {
-        problems = after.problems();
+        problems = new_conf.problems();
     }
     if problems.is_empty() { Ok(links) } else { Err(problems) }
 }
 
 fn desired_link(
     number: u8,
-    before: Option<&ClusterLink>,
+    current_link: Option<&ClusterLink>,
     specified: &[(&DesiredNode, Vec<DesiredLink>)],
     problems: &mut Vec<String>,
 ) -> ClusterLink {
-    let mut link = before.cloned().unwrap_or_default();
+    let mut link = current_link.cloned().unwrap_or_default();
     let mut priorities = BTreeSet::new();
     for (node, links) in specified {
         let name = &node.name;
-        let Some(own) = links.iter().find(|link| link.number == number) else {
+        let Some(node_link) = links.iter().find(|link| link.number == number) else {
             problems.extend(
-                before
+                current_link
                     .is_none()
                     .then(|| format!("{name} has no address on link {number}: set its pve_link{number}")),
             );
             continue;
         };
-        priorities.extend(own.priority);
-        let address = &own.address;
-        if link.addresses.get(name).is_some_and(|kept| addresses_equal(kept, address)) {
+        priorities.extend(node_link.priority);
+        let address = &node_link.address;
+        if link.addresses.get(name).is_some_and(|current_address| addresses_equal(current_address, address)) {
             continue;
         }
         if address.parse::<IpAddr>().is_err() {
@@ -98,8 +98,8 @@ fn desired_link(
     match Vec::from_iter(priorities)[..] {
         [] => {}
         [priority @ ..=255] => link.set_priority(priority),
-        ref all => problems.push(format!(
-            "link {number} has priorities {all:?}: use the same priority on all nodes, at most 255"
+        ref conflicting => problems.push(format!(
+            "link {number} has priorities {conflicting:?}: use the same priority on all nodes, at most 255"
         )),
     }
     link

@@ -21,7 +21,7 @@ pub struct LinkStatus {
     pub conf: CorosyncConf,
     /// The links that corosync is using.
     pub running: ActiveLinks,
-    /// Whether corosync has rejected that file, which it does if the address of a link has changed.
+    /// Whether corosync has rejected /etc/pve/corosync.conf, which it does if the address of a link has changed.
     pub is_rejected: bool,
     /// The link number and a description for each member that cannot reach all other members on that link.
     pub failures: Vec<(u8, String)>,
@@ -34,7 +34,7 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
     let name = conf.cluster_name().unwrap_or_default();
     ensure!(
         name == cluster_name,
-        "this node is in cluster {name:?}, not {cluster_name:?}: correct the value of cluster_name"
+        "this node is in cluster {name:?}, not {cluster_name:?}: correct the option \"cluster_name\""
     );
     let transport = conf.totem().and_then(|totem| totem.value("transport")).unwrap_or("knet");
     ensure!(
@@ -43,7 +43,7 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
     );
     let MembershipState { nodes, online, is_quorate, .. } = MembershipState::query(node, &conf)?;
     let offline = Vec::from_iter(
-        nodes.iter().map(|listed| listed.name.as_str()).filter(|name| !online.contains(*name)),
+        nodes.iter().map(|conf_node| conf_node.name.as_str()).filter(|name| !online.contains(*name)),
     );
     ensure!(
         offline.is_empty() && is_quorate,
@@ -62,9 +62,9 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
         let running = ActiveLinks { working: configured.keys().copied().collect(), links: configured };
         return Ok(LinkStatus { conf, running, is_rejected, failures: Vec::new() });
     }
-    let (own, mut links, mut failures) = (names::own_name(node)?, Links::new(), Vec::new());
+    let (own_name, mut links, mut failures) = (names::own_name(node)?, Links::new(), Vec::new());
     for member in &nodes {
-        for link in query_links(node, &own, &member.name)? {
+        for link in query_links(node, &own_name, &member.name)? {
             failures.extend(unreachable_peers(&link, member, &nodes).map(|failure| (link.number, failure)));
             let cluster_link = links.entry(link.number).or_default();
             let configured = configured.get(&link.number);
@@ -85,8 +85,8 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
     Ok(LinkStatus { conf, running: ActiveLinks { links, working }, is_rejected, failures })
 }
 
-fn query_links(node: &Node, own: &str, name: &str) -> anyhow::Result<Vec<Link>> {
-    if name == own {
+fn query_links(node: &Node, own_name: &str, name: &str) -> anyhow::Result<Vec<Link>> {
+    if name == own_name {
         return Ok(cfgtool::query(node, TOOL_TIMEOUT)?
             .context("corosync does not respond on this node")?
             .links);
@@ -98,11 +98,11 @@ fn query_links(node: &Node, own: &str, name: &str) -> anyhow::Result<Vec<Link>> 
 }
 
 fn unreachable_peers(link: &Link, member: &ConfNode, nodes: &[ConfNode]) -> Option<String> {
-    let is_reached = |other: &&ConfNode| {
+    let is_reachable = |other: &&ConfNode| {
         other.nodeid == member.nodeid
             || link.peers.iter().any(|peer| peer.nodeid == other.nodeid && peer.connected)
     };
     let names =
-        Vec::from_iter(nodes.iter().filter(|other| !is_reached(other)).map(|other| other.name.as_str()));
+        Vec::from_iter(nodes.iter().filter(|other| !is_reachable(other)).map(|other| other.name.as_str()));
     (!names.is_empty()).then(|| format!("{} cannot reach {}", member.name, names.join(", ")))
 }

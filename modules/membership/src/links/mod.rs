@@ -38,9 +38,9 @@ pub struct Request {
     /// The name of the cluster.
     pub cluster_name: String,
     /// The links in use before the change.
-    pub former: Links,
+    #[serde(rename = "former")] pub previous: Links,
     /// The desired links.
-    pub wanted: Links,
+    #[serde(rename = "wanted")] pub desired: Links,
     /// The config version from which both sets of links were derived.
     pub config_version: u64,
 }
@@ -53,8 +53,8 @@ pub fn target(cluster_name: &str) -> String {
 /// Returns the members on which HA is active, which would fence themselves if they lost quorum.
 pub fn ha_armed_members(node: &Node, conf: &CorosyncConf) -> anyhow::Result<Vec<String>> {
     let mut armed = Vec::new();
-    for listed in conf.nodes() {
-        armed.extend(observe::gather::is_ha_active(node, &listed.name)?.then_some(listed.name));
+    for conf_node in conf.nodes() {
+        armed.extend(observe::gather::is_ha_active(node, &conf_node.name)?.then_some(conf_node.name));
     }
     Ok(armed)
 }
@@ -69,7 +69,7 @@ impl Operation for Request {
     }
 
     fn audit_entry(&self) -> Entry {
-        let nodes = self.wanted.values().take(1).flat_map(|link| link.addresses.keys().cloned());
+        let nodes = self.desired.values().take(1).flat_map(|link| link.addresses.keys().cloned());
         Entry::for_cluster(&self.cluster_name, nodes.collect())
     }
 
@@ -79,14 +79,14 @@ impl Operation for Request {
     }
 
     fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
-        Self::resumable(run)?.map(|request| request.apply_changes(run, Direction::Forward)).transpose()
+        Self::resumable_request(run)?.map(|request| request.apply_changes(run, Direction::Forward)).transpose()
     }
 
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         if run.mark_value(VERSION_MARK).is_none() {
             return Ok(true);
         }
-        let rollback = Self::resumable(run)
+        let rollback = Self::resumable_request(run)
             .and_then(|resumable| resumable.map(|request| request.apply_changes(run, Direction::Rollback)).transpose());
         // Even after a failed rollback the cluster has a working link, so the next run can continue from there.
         let reason = match rollback {
@@ -111,17 +111,17 @@ enum Direction {
 impl Request {
     /// Returns the request from the journal if it is still safe to continue. The operation may have been interrupted
     /// long ago.
-    fn resumable(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
+    fn resumable_request(run: &Run<'_>) -> anyhow::Result<Option<Self>> {
         let (Some(text), Some(conf)) = (run.mark_value(REQUEST_MARK), observe::shared_conf(run.node)?) else {
             return Ok(None);
         };
         let request: Self = serde_json::from_str(text).context("the link request in the journal cannot be parsed")?;
-        Ok((request.is_unchanged(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty()).then_some(request))
+        Ok((request.has_no_foreign_changes(run, &conf) && ha_armed_members(run.node, &conf)?.is_empty()).then_some(request))
     }
 
     /// Returns whether only this operation has changed corosync.conf. Each version is recorded before it is written, so
     /// the file may be one version behind the journal.
-    fn is_unchanged(&self, run: &Run<'_>, conf: &CorosyncConf) -> bool {
+    fn has_no_foreign_changes(&self, run: &Run<'_>, conf: &CorosyncConf) -> bool {
         let version = conf.config_version().unwrap_or_default();
         match run.mark_value(VERSION_MARK).and_then(|recorded| recorded.parse::<u64>().ok()) {
             Some(recorded) => version == recorded || version + 1 == recorded,
@@ -130,7 +130,7 @@ impl Request {
     }
 
     fn apply_changes(&self, run: &mut Run<'_>, direction: Direction) -> anyhow::Result<Value> {
-        let goal = if direction == Direction::Forward { &self.wanted } else { &self.former };
+        let target_links = if direction == Direction::Forward { &self.desired } else { &self.previous };
         if run.mark_value(VERSION_MARK).is_some() {
             // The last write may still be propagating. If it was rejected or a member is offline, the inspection below
             // detects that.
@@ -138,26 +138,26 @@ impl Request {
         }
         let mut status = self.wait_for(run, "every member to report its links", |_| None)?;
         loop {
-            let (name, links, added) = match status.running.next_change(goal)? {
+            let (step_name, links, added_link) = match status.running.next_change(target_links)? {
                 Some(change @ Change::Add(number, _)) => {
                     (change.to_string(), status.running.after(&change).links, Some(number))
                 }
                 Some(change) => (change.to_string(), status.running.after(&change).links, None),
-                None if status.is_rejected => ("write the links that run".to_owned(), goal.clone(), None),
+                None if status.is_rejected => ("write the links that run".to_owned(), target_links.clone(), None),
                 None => return Ok(json!({ "config_version": status.conf.config_version() })),
             };
-            let version = run.step(&name, |run| {
+            let version = run.step(&step_name, |run| {
                 let version = self.write(run, &status, &links)?;
                 Ok((version, format!("config version {version}")))
             })?;
             status = run.step("prove it on every member", |run| {
                 reload::wait_until_loaded(run.node, run.deadline.within(run.node, CONNECT_TIMEOUT))?;
                 // In a rollback, a restored link need not connect, because it may not have worked before.
-                let verified = self.verify(run, &links, added.filter(|_| direction == Direction::Forward))?;
+                let verified = self.verify(run, &links, added_link.filter(|_| direction == Direction::Forward))?;
                 let detail = format!("config version {version}, working links {:?}", verified.running.working);
                 Ok((verified, detail))
             })?;
-            if let Some(number) = added.filter(|number| !status.running.working.contains(number)) {
+            if let Some(number) = added_link.filter(|number| !status.running.working.contains(number)) {
                 status = self.verify(run, &links, Some(number)).or_else(|_| self.verify(run, &links, None))?;
             }
         }
@@ -173,11 +173,11 @@ impl Request {
         // cannot rejoin the cluster.
         let current = inspect(run.node, &self.cluster_name)?;
         ensure!(
-            current.conf == status.conf && self.is_unchanged(run, &current.conf),
+            current.conf == status.conf && self.has_no_foreign_changes(run, &current.conf),
             "corosync.conf was changed by another process in the meantime: run this again"
         );
         ensure!(
-            links.keys().any(|kept| current.running.working.contains(kept)),
+            links.keys().any(|number| current.running.working.contains(number)),
             "none of the links to be kept still connects all members: run sddc.pve.check to find the problem"
         );
         let mut conf = current.conf;
@@ -185,22 +185,22 @@ impl Request {
         let version = conf.config_version().unwrap_or_default() + 1;
         run.mark(VERSION_MARK, &version.to_string())?;
         // A node may temporarily have the same address on two links.
-        let mut known = conf.problems();
-        known.retain(|finding| finding.starts_with("address "));
-        reload::write_next_version(run.node, conf, &known)?;
+        let mut existing_problems = conf.problems();
+        existing_problems.retain(|finding| finding.starts_with("address "));
+        reload::write_next_version(run.node, conf, &existing_problems)?;
         Ok(version)
     }
 
     /// Waits until every member uses `links` and the `added` link, or any link if none was added, connects all members.
-    fn verify(&self, run: &Run<'_>, links: &Links, added: Option<u8>) -> anyhow::Result<LinkStatus> {
-        let what = added.map_or("a link".to_owned(), |number| format!("link {number}"));
-        self.wait_for(run, &format!("{what} to connect all members"), |status| {
+    fn verify(&self, run: &Run<'_>, links: &Links, added_link: Option<u8>) -> anyhow::Result<LinkStatus> {
+        let subject = added_link.map_or("a link".to_owned(), |number| format!("link {number}"));
+        self.wait_for(run, &format!("{subject} to connect all members"), |status| {
             let working = &status.running.working;
             if status.running.links != *links {
                 return Some("a member is using links that differ from corosync.conf".to_owned());
             }
-            let failures = status.failures.iter().filter(|(link, _)| added.is_none_or(|number| number == *link));
-            let is_connected = added.map_or(!working.is_empty(), |number| working.contains(&number));
+            let failures = status.failures.iter().filter(|(link, _)| added_link.is_none_or(|number| number == *link));
+            let is_connected = added_link.map_or(!working.is_empty(), |number| working.contains(&number));
             (!is_connected).then(|| Vec::from_iter(failures.map(|(_, failure)| failure.as_str())).join("; "))
         })
     }
@@ -208,10 +208,10 @@ impl Request {
     fn wait_for(
         &self,
         run: &Run<'_>,
-        what: &str,
+        condition: &str,
         pending_reason: impl Fn(&LinkStatus) -> Option<String>,
     ) -> anyhow::Result<LinkStatus> {
-        run.deadline.within(run.node, CONNECT_TIMEOUT).wait(run.node, what, POLL_INTERVAL, || {
+        run.deadline.within(run.node, CONNECT_TIMEOUT).wait(run.node, condition, POLL_INTERVAL, || {
             Ok(match inspect(run.node, &self.cluster_name) {
                 Ok(status) => pending_reason(&status).map_or(Progress::Done(status), Progress::Pending),
                 Err(error) => Progress::Pending(format!("{error:#}")),

@@ -28,7 +28,7 @@ pub enum Change {
     /// Removes the link with this number.
     Remove(u8),
     /// Changes the settings of a link, but not its addresses.
-    Set(u8, ClusterLink),
+    Reconfigure(u8, ClusterLink),
 }
 
 impl fmt::Display for Change {
@@ -36,7 +36,7 @@ impl fmt::Display for Change {
         match self {
             Self::Add(number, _) => write!(f, "add link {number}"),
             Self::Remove(number) => write!(f, "remove link {number}"),
-            Self::Set(number, link) => {
+            Self::Reconfigure(number, link) => {
                 write!(f, "give link {number} the priority {}", link.priority().unwrap_or(0))
             }
         }
@@ -53,10 +53,10 @@ impl ActiveLinks {
                 next.working.insert(*number);
             }
             Change::Remove(number) => {
-                next.links.retain(|own, _| own != number);
-                next.working.retain(|own| own != number);
+                next.links.retain(|existing, _| existing != number);
+                next.working.retain(|existing| existing != number);
             }
-            Change::Set(number, link) => _ = next.links.insert(*number, link.clone()),
+            Change::Reconfigure(number, link) => _ = next.links.insert(*number, link.clone()),
         }
         next
     }
@@ -77,19 +77,19 @@ impl ActiveLinks {
             return Ok(Some(Change::Add(*number, link.clone())));
         }
         let is_removable = |number: u8| self.working.iter().any(|other| *other != number);
-        let moved = desired.iter().filter(|(number, link)| self.links[*number].addresses != link.addresses);
+        let moved_links = desired.iter().filter(|(number, link)| self.links[*number].addresses != link.addresses);
         // Move a broken link first, because it may work on its new addresses.
-        if let Some((number, link)) = moved.min_by_key(|(number, _)| self.working.contains(number)) {
+        if let Some((number, link)) = moved_links.min_by_key(|(number, _)| self.working.contains(number)) {
             return if is_removable(*number) { Ok(Change::Remove(*number)) } else { self.add_temporary_link(link) }.map(Some);
         }
         if let Some((number, link)) = desired.iter().find(|(number, link)| self.links[*number] != **link) {
-            return Ok(Some(Change::Set(*number, link.clone())));
+            return Ok(Some(Change::Reconfigure(*number, link.clone())));
         }
         let Some(number) = self.links.keys().copied().find(|number| !desired.contains_key(number)) else {
             return Ok(None);
         };
         ensure!(
-            desired.keys().any(|kept| self.working.contains(kept)),
+            desired.keys().any(|retained_number| self.working.contains(retained_number)),
             "link {number} cannot be removed, because none of the remaining links connects all members: run \
              sddc.pve.check to find the problem, and repair a link first"
         );
@@ -104,9 +104,9 @@ impl ActiveLinks {
             !already_exists,
             "a link on the new addresses does not connect all members: run sddc.pve.check to find the problem"
         );
-        let free = (0..=MAX_LINK).find(|number| !self.links.contains_key(number));
+        let free_number = (0..=MAX_LINK).find(|number| !self.links.contains_key(number));
         let number =
-            free.context("only one link works, and no link number is free for a temporary link: remove a link first")?;
+            free_number.context("only one link works, and no link number is free for a temporary link: remove a link first")?;
         Ok(Change::Add(number, ClusterLink { addresses: moved.addresses.clone(), ..ClusterLink::default() }))
     }
 }

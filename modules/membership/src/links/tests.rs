@@ -41,20 +41,20 @@ fn last_working_link_is_never_removed() {
 
 #[test]
 fn every_transition_keeps_a_working_link_and_never_changes_an_address_in_place() {
-    let all: Vec<Links> = (1..27_u8)
+    let link_sets: Vec<Links> = (1..27_u8)
         .map(|code| (0..3).map(move |number| (number, code / 3_u8.pow(number.into()) % 3)))
         .map(|networks| links(&Vec::from_iter(networks.filter(|(_, network)| *network > 0))))
         .collect();
-    for (start, goal) in all.iter().flat_map(|start| all.iter().map(move |goal| (start, goal))) {
+    for (start, target) in link_sets.iter().flat_map(|start| link_sets.iter().map(move |target| (start, target))) {
         let mut running = ActiveLinks { links: start.clone(), working: start.keys().copied().collect() };
-        for change in running.changes(goal).unwrap() {
+        for change in running.changes(target).unwrap() {
             let next = running.after(&change);
-            assert!(next.working.intersection(&running.working).count() > 0, "{start:?} {goal:?}");
-            let is_kept =
-                |(number, link): (&u8, &ClusterLink)| next.links.get(number).is_none_or(|now| now == link);
-            assert!(running.links.iter().all(is_kept), "{start:?} {goal:?}");
+            assert!(next.working.intersection(&running.working).count() > 0, "{start:?} {target:?}");
+            let is_unchanged_or_removed =
+                |(number, link): (&u8, &ClusterLink)| next.links.get(number).is_none_or(|next_link| next_link == link);
+            assert!(running.links.iter().all(is_unchanged_or_removed), "{start:?} {target:?}");
             running = next;
         }
-        assert_eq!(running.links, *goal);
+        assert_eq!(running.links, *target);
     }
 }

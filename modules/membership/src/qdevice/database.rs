@@ -19,7 +19,7 @@ pub(super) fn fingerprint(pem: &str) -> anyhow::Result<String> {
 }
 
 /// Returns the `certutil` listing of a certificate, or an empty string if the database has no certificate of that name.
-pub(super) fn show(node: &Node, db: &str, name: &str, extra_args: &[&str]) -> anyhow::Result<String> {
+pub(super) fn list_certificate(node: &Node, db: &str, name: &str, extra_args: &[&str]) -> anyhow::Result<String> {
     if !node.exists(db) {
         return Ok(String::new());
     }
@@ -32,13 +32,13 @@ pub(super) fn show(node: &Node, db: &str, name: &str, extra_args: &[&str]) -> an
 }
 
 pub(super) fn ca_fingerprint(node: &Node) -> anyhow::Result<Option<String>> {
-    Ok(certificate::fingerprint_of_pem(&show(node, DB, "QNet CA", &["-a"])?).ok())
+    Ok(certificate::fingerprint_of_pem(&list_certificate(node, DB, "QNet CA", &["-a"])?).ok())
 }
 
 /// Returns whether the database has a certificate for `cluster` and its key. `certutil` marks a certificate with a key
 /// as "User".
 pub(super) fn has_certificate(node: &Node, cluster: &str) -> anyhow::Result<bool> {
-    let listing = show(node, DB, "Cluster Cert", &[])?;
+    let listing = list_certificate(node, DB, "Cluster Cert", &[])?;
     Ok(listing.contains(&format!("\"CN={cluster}\"")) && listing.contains("User"))
 }
 
@@ -67,16 +67,16 @@ pub(super) fn run_tool(node: &Node, program: &str, args: &[&str]) -> anyhow::Res
     node.run_ok(&Cmd::new(program, args.iter().copied(), TIMEOUT)).map(drop)
 }
 
-/// Calls `work` with the path of a temporary file containing `content`, because the tools only read from files.
+/// Calls `action` with the path of a temporary file containing `content`, because the tools only read from files.
 pub(super) fn with_temp_file(
     node: &Node,
     content: &[u8],
-    work: impl FnOnce(&str) -> anyhow::Result<()>,
+    action: impl FnOnce(&str) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     const PATH: &str = "/run/sddc-pve/qdevice";
     node.create_private_dir(RUNTIME_DIR)?;
     node.write(PATH, content, FileMode::Private)?;
-    let outcome = work(PATH);
+    let outcome = action(PATH);
     node.remove(PATH)?;
     outcome
 }

@@ -93,7 +93,7 @@ impl Facts {
     /// Returns corosync.conf with the request applied.
     pub fn desired_conf(&self, request: &Request) -> CorosyncConf {
         let mut conf = self.conf.clone();
-        if edit(&mut conf, request, &[]).is_some() {
+        if apply_request(&mut conf, request, &[]).is_some() {
             conf.increment_version();
         }
         conf
@@ -114,16 +114,16 @@ pub fn record_pause(node: &Node, host: &str) -> anyhow::Result<()> {
 
 /// Gathers the state of the quorum device on this member.
 pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
-    let node_name = names::own_name(node)?;
+    let own_flags = names::own_name(node)?;
     let conf = shared_conf(node, request)?;
     Ok(Facts {
         conf,
         status: quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default(),
-        is_ha_active: gather::is_ha_active(node, &node_name)?,
+        is_ha_active: gather::is_ha_active(node, &own_flags)?,
         daemon: services::query(node, &[UNIT], TOOL_TIMEOUT)?.get(UNIT).cloned().unwrap_or_default(),
         ca_fingerprint: database::ca_fingerprint(node)?,
         has_certificate: database::has_certificate(node, &request.cluster_name)?,
-        node_name,
+        node_name: own_flags,
     })
 }
 
@@ -156,7 +156,7 @@ pub fn set_up(
     facts: &Facts,
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
-    let mut done = Vec::new();
+    let mut actions = Vec::new();
     if !facts.can_authenticate(request) {
         let certificate = request.certificate.as_deref();
         let certificate = certificate
@@ -166,19 +166,19 @@ pub fn set_up(
             inspect(node, request)?.can_authenticate(request),
             "the certificate does not match this node's signing request: start again with state=requested"
         );
-        done.push("certificate imported".to_owned());
+        actions.push("certificate imported".to_owned());
     }
     let added = update_conf(node, request, &[], deadline)?;
     if let Some(removed_lines) = &added {
-        done.push(format!("device at {} added to corosync.conf", request.host));
-        done.extend(removed_lines.iter().map(|line| format!("\"{line}\" removed from corosync.conf")));
+        actions.push(format!("device at {} added to corosync.conf", request.host));
+        actions.extend(removed_lines.iter().map(|line| format!("\"{line}\" removed from corosync.conf")));
     }
-    let started = start_daemon(node, facts, deadline).and_then(|lines| {
-        done.extend(lines);
+    let start_result = start_daemon(node, facts, deadline).and_then(|lines| {
+        actions.extend(lines);
         wait(node, deadline, DEVICE_VOTING)
     });
-    match (started, added) {
-        (Ok(()), _) => Ok(done),
+    match (start_result, added) {
+        (Ok(()), _) => Ok(actions),
         (Err(error), Some(removed_lines)) => {
             let rollback_deadline = Deadline::after(node, Duration::from_secs(60));
             let rollback = match remove_and_restore(node, request, &removed_lines, rollback_deadline) {
@@ -191,8 +191,8 @@ pub fn set_up(
     }
 }
 
-/// Enables and starts the daemon. It first waits for corosync to load the new configuration, which must include the
-/// device before the daemon uses it.
+/// Enables and starts the daemon. First waits for corosync to load the new configuration, because corosync must know
+/// about the device before the daemon uses it.
 fn start_daemon(node: &Node, facts: &Facts, deadline: Deadline) -> anyhow::Result<Option<String>> {
     wait(node, deadline, CONF_LOADED)?;
     if facts.daemon.is_active() && facts.daemon.is_enabled() {
@@ -211,44 +211,44 @@ const DEVICE_VOTING: &str = "the quorum device to vote (see \"corosync-quorumtoo
 
 /// Waits until the local corosync counts votes according to the cluster's corosync.conf. With `DEVICE_VOTING`, also
 /// waits until this member casts the device's vote.
-fn wait(node: &Node, deadline: Deadline, what: &str) -> anyhow::Result<()> {
-    deadline.wait(node, what, POLL_INTERVAL, || {
+fn wait(node: &Node, deadline: Deadline, condition: &str) -> anyhow::Result<()> {
+    deadline.wait(node, condition, POLL_INTERVAL, || {
         let conf = observe::shared_conf(node)?.unwrap_or_default();
-        let local =
+        let local_conf =
             node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();
         let status = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default();
         ensure!(
-            what == CONF_LOADED || conf.qdevice_votes() > 0,
+            condition == CONF_LOADED || conf.qdevice_votes() > 0,
             "another member has removed the quorum device from corosync.conf in the meantime"
         );
-        let is_loaded = local.config_version() == conf.config_version()
+        let is_loaded = local_conf.config_version() == conf.config_version()
             && status.quorum.expected_votes == conf.expected_votes() + conf.qdevice_votes();
-        Ok(match problem(&conf, &status) {
+        Ok(match device_problem(&conf, &status) {
             None => Progress::Done(()),
-            _ if is_loaded && what == CONF_LOADED => Progress::Done(()),
+            _ if is_loaded && condition == CONF_LOADED => Progress::Done(()),
             Some(reason) => Progress::Pending(reason),
         })
     })
 }
 
 /// Returns the problem with the quorum device that corosync reports on this member, if there is one.
-pub fn problem(conf: &CorosyncConf, status: &QuorumStatus) -> Option<String> {
-    let own = status.qdevices.iter().find(|(nodeid, _)| *nodeid == status.nodeid);
-    let own = own.map_or("NR", |(_, flags)| flags);
+pub fn device_problem(conf: &CorosyncConf, status: &QuorumStatus) -> Option<String> {
+    let own_flags = status.qdevices.iter().find(|(nodeid, _)| *nodeid == status.nodeid);
+    let own_flags = own_flags.map_or("NR", |(_, flags)| flags);
     let (votes, expected) = (conf.qdevice_votes(), conf.expected_votes() + conf.qdevice_votes());
-    let cast = status.qdevice_votes.unwrap_or(0);
+    let cast_votes = status.qdevice_votes.unwrap_or(0);
     // In the partition without the device's vote, the device's row shows 0 and the flag is NV (votequorum(5),
     // corosync-quorumtool(8)).
-    if !own.starts_with("A,V") {
-        let what = if own.starts_with('A') { "gets no vote from" } else { "is not connected to" };
-        return Some(format!("this node {what} the quorum device (pvecm status shows {own})"));
+    if !own_flags.starts_with("A,V") {
+        let relation = if own_flags.starts_with('A') { "gets no vote from" } else { "is not connected to" };
+        return Some(format!("this node {relation} the quorum device (pvecm status shows {own_flags})"));
     }
-    if cast != votes {
-        return Some(format!("the quorum device provides {cast} votes instead of {votes}"));
+    if cast_votes != votes {
+        return Some(format!("the quorum device provides {cast_votes} votes instead of {votes}"));
     }
-    let running = status.quorum.expected_votes;
-    (running != expected)
-        .then(|| format!("corosync expects {running} votes, but the nodes and the quorum device have {expected} in total"))
+    let running_expected = status.quorum.expected_votes;
+    (running_expected != expected)
+        .then(|| format!("corosync expects {running_expected} votes, but the nodes and the quorum device have {expected} in total"))
 }
 
 /// Stops the daemon and deletes this member's quorum device files. The last member to do so also removes the device
@@ -260,39 +260,39 @@ pub fn remove(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Res
     remove_and_restore(node, request, &[], deadline)
 }
 
-/// Like [`remove`], but also restores `lines` to the `quorum { }` section.
+/// Like [`remove`], but also puts `restored_lines` back into the `quorum { }` section.
 fn remove_and_restore(
     node: &Node,
     request: &Request,
-    lines: &[String],
+    restored_lines: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Vec<String>> {
-    let mut done = Vec::new();
+    let mut actions = Vec::new();
     let facts = inspect(node, request)?;
     if facts.is_running() || facts.daemon.is_enabled() {
         services::systemctl(node, &["disable", "--now", UNIT], deadline.remaining(node))?;
         let _ = services::systemctl(node, &["reset-failed", UNIT], TOOL_TIMEOUT);
-        done.push(format!("{UNIT} stopped and disabled"));
+        actions.push(format!("{UNIT} stopped and disabled"));
     }
     if node.exists(CONFIG_DIR) {
         remove_dir(node)?;
-        done.push("certificates removed".to_owned());
+        actions.push("certificates removed".to_owned());
     }
     let status = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default();
     let is_connected_peer = |(nodeid, flags): &&(u32, String)| *nodeid != status.nodeid && flags.starts_with("A,");
     match status.qdevices.iter().find(is_connected_peer) {
         Some((nodeid, _)) => {
             let nodes = facts.conf.nodes();
-            let other = nodes.iter().find(|node| node.nodeid == *nodeid).map_or("", |node| &node.name);
-            done.push(format!("device kept in corosync.conf until {UNIT} is also stopped on {other}"));
+            let peer_name = nodes.iter().find(|node| node.nodeid == *nodeid).map_or("", |node| &node.name);
+            actions.push(format!("device kept in corosync.conf until {UNIT} is also stopped on {peer_name}"));
         }
-        None if update_conf(node, &removal_request(request), lines, deadline)?.is_some() => {
+        None if update_conf(node, &removal_request(request), restored_lines, deadline)?.is_some() => {
             wait(node, deadline, CONF_LOADED)?;
-            done.push("device removed from corosync.conf".to_owned());
+            actions.push("device removed from corosync.conf".to_owned());
         }
         None => {}
     }
-    Ok(done)
+    Ok(actions)
 }
 
 /// Returns a request to remove the device from the same cluster.
@@ -300,29 +300,29 @@ fn removal_request(request: &Request) -> Request {
     Request { cluster_name: request.cluster_name.clone(), ..Request::default() }
 }
 
-/// Applies [`edit`] to corosync.conf while holding this collection's lock and the Proxmox VE lock, and returns its
-/// result.
+/// Calls [`apply_request`] on corosync.conf while holding this collection's lock and the Proxmox VE lock, and returns
+/// its result.
 fn update_conf(
     node: &Node,
     request: &Request,
-    lines: &[String],
+    restored_lines: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Option<Vec<String>>> {
     let _locks = [ClusterLock::acquire(node, NODELIST_LOCK, deadline)?, ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?];
     let mut conf = shared_conf(node, request)?;
-    let Some(removed_lines) = edit(&mut conf, request, lines) else { return Ok(None) };
+    let Some(removed_lines) = apply_request(&mut conf, request, restored_lines) else { return Ok(None) };
     super::reload::write_next_version(node, conf, &[])?;
     Ok(Some(removed_lines))
 }
 
 /// Adds the device and removes the `quorum { }` options that would prevent corosync from starting with it. If the
-/// request has no host, removes the device and restores `lines` instead.
+/// request has no host, removes the device and puts `restored_lines` back instead.
 ///
 /// Returns the removed lines, or `None` if there is nothing to change.
-fn edit(conf: &mut CorosyncConf, request: &Request, lines: &[String]) -> Option<Vec<String>> {
+fn apply_request(conf: &mut CorosyncConf, request: &Request, restored_lines: &[String]) -> Option<Vec<String>> {
     if request.host.is_empty() {
         let was_present = conf.remove_qdevice();
-        conf.restore_quorum_options(lines);
+        conf.restore_quorum_options(restored_lines);
         return was_present.then(Vec::new);
     }
     if conf.has_qdevice() {
@@ -345,6 +345,6 @@ fn remove_dir(node: &Node) -> anyhow::Result<()> {
 
 /// Parses the IP address of the QNetd host. corosync-qdevice can resolve names, but a cluster must not depend on a name
 /// server.
-fn address(request: &Request) -> anyhow::Result<IpAddr> {
-    request.host.parse().with_context(|| format!("host {:?} is not an IP address", request.host))
+fn qnetd_address(request: &Request) -> anyhow::Result<IpAddr> {
+    request.host.parse().with_context(|| format!("option \"host\" is {:?}, which is not an IP address", request.host))
 }

@@ -11,7 +11,7 @@ use host::{Deadline, Node, Progress};
 use serde_json::{Map, Value};
 use tools::services;
 
-use super::database::{show, run_tool, with_temp_file};
+use super::database::{list_certificate, run_tool, with_temp_file};
 use super::{POLL_INTERVAL, PORT, TOOL_TIMEOUT};
 
 const UNIT: &str = "corosync-qnetd";
@@ -22,13 +22,13 @@ const CA_CERTIFICATE: &str = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt";
 
 /// The result of setting up the QNetd host.
 #[derive(Debug, Default)]
-pub struct Service {
+pub struct SetupResult {
     /// The CA certificate in PEM format. `None` in check mode if the CA does not exist yet.
     pub ca: Option<String>,
     /// The signed certificates as base64-encoded DER, keyed by the name of the request.
     pub certificates: Map<String, Value>,
     /// The actions that were taken, or would be taken in check mode.
-    pub done: Vec<String>,
+    pub actions: Vec<String>,
 }
 
 /// Sets up and starts QNetd, and signs the certificate requests of a cluster's members.
@@ -38,21 +38,21 @@ pub fn serve(
     requests: &Map<String, Value>,
     is_check: bool,
     deadline: Deadline,
-) -> anyhow::Result<Service> {
-    let mut service = Service::default();
+) -> anyhow::Result<SetupResult> {
+    let mut result = SetupResult::default();
     let unit = services::query(node, &[UNIT], TOOL_TIMEOUT)?.get(UNIT).cloned().unwrap_or_default();
     let text = format!("{UNIT} is not installed on this host: run \"apt-get install {UNIT}\"");
     ensure!(unit.is_installed(), Finding::error("not-installed", text));
     // The server certificate is created last, so the database is complete if it exists.
-    let is_new = show(node, DB, "QNetd Cert", &[])?.is_empty();
+    let is_new = list_certificate(node, DB, "QNetd Cert", &[])?.is_empty();
     if is_new {
-        service.done.push("CA and server certificate created".to_owned());
+        result.actions.push("CA and server certificate created".to_owned());
         if !is_check {
             create_database(node)?;
         }
     }
     if is_new || !unit.is_active() || !unit.is_enabled() {
-        service.done.push(format!("{UNIT} enabled and started"));
+        result.actions.push(format!("{UNIT} enabled and started"));
         if !is_check {
             services::systemctl(node, &["enable", UNIT], deadline.remaining(node))?;
             services::systemctl(
@@ -62,23 +62,23 @@ pub fn serve(
             )?;
         }
     }
-    service.ca = node.read(CA_CERTIFICATE)?.and_then(|text| extract_pem(&text));
+    result.ca = node.read(CA_CERTIFICATE)?.and_then(|text| extract_pem(&text));
     if !is_check {
         wait_until_listening(node, deadline)?;
     }
     for (name, request) in requests {
-        service.done.push(format!("certificate signed for {name}"));
+        result.actions.push(format!("certificate signed for {name}"));
         if !is_check {
             let request = request.as_str().unwrap_or_default();
             let signed = sign(node, cluster, request).with_context(|| format!("cannot sign the certificate request of {name}"))?;
-            service.certificates.insert(name.clone(), signed.into());
+            result.certificates.insert(name.clone(), signed.into());
         }
     }
-    Ok(service)
+    Ok(result)
 }
 
 /// Removes the cluster's certificate from this host. Returns whether it existed.
-pub fn forget(node: &Node, cluster: &str, is_check: bool) -> anyhow::Result<bool> {
+pub fn remove_certificate(node: &Node, cluster: &str, is_check: bool) -> anyhow::Result<bool> {
     let path = certificate_path(cluster);
     if is_check { Ok(node.exists(&path)) } else { node.remove(&path) }
 }
@@ -112,12 +112,12 @@ fn extract_pem(text: &str) -> Option<String> {
 }
 
 fn wait_until_listening(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    let locals = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
-    let what = format!("QNetd to accept connections on {PORT}/tcp (see \"journalctl -u {UNIT}\")");
-    deadline.wait(node, &what, POLL_INTERVAL, || {
+    let loopback_addresses = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
+    let condition = format!("QNetd to accept connections on {PORT}/tcp (see \"journalctl -u {UNIT}\")");
+    deadline.wait(node, &condition, POLL_INTERVAL, || {
         let is_listening =
             |address: IpAddr| node.connect(SocketAddr::new(address, PORT), Duration::from_secs(2)).is_ok();
-        Ok(match locals.into_iter().any(is_listening) {
+        Ok(match loopback_addresses.into_iter().any(is_listening) {
             true => Progress::Done(()),
             false => Progress::Pending("cannot connect to the port".to_owned()),
         })

@@ -1,4 +1,4 @@
-//! The reasons for refusing to add or remove a quorum device, each with a stable ID.
+//! The checks that can prevent adding or removing a quorum device, each with a stable ID.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -12,9 +12,9 @@ use formats::votequorum::{Options, votes};
 use host::Node;
 use tools::lrm::DISARM_HINT;
 
-use super::{Facts, PORT, Request, UNIT, address, is_useful};
+use super::{Facts, PORT, Request, UNIT, qnetd_address, is_useful};
 
-/// Describes every refusal to add or remove a quorum device, for the documentation.
+/// Describes each check that can prevent adding or removing a quorum device, for the documentation.
 pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "not-installed",
@@ -97,11 +97,11 @@ pub fn setup_refusals(node: &Node, facts: &Facts, request: &Request) -> anyhow::
         format!("{UNIT} is not installed on this node: run \"apt-get install {UNIT}\""),
     );
     match facts.conf.qdevice_host() {
-        Some(other) => refuse_if(
-            other != host,
+        Some(current_host) => refuse_if(
+            current_host != host,
             "other-device",
             format!(
-                "the cluster already has a quorum device at {other}: remove it first by running sddc.pve.qdevice \
+                "the cluster already has a quorum device at {current_host}: remove it first by running sddc.pve.qdevice \
                  with pve_qdevice_state=absent"
             ),
         ),
@@ -141,8 +141,8 @@ pub fn setup_refusals(node: &Node, facts: &Facts, request: &Request) -> anyhow::
         "no-quorum",
         "the cluster has no quorum: bring its nodes online first".to_owned(),
     );
-    let address = address(request)?;
-    let has_host_address = |node: &ConfNode| node.links.values().any(|own| addresses_equal(own, host));
+    let address = qnetd_address(request)?;
+    let has_host_address = |node: &ConfNode| node.links.values().any(|link_address| addresses_equal(link_address, host));
     refuse_if(
         nodes.iter().any(has_host_address),
         "host-is-member",
@@ -171,10 +171,10 @@ pub fn removal_refusals(facts: &Facts) -> Vec<Finding> {
     let mut refusals = Vec::new();
     let nodes = facts.conf.nodes();
     let is_online = |node: &&ConfNode| facts.status.quorum.members.contains(&node.nodeid);
-    let up: Vec<&ConfNode> = nodes.iter().filter(is_online).collect();
+    let online_nodes: Vec<&ConfNode> = nodes.iter().filter(is_online).collect();
     let options = Options { device: None, ..facts.conf.quorum_options() };
-    let (online, expected) = (votes(up.iter().copied()), options.expected(&nodes));
-    let needed = options.quorum(&nodes, up.len());
+    let (online, expected) = (votes(online_nodes.iter().copied()), options.expected(&nodes));
+    let needed = options.quorum(&nodes, online_nodes.len());
     if online < needed {
         refusals.push(Finding::error("quorum-forecast", format!(
                 "the cluster would lose quorum without the device ({online} of {expected} votes left, {needed} \
@@ -184,10 +184,10 @@ pub fn removal_refusals(facts: &Facts) -> Vec<Finding> {
     }
     // The daemons are stopped first, and the cluster must still have quorum after that to remove the device from
     // corosync.conf.
-    let with_device = facts.conf.expected_votes() + facts.conf.qdevice_votes();
-    if online >= needed && online < with_device / 2 + 1 {
+    let votes_with_device = facts.conf.expected_votes() + facts.conf.qdevice_votes();
+    if online >= needed && online < votes_with_device / 2 + 1 {
         refusals.push(Finding::error("quorum-forecast", format!(
-                "the cluster would lose quorum while the device is being removed ({online} of {with_device} votes \
+                "the cluster would lose quorum while the device is being removed ({online} of {votes_with_device} votes \
                  left): first bring the other members online ({})",
                 offline_nodes(facts).join(", ")
             )));

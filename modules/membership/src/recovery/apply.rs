@@ -17,23 +17,24 @@ use crate::reload;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(120);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for corosync to find the other members. It does so within seconds or not at all.
+/// How long to wait for corosync to find the other members. It either finds them within seconds or does not find them
+/// at all.
 const COROSYNC_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Applies the remedy for a diagnosis of this node, and returns a description of the result.
 pub fn apply(
     node: &Node,
     diagnosis: &Finding,
-    newest: Option<&str>,
+    newest_conf: Option<&str>,
     deadline: Deadline,
 ) -> anyhow::Result<String> {
-    match (diagnosis.action, newest) {
+    match (diagnosis.action, newest_conf) {
         (Action::RecoverOperation, _) => recover_operation(node, deadline),
-        (Action::SyncConfig, Some(newest)) => {
-            let outcome = adopt_conf(node, newest, deadline)?;
+        (Action::SyncConfig, Some(newest_conf)) => {
+            let outcome = replace_local_conf(node, newest_conf, deadline)?;
             // Without quorum, the file is written later by the member whose vote restores quorum.
             if diagnosis.id == DUPLICATE_NODEID && is_quorate(node)? {
-                write_shared_conf(node, newest, deadline)?;
+                write_shared_conf(node, newest_conf, deadline)?;
             }
             Ok(outcome)
         }
@@ -58,23 +59,23 @@ fn recover_operation(node: &Node, deadline: Deadline) -> anyhow::Result<String> 
     })
 }
 
-/// Replaces the local corosync.conf with `newest` and restarts corosync.
+/// Replaces the local corosync.conf with `newest_conf` and restarts corosync.
 ///
-/// corosync is stopped first. So an interruption at any point leaves it stopped, with either the old or the new file.
-pub(super) fn adopt_conf(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Result<String> {
-    let own = names::own_name(node)?;
-    let conf = CorosyncConf::parse(newest)?;
-    let is_listed = conf.node(&own).is_some();
-    let local = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();
+/// corosync is stopped first, so an interruption at any point leaves it stopped, with either the old or the new file.
+pub(super) fn replace_local_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<String> {
+    let own_name = names::own_name(node)?;
+    let conf = CorosyncConf::parse(newest_conf)?;
+    let is_in_nodelist = conf.node(&own_name).is_some();
+    let local_conf = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok()).unwrap_or_default();
     ensure!(
-        is_listed
-            && local.cluster_name() == conf.cluster_name()
-            && local.config_version() <= conf.config_version(),
+        is_in_nodelist
+            && local_conf.cluster_name() == conf.cluster_name()
+            && local_conf.config_version() <= conf.config_version(),
         "this node's corosync.conf belongs to another cluster or is newer: run this again"
     );
     ensure!(!is_quorate(node)?, "this node has regained quorum in the meantime: run this again");
     services::systemctl(node, &["stop", "corosync"], SERVICE_TIMEOUT)?;
-    node.write(LOCAL_CONF, newest.as_bytes(), FileMode::Public)?;
+    node.write(LOCAL_CONF, newest_conf.as_bytes(), FileMode::Public)?;
     // After repeated failures, systemd refuses to start the unit until it is reset.
     let _ = services::systemctl(node, &["reset-failed", "corosync"], TOOL_TIMEOUT);
     services::systemctl(node, &["start", "corosync"], SERVICE_TIMEOUT)?;
@@ -92,12 +93,12 @@ pub(super) fn is_quorate(node: &Node) -> anyhow::Result<bool> {
 }
 
 /// Writes the configuration that corosync runs with to /etc/pve, unless another member has done so.
-pub(super) fn write_shared_conf(node: &Node, newest: &str, deadline: Deadline) -> anyhow::Result<()> {
+pub(super) fn write_shared_conf(node: &Node, newest_conf: &str, deadline: Deadline) -> anyhow::Result<()> {
     observe::wait_until_writable(node, deadline.within(node, SERVICE_TIMEOUT))?;
     let _lock = ClusterLock::acquire(node, COROSYNC_CONF_LOCK, deadline)?;
-    let shared = observe::shared_conf(node)?.and_then(|conf| conf.config_version());
-    if shared < CorosyncConf::parse(newest)?.config_version() {
-        node.write(SHARED_CONF, newest.as_bytes(), FileMode::Public)?;
+    let shared_version = observe::shared_conf(node)?.and_then(|conf| conf.config_version());
+    if shared_version < CorosyncConf::parse(newest_conf)?.config_version() {
+        node.write(SHARED_CONF, newest_conf.as_bytes(), FileMode::Public)?;
     }
     Ok(())
 }
@@ -187,7 +188,7 @@ mod tests {
         clear_mount_point(&fake.node()).unwrap();
         assert!(fake.node().list("/etc/pve").unwrap().is_empty());
         let fake = unmounted_with(&["/etc/pve/priv/lock/x", "/etc/pve/mine"]);
-        let refusal = clear_mount_point(&fake.node()).unwrap_err().to_string();
-        assert!(refusal.starts_with("/etc/pve is not mounted but contains mine,"), "{refusal}");
+        let error = clear_mount_point(&fake.node()).unwrap_err().to_string();
+        assert!(error.starts_with("/etc/pve is not mounted but contains mine,"), "{error}");
     }
 }

@@ -13,7 +13,7 @@ use formats::inventory::DesiredNode;
 use host::{Deadline, Node, Progress};
 use tools::{quorumtool, services};
 
-use super::apply::{adopt_conf, is_quorate, write_shared_conf};
+use super::apply::{replace_local_conf, is_quorate, write_shared_conf};
 use crate::leave::removal;
 use crate::{qdevice, reload};
 
@@ -32,34 +32,34 @@ pub struct Plan {
 }
 
 /// Gathers this node's facts after giving corosync time to notice members that were lost only a moment ago.
-pub fn gather_stable_facts(node: &Node, lost: &[String]) -> anyhow::Result<NodeFacts> {
+pub fn gather_stable_facts(node: &Node, lost_names: &[String]) -> anyhow::Result<NodeFacts> {
     let deadline = Deadline::after(node, NEW_RING_TIMEOUT);
     deadline.wait(node, "corosync to notice that the lost members are offline", Duration::from_secs(1), || {
-        let own = observe::gather::gather(node, TOOL_TIMEOUT);
-        let is_done = lost.contains(&own.node) || still_online(&own, lost).next().is_none() || deadline.is_expired(node);
-        Ok(if is_done { Progress::Done(own) } else { Progress::Pending(String::new()) })
+        let own_facts = observe::gather::gather(node, TOOL_TIMEOUT);
+        let is_done = lost_names.contains(&own_facts.node) || still_online(&own_facts, lost_names).next().is_none() || deadline.is_expired(node);
+        Ok(if is_done { Progress::Done(own_facts) } else { Progress::Pending(String::new()) })
     })
 }
 
-fn still_online<'a>(own: &'a NodeFacts, lost: &'a [String]) -> impl Iterator<Item = &'a String> {
-    let members = own.cluster.iter().flat_map(|cluster| &cluster.nodes);
+fn still_online<'a>(own_facts: &'a NodeFacts, lost_names: &'a [String]) -> impl Iterator<Item = &'a String> {
+    let members = own_facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
     members
         .filter(|member| member.online == Some(true))
         .map(|member| &member.name)
-        .filter(|name| lost.contains(name))
+        .filter(|name| lost_names.contains(name))
 }
 
 /// Plans the removal of the lost members, or returns every reason for refusing it. Each survivor decides based on its
-/// `own` view of corosync.
+/// own view of corosync, which is in `own_facts`.
 pub fn plan(
     cluster: &str,
-    own: &NodeFacts,
+    own_facts: &NodeFacts,
     nodes: &[DesiredNode],
-    lost: &[String],
+    lost_names: &[String],
 ) -> Result<Plan, Vec<String>> {
-    let known = || nodes.iter().filter_map(DesiredNode::facts);
-    let survivors: Vec<(&NodeFacts, CorosyncConf)> = known()
-        .filter(|facts| !lost.contains(&facts.node))
+    let reachable_facts = || nodes.iter().filter_map(DesiredNode::facts);
+    let survivors: Vec<(&NodeFacts, CorosyncConf)> = reachable_facts()
+        .filter(|facts| !lost_names.contains(&facts.node))
         .filter_map(|facts| Some((facts, CorosyncConf::parse(&facts.cluster.as_ref()?.text).ok()?)))
         .filter(|(_, conf)| conf.cluster_name() == Some(cluster))
         .collect();
@@ -69,16 +69,16 @@ pub fn plan(
             "no member of {cluster:?} is left: run sddc.pve.restore to rebuild the cluster from an archive"
         )]);
     };
-    let listed = Vec::from_iter(lost.iter().filter(|name| before.node(name).is_some()).cloned());
-    if listed.is_empty() {
+    let to_remove = Vec::from_iter(lost_names.iter().filter(|name| before.node(name).is_some()).cloned());
+    if to_remove.is_empty() {
         return Ok(Plan { after: before.clone(), before });
     }
     let mut problems = Vec::new();
-    for facts in known().filter(|facts| listed.contains(&facts.node)) {
+    for facts in reachable_facts().filter(|facts| to_remove.contains(&facts.node)) {
         problems
             .push(format!("{} is reachable, so it is not lost: run sddc.pve.recover to diagnose it", facts.node));
     }
-    for member in before.nodes().iter().filter(|member| !lost.contains(&member.name)) {
+    for member in before.nodes().iter().filter(|member| !lost_names.contains(&member.name)) {
         if !survivors.iter().any(|(facts, _)| facts.node == member.name) {
             problems.push(format!(
                 "{} is not specified as lost, but does not respond as a cluster member: bring it online",
@@ -86,33 +86,33 @@ pub fn plan(
             ));
         }
     }
-    problems.extend(still_online(own, &listed).map(|name| format!("corosync on {} reports {name} as online", own.node)));
+    problems.extend(still_online(own_facts, &to_remove).map(|name| format!("corosync on {} reports {name} as online", own_facts.node)));
     // If fewer votes are expected than configured, the quorum is the result of an earlier, interrupted run.
-    let has_quorum = own
+    let has_quorum = own_facts
         .quorum
         .as_ref()
-        .is_some_and(|votes| votes.quorate && votes.expected_votes >= before.expected_votes());
+        .is_some_and(|quorum| quorum.quorate && quorum.expected_votes >= before.expected_votes());
     if problems.is_empty() && has_quorum {
         problems
-            .push(format!("the cluster has quorum: run sddc.pve.remove -e pve_remove={} instead", listed.join(",")));
+            .push(format!("the cluster has quorum: run sddc.pve.remove -e pve_remove={} instead", to_remove.join(",")));
     }
     let mut after = before.clone();
-    remove_members(&mut after, &listed);
+    remove_members(&mut after, &to_remove);
     if after.expected_votes() == 0 {
         problems.push("none of the surviving members has a vote".to_owned());
     }
-    let known = before.problems();
-    problems.extend(after.problems().into_iter().filter(|found| !known.contains(found)));
+    let existing_problems = before.problems();
+    problems.extend(after.problems().into_iter().filter(|problem| !existing_problems.contains(problem)));
     if problems.is_empty() { Ok(Plan { before, after }) } else { Err(problems) }
 }
 
 /// Removes these nodes from `conf`, along with the quorum device and the options that depend on their votes, and
 /// increases the config version.
-pub fn remove_members(conf: &mut CorosyncConf, lost: &[String]) {
-    for name in lost {
+pub fn remove_members(conf: &mut CorosyncConf, lost_names: &[String]) {
+    for name in lost_names {
         conf.remove_node(name);
     }
-    if !lost.is_empty() {
+    if !lost_names.is_empty() {
         conf.remove_quorum_options(&["expected_votes", "two_node"]);
     }
     conf.remove_qdevice();
@@ -122,28 +122,28 @@ pub fn remove_members(conf: &mut CorosyncConf, lost: &[String]) {
 impl Plan {
     /// Returns a message for each supposedly lost member that this node can still reach.
     pub fn still_reachable(&self, node: &Node, nodes: &[DesiredNode]) -> Vec<String> {
-        let mut found = Vec::new();
+        let mut messages = Vec::new();
         for member in self.before.nodes().into_iter().filter(|member| self.after.node(&member.name).is_none())
         {
             let inventory_addresses = nodes.iter().filter(|entry| entry.name == member.name).map(|entry| entry.address.clone());
             let addresses = std::collections::BTreeSet::from_iter(member.links.into_values().chain(inventory_addresses));
             let endpoints = removal::responding_addresses(node, &Vec::from_iter(addresses));
-            found.extend(
+            messages.extend(
                 endpoints.first().map(|endpoint| format!("{} still responds at {endpoint}: power it off", member.name)),
             );
         }
-        found
+        messages
     }
 
     /// Returns whether this node has changes to apply.
     pub fn has_changes(&self, node: &Node) -> anyhow::Result<bool> {
-        let shared = observe::shared_conf_if_mounted(node)?.and_then(|conf| conf.config_version());
-        Ok(shared < self.after.config_version() || !self.is_loaded(node)?)
+        let shared_version = observe::shared_conf_if_mounted(node)?.and_then(|conf| conf.config_version());
+        Ok(shared_version < self.after.config_version() || !self.is_loaded(node)?)
     }
 
     fn is_loaded(&self, node: &Node) -> anyhow::Result<bool> {
-        let local = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
-        Ok(local.and_then(|conf| conf.config_version()) == self.after.config_version()
+        let local_conf = node.read(LOCAL_CONF)?.and_then(|text| CorosyncConf::parse(&text).ok());
+        Ok(local_conf.and_then(|conf| conf.config_version()) == self.after.config_version()
             && quorumtool::query(node, TOOL_TIMEOUT)?.is_some())
     }
 
@@ -159,7 +159,7 @@ impl Plan {
         }
         // A faster survivor may restore this node's quorum at any moment.
         if !self.is_loaded(node)?
-            && let Err(error) = adopt_conf(node, &text, deadline)
+            && let Err(error) = replace_local_conf(node, &text, deadline)
             && !is_quorate(node)?
         {
             return Err(error);

@@ -14,34 +14,34 @@ const BLOCKS_SERVICE_START: [&str; 2] = ["address-not-local", DUPLICATE_NODEID];
 pub(super) fn check_duplicate_ids(
     diagnosis: &mut Diagnosis,
     conf: &ClusterConfig,
-    known: &[&NodeFacts],
+    all_facts: &[&NodeFacts],
     reference: &NodeFacts,
 ) {
     // The original owner of an ID is the node whose corosync is running or, failing that, whose certificate shows a
     // completed join.
-    let rank = |listed: &&ClusterNode| {
-        let facts = known.iter().find(|facts| facts.node == listed.name);
+    let rank = |conf_node: &&ClusterNode| {
+        let facts = all_facts.iter().find(|facts| facts.node == conf_node.name);
         facts.map_or(0, |facts| 2 * u8::from(facts.quorum.is_some()) + u8::from(facts.fingerprint.is_some()))
     };
-    let owner_of = |id: u32| conf.nodes.iter().rev().filter(|listed| listed.nodeid == id).max_by_key(rank);
-    let pairs: Vec<(&str, &str)> = conf
+    let owner_of = |id: u32| conf.nodes.iter().rev().filter(|conf_node| conf_node.nodeid == id).max_by_key(rank);
+    let conflicts: Vec<(&str, &str)> = conf
         .nodes
         .iter()
-        .filter_map(|listed| Some((listed.name.as_str(), owner_of(listed.nodeid)?.name.as_str())))
+        .filter_map(|conf_node| Some((conf_node.name.as_str(), owner_of(conf_node.nodeid)?.name.as_str())))
         .filter(|(name, owner)| name != owner)
         .collect();
     let is_quorate = reference.state == ClusterState::Member;
-    let joiners: Vec<&str> = pairs.iter().map(|(name, _)| *name).collect();
-    let repaired = if is_quorate || joiners.is_empty() { None } else { conf_without(&joiners, conf, known) };
+    let duplicate_nodes: Vec<&str> = conflicts.iter().map(|(name, _)| *name).collect();
+    let repaired = if is_quorate || duplicate_nodes.is_empty() { None } else { conf_without(&duplicate_nodes, conf, all_facts) };
     if let Some(repaired) = &repaired {
         diagnosis.newest_conf = Some(repaired.render());
         for member in repaired.nodes() {
-            let finding = format!("corosync.conf lists {} with the node ID of another node", joiners.join(", "));
+            let finding = format!("corosync.conf lists {} with the node ID of another node", duplicate_nodes.join(", "));
             let remedy = "run sddc.pve.recover -e pve_recover=apply";
             diagnosis.add(Action::SyncConfig, DUPLICATE_NODEID, &member.name, finding, remedy);
         }
     }
-    for (name, owner) in pairs {
+    for (name, owner) in conflicts {
         let rejoin = format!("run sddc.pve.rejoin -e pve_rejoin={name}");
         let remedy = match (is_quorate, &repaired) {
             // On the quorate members, corosync is still running with the previous node list.
@@ -58,18 +58,18 @@ pub(super) fn check_duplicate_ids(
     }
 }
 
-/// Returns the next configuration without `joiners`, if removing them is safe. That requires that every configured node
-/// has responded, that the joiners never became members, and that all other nodes have the same file and would not be
-/// fenced when corosync restarts.
-fn conf_without(joiners: &[&str], conf: &ClusterConfig, known: &[&NodeFacts]) -> Option<CorosyncConf> {
+/// Returns the next configuration without `duplicate_nodes`, if removing them is safe. That requires that every
+/// configured node has responded, that the nodes to remove never became members, and that all other nodes have the same
+/// file and would not be fenced when corosync restarts.
+fn conf_without(duplicate_nodes: &[&str], conf: &ClusterConfig, all_facts: &[&NodeFacts]) -> Option<CorosyncConf> {
     let mut repaired = CorosyncConf::parse(&conf.text).ok()?;
-    for listed in &conf.nodes {
-        let facts = known.iter().find(|facts| facts.node == listed.name)?;
-        let is_safe = if joiners.contains(&listed.name.as_str()) {
-            repaired.remove_node(&listed.name);
+    for conf_node in &conf.nodes {
+        let facts = all_facts.iter().find(|facts| facts.node == conf_node.name)?;
+        let is_safe = if duplicate_nodes.contains(&conf_node.name.as_str()) {
+            repaired.remove_node(&conf_node.name);
             facts.quorum.is_none() && facts.fingerprint.is_none() && facts.guests.is_empty()
         } else {
-            facts.fingerprint.is_some() && facts.cluster.as_ref().is_some_and(|own| own.text == conf.text)
+            facts.fingerprint.is_some() && facts.cluster.as_ref().is_some_and(|node_conf| node_conf.text == conf.text)
         };
         if !is_safe || facts.ha.active || facts.operation.is_some() {
             return None;
@@ -117,43 +117,43 @@ pub(super) fn report_no_quorum(
     );
 }
 
-/// Reports a node whose corosync key is missing or differs in size from that of a running member. Returns whether it
-/// did, in which case no other remedy can help the node.
+/// Reports a node whose corosync key is missing or differs in size from that of a running member. Returns whether a
+/// problem was reported, in which case no other remedy can help the node.
 pub(super) fn check_authkey(
     diagnosis: &mut Diagnosis,
     facts: &NodeFacts,
     conf: &ClusterConfig,
-    holder: Option<&NodeFacts>,
+    key_source: Option<&NodeFacts>,
 ) -> bool {
-    let Some(holder) = holder.filter(|holder| holder.authkey_bytes != facts.authkey_bytes) else {
+    let Some(key_source) = key_source.filter(|key_source| key_source.authkey_bytes != facts.authkey_bytes) else {
         return false;
     };
-    let is_member = facts.cluster.as_ref().is_some_and(|own| own.name == conf.name);
+    let is_member = facts.cluster.as_ref().is_some_and(|node_conf| node_conf.name == conf.name);
     if !is_member || facts.operation.is_some() {
         return false;
     }
     let finding = match facts.authkey_bytes {
         None => "/etc/corosync/authkey is missing, so corosync cannot start".to_owned(),
-        Some(own) => format!(
-            "/etc/corosync/authkey has {own} bytes, but the key on {} has {}: corosync only accepts members with the \
+        Some(size) => format!(
+            "/etc/corosync/authkey has {size} bytes, but the key on {} has {}: corosync only accepts members with the \
              same key",
-            holder.node,
-            holder.authkey_bytes.unwrap_or_default()
+            key_source.node,
+            key_source.authkey_bytes.unwrap_or_default()
         ),
     };
-    let listed = conf.nodes.iter().find(|listed| listed.name == facts.node);
-    let address = listed.and_then(|listed| listed.links.values().next()).unwrap_or(&facts.node);
+    let conf_node = conf.nodes.iter().find(|conf_node| conf_node.name == facts.node);
+    let address = conf_node.and_then(|conf_node| conf_node.links.values().next()).unwrap_or(&facts.node);
     let remedy = format!(
         "on {}, run: scp -p /etc/corosync/authkey root@{address}:/etc/corosync/authkey && ssh root@{address} \
          'systemctl reset-failed corosync; systemctl restart corosync'",
-        holder.node
+        key_source.node
     );
     diagnosis.add(Action::Manual, "authkey-differs", &facts.node, finding, remedy);
     true
 }
 
 /// Diagnoses a reachable node that is in the cluster's corosync.conf.
-pub(super) fn check_listed_node(
+pub(super) fn check_configured_node(
     diagnosis: &mut Diagnosis,
     facts: &NodeFacts,
     conf: &ClusterConfig,
@@ -169,7 +169,7 @@ pub(super) fn check_listed_node(
         }
         let is_configured =
             facts.leftovers.iter().any(|leftover| ["corosync-conf", "authkey"].contains(&&*leftover.id));
-        let was_member = conf.nodes.iter().any(|listed| listed.name == name && listed.has_certificate);
+        let was_member = conf.nodes.iter().any(|conf_node| conf_node.name == name && conf_node.has_certificate);
         let (action, remedy) = match is_active("corosync") {
             false if is_configured => (
                 Action::Manual,
@@ -200,48 +200,48 @@ pub(super) fn check_listed_node(
         return;
     }
     if !is_online && own.config_version < conf.config_version {
-        let (version, newest) = (own.config_version, conf.config_version);
+        let (version, newest_version) = (own.config_version, conf.config_version);
         let (action, remedy) = match (facts.ha.active, is_certain) {
             (true, _) => (
                 Action::Manual,
                 format!(
-                    "HA is active on the node, so manually copy corosync.conf with config version {newest} to its \
+                    "HA is active on the node, so manually copy corosync.conf with config version {newest_version} to its \
                      /etc/corosync/corosync.conf and restart corosync"
                 ),
             ),
             (false, true) => (
                 Action::SyncConfig,
                 format!(
-                    "copy corosync.conf with config version {newest} to /etc/corosync/corosync.conf on the node and \
+                    "copy corosync.conf with config version {newest_version} to /etc/corosync/corosync.conf on the node and \
                      restart corosync"
                 ),
             ),
             (false, false) => (
                 Action::Manual,
                 format!(
-                    "the node can be given corosync.conf with config version {newest} once a member has quorum or \
+                    "the node can be given corosync.conf with config version {newest_version} once a member has quorum or \
                      every node is reachable"
                 ),
             ),
         };
         let finding = format!(
-            "the node's corosync.conf is outdated (version {version}, but the cluster has {newest}), so corosync does \
-             not let it join"
+            "the node's corosync.conf is outdated (version {version}, but the cluster has {newest_version}), so corosync does \
+             not accept it as a member"
         );
         diagnosis.add(action, "older-configuration", name, finding, remedy);
         return;
     }
-    // Until that problem is fixed, corosync would either not start or be unreachable for the other members.
+    // Until such a problem is fixed, corosync would either not start or be unreachable for the other members.
     if diagnosis
         .diagnoses
         .iter()
-        .any(|found| found.node == name && BLOCKS_SERVICE_START.contains(&found.id.as_str()))
+        .any(|existing| existing.node == name && BLOCKS_SERVICE_START.contains(&existing.id.as_str()))
     {
         return;
     }
     // With a duplicate node ID, corosync does not start on any node.
     let can_start =
-        |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|found| found.id == DUPLICATE_NODEID);
+        |unit: &&str| *unit != "corosync" || !diagnosis.diagnoses.iter().any(|existing| existing.id == DUPLICATE_NODEID);
     let stopped: Vec<&str> =
         MEMBER_UNITS.into_iter().filter(|unit| !is_active(unit)).filter(can_start).collect();
     let start_problem = pmxcfs_down::start_problem(facts)
@@ -258,13 +258,13 @@ pub(super) fn check_listed_node(
         }
         diagnosis.add(Action::Start, "service-down", name, format!("services not running: {stopped}"), remedy);
     } else if !is_online && is_active("corosync") {
-        let down = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
-        let down: Vec<&str> = down.map(|link| link.address.as_str()).collect();
+        let down_links = facts.links.iter().filter(|link| link.peers.iter().any(|peer| !peer.connected));
+        let down_links: Vec<&str> = down_links.map(|link| link.address.as_str()).collect();
         diagnosis.add(
             Action::Manual,
             "cut-off",
             name,
-            format!("corosync is running but is not connected to a quorate member; links that are down: {}", down.join(", ")),
+            format!("corosync is running but is not connected to a quorate member; links that are down: {}", down_links.join(", ")),
             "repair the network for these links, and allow UDP port 5405 + link number in both directions; different \
              keys cause the same symptom, so also compare the output of \"sha256sum /etc/corosync/authkey\" on this \
              node and on another member",

@@ -20,7 +20,7 @@ use observe::membership_state::MembershipState;
 use crate::pmxcfs_down;
 pub use apply::apply;
 pub use diagnoses::DIAGNOSES;
-use members::{check_duplicate_ids, check_listed_node, check_authkey, report_no_quorum};
+use members::{check_duplicate_ids, check_configured_node, check_authkey, report_no_quorum};
 
 /// The ID of the diagnosis for two nodes with the same node ID.
 const DUPLICATE_NODEID: &str = "duplicate-nodeid";
@@ -53,8 +53,8 @@ impl Diagnosis {
     pub fn nodes(&self, action: Action) -> Vec<&str> {
         self.diagnoses
             .iter()
-            .filter(|found| found.action == action)
-            .map(|found| found.node.as_str())
+            .filter(|finding| finding.action == action)
+            .map(|finding| finding.node.as_str())
             .collect()
     }
 }
@@ -66,7 +66,7 @@ pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     for facts in nodes.iter().filter_map(DesiredNode::facts) {
         report_pmxcfs_first(&mut diagnosis, facts);
     }
-    diagnosis.diagnoses.sort_by_key(|found| found.id != "no-quorum");
+    diagnosis.diagnoses.sort_by_key(|finding| finding.id != "no-quorum");
     diagnosis
 }
 
@@ -75,12 +75,12 @@ fn report_pmxcfs_first(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     let is_down =
         facts.services.get("pve-cluster").is_some_and(|unit| unit.is_installed() && !unit.is_active());
     let is_reported =
-        diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "service-down");
+        diagnosis.diagnoses.iter().any(|finding| finding.node == facts.node && finding.id == "service-down");
     if !is_down || is_reported || facts.operation.is_some() {
         return;
     }
-    let is_manual = |found: &Finding| found.node == facts.node && found.action == Action::Manual;
-    if let Some(first) = diagnosis.diagnoses.iter().position(is_manual) {
+    let is_manual = |finding: &Finding| finding.node == facts.node && finding.action == Action::Manual;
+    if let Some(first_manual) = diagnosis.diagnoses.iter().position(is_manual) {
         diagnosis.add(
             Action::Manual,
             "service-down",
@@ -88,16 +88,16 @@ fn report_pmxcfs_first(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
             "pve-cluster is not running",
             pmxcfs_down::remedy(facts),
         );
-        diagnosis.diagnoses[first..].rotate_right(1);
+        diagnosis.diagnoses[first_manual..].rotate_right(1);
     }
 }
 
 fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     let mut diagnosis = Diagnosis::default();
-    let known: Vec<&NodeFacts> = nodes.iter().filter_map(DesiredNode::facts).collect();
+    let all_facts: Vec<&NodeFacts> = nodes.iter().filter_map(DesiredNode::facts).collect();
     // sddc.pve.remove needs a quorate member.
     let is_in_cluster = |facts: &&&NodeFacts| facts.cluster.as_ref().is_some_and(|conf| conf.name == cluster);
-    let states = Vec::from_iter(known.iter().filter(is_in_cluster).map(|facts| facts.state));
+    let states = Vec::from_iter(all_facts.iter().filter(is_in_cluster).map(|facts| facts.state));
     let lost_node_remedy = |name: &str| match states.contains(&ClusterState::Member) {
         true => format!("if the node is permanently lost, run sddc.pve.remove -e pve_remove={name}"),
         false if states.is_empty() => "if all members are lost, run sddc.pve.restore".to_owned(),
@@ -117,22 +117,22 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
         );
     }
     // No conclusions can be drawn from incomplete facts.
-    let (incomplete, known): (Vec<&NodeFacts>, Vec<&NodeFacts>) =
-        known.into_iter().partition(|facts| !facts.unknown.is_empty());
+    let (incomplete, all_facts): (Vec<&NodeFacts>, Vec<&NodeFacts>) =
+        all_facts.into_iter().partition(|facts| !facts.unknown.is_empty());
     for facts in &incomplete {
-        let why: Vec<&str> = facts.unknown.values().map(String::as_str).collect();
+        let reasons: Vec<&str> = facts.unknown.values().map(String::as_str).collect();
         diagnosis.add(
             Action::Manual,
             "not-known",
             &facts.node,
-            format!("some facts are missing: {}", why.join("; ")),
+            format!("some facts are missing: {}", reasons.join("; ")),
             "run this again when the node is less busy",
         );
     }
-    for facts in &known {
-        check_node(&mut diagnosis, cluster, facts, &known);
+    for facts in &all_facts {
+        check_node(&mut diagnosis, cluster, facts, &all_facts);
     }
-    let members: Vec<(&NodeFacts, &ClusterConfig)> = known
+    let members: Vec<(&NodeFacts, &ClusterConfig)> = all_facts
         .iter()
         .filter_map(|facts| Some((*facts, facts.cluster.as_ref()?)))
         .filter(|entry| entry.1.name == cluster)
@@ -147,9 +147,9 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     let Some((reference, conf)) = reference.copied() else { return diagnosis };
     // A member that is running corosync with a key is taken to have the cluster's key.
     let has_key = |facts: &&NodeFacts| facts.quorum.is_some() && facts.authkey_bytes.is_some();
-    let key_holder = std::iter::once(reference).chain(members.iter().map(|(facts, _)| *facts)).find(has_key);
+    let key_source = std::iter::once(reference).chain(members.iter().map(|(facts, _)| *facts)).find(has_key);
     let has_quorum = is_quorate(reference);
-    let has_responded = |listed: &ClusterNode| known.iter().any(|facts| facts.node == listed.name);
+    let has_responded = |conf_node: &ClusterNode| all_facts.iter().any(|facts| facts.node == conf_node.name);
     let is_certain = has_quorum || conf.nodes.iter().all(has_responded);
     diagnosis.member = Some(reference.node.clone());
     diagnosis.newest_conf = is_certain.then(|| conf.text.clone());
@@ -172,33 +172,33 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
     } else {
         report_no_quorum(&mut diagnosis, &members, conf, reference);
     }
-    check_duplicate_ids(&mut diagnosis, conf, &known, reference);
-    let is_unknown = |listed: &&ClusterNode| {
-        !reference_online.contains(&listed.nodeid) && !nodes.iter().any(|node| node.name == listed.name)
+    check_duplicate_ids(&mut diagnosis, conf, &all_facts, reference);
+    let is_unknown = |conf_node: &&ClusterNode| {
+        !reference_online.contains(&conf_node.nodeid) && !nodes.iter().any(|node| node.name == conf_node.name)
     };
-    for listed in conf.nodes.iter().filter(is_unknown) {
+    for conf_node in conf.nodes.iter().filter(is_unknown) {
         diagnosis.add(
             Action::Manual,
             "unknown-node",
-            &listed.name,
+            &conf_node.name,
             "the node is in corosync.conf, but is offline and not in the inventory",
-            format!("bring the node online and add it to the inventory; {}", lost_node_remedy(&listed.name)),
+            format!("bring the node online and add it to the inventory; {}", lost_node_remedy(&conf_node.name)),
         );
     }
-    for (listed, loaded) in conf.outdated_nodes() {
+    for (conf_node, loaded) in conf.outdated_nodes() {
         diagnosis.add(
             Action::Reload,
             "not-reloaded",
-            &listed.name,
+            &conf_node.name,
             format!("corosync is running with config version {loaded}, but corosync.conf has version {}", conf.config_version),
             "run \"corosync-cfgtool -R\" on any member",
         );
     }
-    for facts in &known {
-        match conf.nodes.iter().find(|listed| listed.name == facts.node) {
-            Some(_) if check_authkey(&mut diagnosis, facts, conf, key_holder) => {}
-            Some(listed) => {
-                check_listed_node(&mut diagnosis, facts, conf, reference_online.contains(&listed.nodeid), is_certain);
+    for facts in &all_facts {
+        match conf.nodes.iter().find(|conf_node| conf_node.name == facts.node) {
+            Some(_) if check_authkey(&mut diagnosis, facts, conf, key_source) => {}
+            Some(conf_node) => {
+                check_configured_node(&mut diagnosis, facts, conf, reference_online.contains(&conf_node.nodeid), is_certain);
                 check_announced_address(&mut diagnosis, facts);
             }
             None if facts.entry_under_former_name().is_some() => report_renamed(&mut diagnosis, facts),
@@ -221,7 +221,7 @@ fn find_problems(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
 
 /// Reports a member that was renamed after it joined. Its guests are still stored under its previous name.
 fn report_renamed(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
-    let (name, former) = (&facts.node, facts.entry_under_former_name().map_or("", |listed| listed.name.as_str()));
+    let (name, former) = (&facts.node, facts.entry_under_former_name().map_or("", |conf_node| conf_node.name.as_str()));
     diagnosis.add(
         Action::Manual,
         "renamed",
@@ -237,12 +237,12 @@ fn report_renamed(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
 
 /// Reports a node for which pmxcfs announces an address that the node no longer has.
 fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
-    let is_own = |address: &String| facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
+    let is_own = |address: &String| facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
     // Skip this if the node has already been reported for a link address that it does not have.
     let is_reported =
-        diagnosis.diagnoses.iter().any(|found| found.node == facts.node && found.id == "address-not-local");
-    let reported = facts.pmxcfs.address.as_ref().filter(|reported| !is_reported && !is_own(reported));
-    let Some(reported) = reported else { return };
+        diagnosis.diagnoses.iter().any(|existing| existing.node == facts.node && existing.id == "address-not-local");
+    let announced = facts.pmxcfs.address.as_ref().filter(|announced| !is_reported && !is_own(announced));
+    let Some(announced) = announced else { return };
     let (action, remedy) = match facts.name_addresses.first().is_some_and(is_own) {
         true => {
             (Action::Restart, "run \"systemctl restart pve-cluster\", which resolves the node's name again")
@@ -253,39 +253,39 @@ fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
              pve-cluster\"",
         ),
     };
-    let finding = format!("pmxcfs announces the address {reported}, which is not configured on the node");
+    let finding = format!("pmxcfs announces the address {announced}, which is not configured on the node");
     diagnosis.add(action, "old-address", &facts.node, finding, remedy);
 }
 
 fn online_ids(facts: &NodeFacts) -> &[u32] {
-    facts.quorum.as_ref().map_or(&[], |votes| &votes.members)
+    facts.quorum.as_ref().map_or(&[], |quorum| &quorum.members)
 }
 
 /// Joins the names of the nodes whose IDs are in `ids` or, if `is_included` is false, are not in `ids`.
 fn join_names(conf: &ClusterConfig, ids: &[u32], is_included: bool, separator: &str) -> String {
-    let chosen = conf.nodes.iter().filter(|listed| ids.contains(&listed.nodeid) == is_included);
-    chosen.map(|listed| listed.name.as_str()).collect::<Vec<_>>().join(separator)
+    let selected = conf.nodes.iter().filter(|conf_node| ids.contains(&conf_node.nodeid) == is_included);
+    selected.map(|conf_node| conf_node.name.as_str()).collect::<Vec<_>>().join(separator)
 }
 
 /// Returns whether rolling back this node's join would cost a member with active HA its quorum.
-fn rollback_would_fence_member(known: &[&NodeFacts], facts: &NodeFacts) -> bool {
+fn rollback_would_fence_member(all_facts: &[&NodeFacts], facts: &NodeFacts) -> bool {
     // All unfinished joins are recovered concurrently, so their votes are considered together.
     let joining: Vec<&str> =
-        known.iter().filter(|facts| facts.is_in_transition()).map(|facts| facts.node.as_str()).collect();
+        all_facts.iter().filter(|facts| facts.is_in_transition()).map(|facts| facts.node.as_str()).collect();
     let depends_on_joiners = |member: &&NodeFacts| {
         let Some(cluster) = member.cluster.as_ref().filter(|_| member.ha.active) else { return false };
         CorosyncConf::parse(&cluster.text)
             .is_ok_and(|conf| MembershipState::from_facts(&conf, cluster, true).quorum_depends_on(&joining))
     };
     facts.is_in_transition()
-        && known.iter().filter(|member| member.state == ClusterState::Member).any(depends_on_joiners)
+        && all_facts.iter().filter(|member| member.state == ClusterState::Member).any(depends_on_joiners)
 }
 
 /// Reports the problems that are visible in a single node's facts.
-fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known: &[&NodeFacts]) {
+fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, all_facts: &[&NodeFacts]) {
     let name = facts.node.as_str();
     if let Some(operation) = &facts.operation {
-        let (action, remedy) = match rollback_would_fence_member(known, facts) {
+        let (action, remedy) = match rollback_would_fence_member(all_facts, facts) {
             true => (
                 Action::Manual,
                 "run sddc.pve.site -e pve_ha_disarm=true, because rolling the operation back would cost a member its \
@@ -323,16 +323,16 @@ fn check_node(diagnosis: &mut Diagnosis, cluster: &str, facts: &NodeFacts, known
             "correct cluster_name, or remove the node from the inventory",
         ),
         Some(conf) => {
-            let own = conf.nodes.iter().find(|listed| listed.name == name);
+            let entry = conf.nodes.iter().find(|conf_node| conf_node.name == name);
             let is_not_local = |address: &&String| {
                 !facts.addresses.is_empty()
-                    && !facts.addresses.iter().any(|own| addresses_equal(&own.address, address))
+                    && !facts.addresses.iter().any(|entry| addresses_equal(&entry.address, address))
             };
             let remedy = match conf.nodes.len() {
                 1 => format!("run sddc.pve.reset -e pve_reset_confirm={cluster}, then sddc.pve.site"),
                 _ => format!("run sddc.pve.rejoin -e pve_rejoin={name}"),
             };
-            if let Some(address) = own.and_then(|listed| listed.links.values().find(is_not_local)) {
+            if let Some(address) = entry.and_then(|conf_node| conf_node.links.values().find(is_not_local)) {
                 diagnosis.add(
                     Action::Manual,
                     "address-not-local",

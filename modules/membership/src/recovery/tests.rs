@@ -11,8 +11,8 @@ const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
 fn conf(version: u64, names: &[&str]) -> String {
     let mut conf = CorosyncConf::parse(&golden::file_in(THREE_NODE_CONF)).unwrap();
-    for listed in conf.nodes() {
-        conf.remove_node(&listed.name);
+    for conf_node in conf.nodes() {
+        conf.remove_node(&conf_node.name);
     }
     for (index, name) in names.iter().enumerate() {
         let links = [(0, format!("10.88.0.1{}", &name[3..]))].into();
@@ -31,24 +31,24 @@ fn member(name: &str, text: &str, online: &[&str]) -> NodeFacts {
     gather(&fake.node(), std::time::Duration::from_secs(1))
 }
 
-fn fresh(name: &str) -> NodeFacts {
+fn standalone(name: &str) -> NodeFacts {
     let fake = Fake::standalone(name, &format!("10.88.0.1{}", &name[3..]));
     gather(&fake.node(), std::time::Duration::from_secs(1))
 }
 
 fn problems(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Vec<(&'static str, String, Action)> {
     let diagnosis = diagnose_facts(facts, unreachable);
-    diagnosis.diagnoses.into_iter().map(|found| (&*found.id.leak(), found.node, found.action)).collect()
+    diagnosis.diagnoses.into_iter().map(|finding| (&*finding.id.leak(), finding.node, finding.action)).collect()
 }
 
 fn diagnose_facts(facts: Vec<NodeFacts>, unreachable: &[&str]) -> Diagnosis {
-    let known = facts.into_iter().map(|facts| DesiredNode {
+    let reachable = facts.into_iter().map(|facts| DesiredNode {
         name: facts.node.clone(),
         info: Some(Box::new(facts)),
         ..DesiredNode::default()
     });
     let unreachable = unreachable.iter().map(|name| DesiredNode { name: (*name).to_owned(), ..DesiredNode::default() });
-    diagnose("oracle", &known.chain(unreachable).collect::<Vec<_>>())
+    diagnose("oracle", &reachable.chain(unreachable).collect::<Vec<_>>())
 }
 
 fn problem(id: &'static str, node: &str, action: Action) -> (&'static str, String, Action) {
@@ -58,32 +58,32 @@ fn problem(id: &'static str, node: &str, action: Action) -> (&'static str, Strin
 #[test]
 fn healthy_cluster_and_fresh_nodes_have_no_problems() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let all = ["pve1", "pve2", "pve3"];
-    assert!(problems(all.iter().map(|name| member(name, &text, &all)).collect(), &[]).is_empty());
-    assert!(problems(vec![fresh("pve1"), fresh("pve2")], &[]).is_empty());
+    let all_names = ["pve1", "pve2", "pve3"];
+    assert!(problems(all_names.iter().map(|name| member(name, &text, &all_names)).collect(), &[]).is_empty());
+    assert!(problems(vec![standalone("pve1"), standalone("pve2")], &[]).is_empty());
 }
 
 /// Based on the golden files 14-one-down, 17-delnode and 19-rejoin-same-name.
 #[test]
 fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let two = ["pve1", "pve2"];
-    let survivors = || two.iter().map(|name| member(name, &text, &two)).collect::<Vec<_>>();
+    let online_names = ["pve1", "pve2"];
+    let survivors = || online_names.iter().map(|name| member(name, &text, &online_names)).collect::<Vec<_>>();
     assert_eq!(problems(survivors(), &["pve3"]), [problem("unreachable", "pve3", Action::Manual)]);
     assert_eq!(problems(survivors(), &[]), [problem("unknown-node", "pve3", Action::Manual)]);
     let mut reinstalled = survivors();
-    reinstalled.push(fresh("pve3"));
+    reinstalled.push(standalone("pve3"));
     assert_eq!(problems(reinstalled, &[]), [problem("half-member", "pve3", Action::Withdraw)]);
     // A node whose join may be in progress must not be removed from the node list.
     let mut joining = survivors();
-    joining.push(NodeFacts { operation: Some(UnfinishedOperation::default()), ..fresh("pve3") });
+    joining.push(NodeFacts { operation: Some(UnfinishedOperation::default()), ..standalone("pve3") });
     assert_eq!(problems(joining, &[]), [problem("unfinished-operation", "pve3", Action::RecoverOperation)]);
     // While HA is active, an operation is not rolled back if that would cost a member its quorum.
-    let pair = conf(2, &["pve1", "pve3"]);
-    let mut first = member("pve1", &pair, &["pve1", "pve3"]);
+    let two_node_conf = conf(2, &["pve1", "pve3"]);
+    let mut first = member("pve1", &two_node_conf, &["pve1", "pve3"]);
     first.ha.active = true;
     let operation = UnfinishedOperation { kind: "join".to_owned(), ..UnfinishedOperation::default() };
-    let joining = NodeFacts { operation: Some(operation), ..fresh("pve3") };
+    let joining = NodeFacts { operation: Some(operation), ..standalone("pve3") };
     assert_eq!(problems(vec![first, joining], &[]), [problem("unfinished-operation", "pve3", Action::Manual)]);
     let mut configured = survivors();
     let starting = Fake::standalone("pve3", "10.88.0.13");
@@ -91,18 +91,18 @@ fn offline_removed_and_reinstalled_nodes_are_diagnosed() {
     configured.push(gather(&starting.node(), std::time::Duration::from_secs(1)));
     let configured_problems = problems(configured, &[]);
     assert!(configured_problems.contains(&problem("half-member", "pve3", Action::Manual)), "{configured_problems:?}");
-    let newer = conf(11, &two);
-    let mut removed: Vec<NodeFacts> = two.iter().map(|name| member(name, &newer, &two)).collect();
+    let newer = conf(11, &online_names);
+    let mut removed: Vec<NodeFacts> = online_names.iter().map(|name| member(name, &newer, &online_names)).collect();
     removed.push(member("pve3", &text, &[]));
     assert_eq!(problems(removed, &[]), [problem("removed", "pve3", Action::Manual)]);
 }
 
 /// Based on 22-concurrent-join: pve4 received config version 3, but the cluster has 4.
 #[test]
-fn stuck_join_with_an_outdated_configuration_adopts_the_current_one() {
+fn stuck_join_with_an_outdated_configuration_gets_the_current_one() {
     let (newest, older) = (conf(4, &["pve1", "pve2", "pve3", "pve4"]), conf(3, &["pve1", "pve2", "pve4"]));
-    let three = ["pve1", "pve2", "pve3"];
-    let mut facts: Vec<NodeFacts> = three.iter().map(|name| member(name, &newest, &three)).collect();
+    let online_names = ["pve1", "pve2", "pve3"];
+    let mut facts: Vec<NodeFacts> = online_names.iter().map(|name| member(name, &newest, &online_names)).collect();
     let mut stuck = member("pve4", &older, &[]);
     facts.push(stuck.clone());
     let diagnosis = diagnose_facts(facts.clone(), &[]);
@@ -117,8 +117,8 @@ fn stuck_join_with_an_outdated_configuration_adopts_the_current_one() {
 #[test]
 fn member_that_missed_a_reload_is_reloaded() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let all = ["pve1", "pve2", "pve3"];
-    let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
+    let all_names = ["pve1", "pve2", "pve3"];
+    let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
     for node_facts in &mut facts {
         node_facts.cluster.as_mut().unwrap().nodes[1].config_version = Some(2);
     }
@@ -132,15 +132,15 @@ fn without_quorum_the_newest_configuration_is_used_only_if_all_nodes_respond() {
     let facts = || vec![member("pve1", &newest, &[]), member("pve2", &older, &[])];
     let partial = diagnose_facts(facts(), &["pve3"]);
     assert_eq!((partial.newest_conf, partial.diagnoses.len()), (None, 3));
-    let text = &partial.diagnoses[0];
-    assert_eq!((text.id.as_str(), text.action), ("no-quorum", Action::Manual));
+    let no_quorum = &partial.diagnoses[0];
+    assert_eq!((no_quorum.id.as_str(), no_quorum.action), ("no-quorum", Action::Manual));
     let commands = "sddc.pve.recover -e pve_recover=apply -e pve_gone=pve2,pve3";
-    assert!(text.hint.ends_with(commands), "{text:?}");
+    assert!(no_quorum.hint.ends_with(commands), "{no_quorum:?}");
     assert_eq!(partial.diagnoses[2].action, Action::Manual);
-    let mut all = facts();
-    all.push(member("pve3", &older, &[]));
-    let all = diagnose_facts(all, &[]);
-    assert_eq!(all.nodes(Action::SyncConfig), ["pve2", "pve3"]);
+    let mut complete = facts();
+    complete.push(member("pve3", &older, &[]));
+    let complete = diagnose_facts(complete, &[]);
+    assert_eq!(complete.nodes(Action::SyncConfig), ["pve2", "pve3"]);
 }
 
 /// In a partitioned network, no remedy may be applied automatically.
@@ -157,17 +157,17 @@ fn partition_is_reported_and_left_to_the_administrator() {
     );
     let mut other = facts[2].clone();
     other.state = ClusterState::Member;
-    let two = diagnose_facts(vec![facts[0].clone(), facts[1].clone(), other], &[]);
-    assert_eq!(two.diagnoses[0].id, "two-quorate-parts");
+    let split_brain = diagnose_facts(vec![facts[0].clone(), facts[1].clone(), other], &[]);
+    assert_eq!(split_brain.diagnoses[0].id, "two-quorate-parts");
 }
 
 /// Based on 03-create-errors/link0-not-local, 07-add-errors/nodeid-taken, 30-dual-link/07 and 40-pmxcfs.
 #[test]
 fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let all = ["pve1", "pve2", "pve3"];
+    let all_names = ["pve1", "pve2", "pve3"];
     let with_first_changed = |change: &dyn Fn(&mut NodeFacts)| {
-        let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
+        let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
         change(&mut facts[0]);
         problems(facts, &[])
     };
@@ -175,10 +175,10 @@ fn broken_states_that_proxmox_ve_allows_are_diagnosed() {
     assert_eq!(not_local, [problem("address-not-local", "pve1", Action::Manual)]);
     let incomplete = with_first_changed(&|facts| facts.fingerprint = None);
     assert_eq!(incomplete, [problem("incomplete-member", "pve1", Action::Repair)]);
-    let garbage = with_first_changed(&|facts| {
+    let unparsable = with_first_changed(&|facts| {
         facts.cluster_problem = Some("cannot read \"/etc/pve/corosync.conf\": line 1".into());
     });
-    assert_eq!(garbage, [problem("broken-configuration", "pve1", Action::Manual)]);
+    assert_eq!(unparsable, [problem("broken-configuration", "pve1", Action::Manual)]);
     let down = with_first_changed(&|facts| facts.services.get_mut("pveproxy").unwrap().active = "failed".into());
     assert_eq!(down, [problem("service-down", "pve1", Action::Start)]);
     let unfinished =
@@ -202,7 +202,7 @@ fn remedy_for_a_lost_corosync_key_copies_it_from_another_member() {
     keyless.services.get_mut("corosync").unwrap().active = "failed".into();
     let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), keyless.clone()], &[]);
     let ids: Vec<(&str, &str)> =
-        diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
+        diagnosis.diagnoses.iter().map(|entry| (entry.id.as_str(), entry.node.as_str())).collect();
     assert_eq!(ids, [("no-quorum", ""), ("authkey-differs", "pve2")]);
     assert_eq!(diagnosis.diagnoses[0].finding, "no member has quorum; partitions: pve1");
     assert_eq!(
@@ -211,8 +211,8 @@ fn remedy_for_a_lost_corosync_key_copies_it_from_another_member() {
          'systemctl reset-failed corosync; systemctl restart corosync'"
     );
     // corosync is running, but with a different key.
-    let (text, two) = (golden::file_in(THREE_NODE_CONF), ["pve1", "pve2"]);
-    let mut facts: Vec<NodeFacts> = two.iter().map(|name| member(name, &text, &two)).collect();
+    let (text, online_names) = (golden::file_in(THREE_NODE_CONF), ["pve1", "pve2"]);
+    let mut facts: Vec<NodeFacts> = online_names.iter().map(|name| member(name, &text, &online_names)).collect();
     facts.push(NodeFacts { authkey_bytes: Some(128), ..member("pve3", &text, &[]) });
     let diagnosis = diagnose_facts(facts, &[]);
     let finding = "/etc/corosync/authkey has 128 bytes, but the key on pve2 has 256: corosync only accepts members with the \
@@ -230,34 +230,34 @@ fn remedy_for_leftovers_never_deletes_guests() {
         r#"{"version": 2, "ids": {"100": {"node": "pve", "type": "lxc", "version": 1}}}"#,
     );
     let diagnosis = diagnose_facts(vec![gather(&fake.node(), std::time::Duration::from_secs(1))], &[]);
-    let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
+    let [finding] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert!(
-        found.finding.ends_with("mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
-        "{found:?}"
+        finding.finding.ends_with("mv /etc/pve/nodes/pve/lxc/*.conf /etc/pve/nodes/pve1/lxc/"),
+        "{finding:?}"
     );
-    assert!(!found.hint.contains("playbooks"), "{found:?}");
+    assert!(!finding.hint.contains("sddc.pve.remove"), "{finding:?}");
 }
 
 #[test]
 fn renamed_member_is_not_diagnosed_as_removed() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let all = ["pve1", "pve2", "pve3"];
-    let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
+    let all_names = ["pve1", "pve2", "pve3"];
+    let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
     facts[2].node = "pve-999".to_owned();
     let diagnosis = diagnose_facts(facts, &[]);
-    let [found] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
+    let [finding] = &diagnosis.diagnoses[..] else { panic!("{diagnosis:?}") };
     assert_eq!(
-        (found.id.as_str(), found.node.as_str(), found.action),
+        (finding.id.as_str(), finding.node.as_str(), finding.action),
         ("renamed", "pve-999", Action::Manual)
     );
-    assert!(found.finding.contains("knows it as pve3") && !found.hint.contains("playbooks"), "{found:?}");
+    assert!(finding.finding.contains("knows it as pve3") && !finding.hint.contains("sddc.pve.remove"), "{finding:?}");
 }
 
 #[test]
 fn no_conclusions_are_drawn_from_incomplete_facts() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let all = ["pve1", "pve2", "pve3"];
-    let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
+    let all_names = ["pve1", "pve2", "pve3"];
+    let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
     facts[0].unknown = [("quorum".to_owned(), "\"corosync-quorumtool -s\" did not end".to_owned())].into();
     (facts[0].quorum, facts[0].services) = (None, Default::default());
     assert_eq!(problems(facts, &[]), [problem("not-known", "pve1", Action::Manual)]);
@@ -266,8 +266,8 @@ fn no_conclusions_are_drawn_from_incomplete_facts() {
 #[test]
 fn outdated_pmxcfs_address_is_diagnosed_with_a_remedy() {
     let text = golden::file_in(THREE_NODE_CONF);
-    let all = ["pve1", "pve2", "pve3"];
-    let mut facts: Vec<NodeFacts> = all.iter().map(|name| member(name, &text, &all)).collect();
+    let all_names = ["pve1", "pve2", "pve3"];
+    let mut facts: Vec<NodeFacts> = all_names.iter().map(|name| member(name, &text, &all_names)).collect();
     facts[0].pmxcfs.address = Some("10.88.0.77".to_owned());
     assert_eq!(problems(facts.clone(), &[]), [problem("old-address", "pve1", Action::Restart)]);
     facts[0].name_addresses = vec!["10.88.0.77".to_owned()];
@@ -278,8 +278,8 @@ fn outdated_pmxcfs_address_is_diagnosed_with_a_remedy() {
 #[test]
 fn half_member_of_a_single_node_cluster_is_withdrawn() {
     let text = conf(2, &["pve1", "pve2"]);
-    let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), fresh("pve2")], &[]);
-    let ids: Vec<&str> = diagnosis.diagnoses.iter().map(|found| found.id.as_str()).collect();
+    let diagnosis = diagnose_facts(vec![member("pve1", &text, &[]), standalone("pve2")], &[]);
+    let ids: Vec<&str> = diagnosis.diagnoses.iter().map(|finding| finding.id.as_str()).collect();
     assert_eq!((ids, diagnosis.member.as_deref()), (vec!["no-quorum", "half-member"], Some("pve1")));
     assert_eq!(diagnosis.nodes(Action::Withdraw), ["pve2"]);
 }
@@ -288,27 +288,27 @@ fn half_member_of_a_single_node_cluster_is_withdrawn() {
 #[test]
 fn joiner_with_a_duplicate_node_id_is_distinguished_from_the_original_owner() {
     let text = conf(2, &["pve1", "pve2"]).replace("nodeid: 2", "nodeid: 1");
-    for (joiner, holder) in [("pve2", "pve1"), ("pve1", "pve2")] {
-        let (mut holding, mut joining) = (member(holder, &text, &[]), member(joiner, &text, &[]));
-        holding.quorum = Some(Quorum { quorate: true, members: vec![1], ..Quorum::default() });
+    for (joiner, owner) in [("pve2", "pve1"), ("pve1", "pve2")] {
+        let (mut owner_facts, mut joining) = (member(owner, &text, &[]), member(joiner, &text, &[]));
+        owner_facts.quorum = Some(Quorum { quorate: true, members: vec![1], ..Quorum::default() });
         (joining.quorum, joining.fingerprint, joining.state) = (None, None, ClusterState::NoQuorum);
         joining.services.get_mut("corosync").unwrap().active = "failed".into();
-        let mut quorate = holding.clone();
+        let mut quorate = owner_facts.clone();
         quorate.state = ClusterState::Member;
         let diagnosis = diagnose_facts(vec![joining.clone(), quorate], &[]);
         let ids: Vec<(&str, &str)> =
-            diagnosis.diagnoses.iter().map(|found| (found.id.as_str(), found.node.as_str())).collect();
+            diagnosis.diagnoses.iter().map(|finding| (finding.id.as_str(), finding.node.as_str())).collect();
         assert_eq!(ids, [("duplicate-nodeid", joiner)]);
         assert!(diagnosis.diagnoses[0].hint.starts_with(&format!("run sddc.pve.rejoin -e pve_rejoin={joiner}")));
         // The original owner's corosync was restarted and has also failed.
-        let mut down = holding;
+        let mut down = owner_facts;
         (down.quorum, down.state) = (None, ClusterState::NoQuorum);
         down.services.get_mut("corosync").unwrap().active = "failed".into();
         let diagnosis = diagnose_facts(vec![joining, down], &[]);
         assert_eq!(diagnosis.nodes(Action::Manual), ["", joiner], "{diagnosis:?}");
         assert!(diagnosis.nodes(Action::Start).is_empty(), "{diagnosis:?}");
         assert!(!diagnosis.diagnoses[0].hint.contains("pvecm expected"), "{diagnosis:?}");
-        assert_eq!(diagnosis.nodes(Action::SyncConfig), [holder], "{diagnosis:?}");
+        assert_eq!(diagnosis.nodes(Action::SyncConfig), [owner], "{diagnosis:?}");
     }
 }
 
@@ -336,14 +336,14 @@ fn duplicate_node_id_is_repaired_only_when_the_facts_are_unambiguous() {
 fn quorum_remedy_comes_first_and_remove_is_not_advised_without_quorum() {
     // pve2 does not respond, and pve3 is not in the inventory.
     let diagnoses = diagnose_facts(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), &[])], &["pve2"]).diagnoses;
-    let ids = Vec::from_iter(diagnoses.iter().map(|found| found.id.as_str()));
+    let ids = Vec::from_iter(diagnoses.iter().map(|finding| finding.id.as_str()));
     assert_eq!(ids, ["no-quorum", "unreachable", "unknown-node"]);
-    assert!(diagnoses.iter().all(|found| !found.hint.contains("sddc.pve.remove")), "{diagnoses:?}");
+    assert!(diagnoses.iter().all(|finding| !finding.hint.contains("sddc.pve.remove")), "{diagnoses:?}");
 }
 
 #[test]
 fn failed_pmxcfs_is_diagnosed_before_remedies_that_need_it() {
-    let failed = |fake: Fake| {
+    let with_failed_pmxcfs = |fake: Fake| {
         fake.machine().stop("pve-cluster.service");
         fake.machine().units.get_mut("pve-cluster.service").unwrap().active = "failed".into();
         gather(&fake.node(), std::time::Duration::from_secs(1))
@@ -351,8 +351,8 @@ fn failed_pmxcfs_is_diagnosed_before_remedies_that_need_it() {
     let with_leftover = Fake::standalone("pve1", "10.88.0.11");
     with_leftover.write("/etc/corosync/authkey", "key");
     for fake in [with_leftover, Fake::member("pve1", "10.88.0.11", &conf(1, &["pve1"]))] {
-        let diagnoses = diagnose_facts(vec![failed(fake)], &[]).diagnoses;
-        let first = diagnoses.iter().find(|found| found.node == "pve1").unwrap();
+        let diagnoses = diagnose_facts(vec![with_failed_pmxcfs(fake)], &[]).diagnoses;
+        let first = diagnoses.iter().find(|finding| finding.node == "pve1").unwrap();
         assert!(
             first.id == "service-down" && first.hint.contains("mv /var/lib/pve-cluster "),
             "{diagnoses:?}"

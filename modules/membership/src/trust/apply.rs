@@ -14,7 +14,8 @@ use super::{Edit, Plan, Request, inspect, plan};
 use crate::credential::authorized_keys;
 
 const LOCK: &str = "sddc-pve-trust";
-/// How often `pvecm updatecerts` is tried. It can lose a race with other nodes for the shared authorized_keys.
+/// Maximum number of attempts to run `pvecm updatecerts`. The command can lose a race with other nodes for the shared
+/// authorized_keys.
 const MAX_ATTEMPTS: u32 = 3;
 
 /// Repairs this node and returns the plan that was applied. The node is inspected again under the cluster lock, because
@@ -24,33 +25,33 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
     let facts = inspect(node, request, deadline)?;
     let repairs = plan(&facts)?;
     for edit in &repairs.edits {
-        write(node, edit)?;
+        apply_edit(node, edit)?;
     }
     if !repairs.cloud_init_blocks.is_empty() {
         let keys: Vec<String> = repairs.cloud_init_blocks.iter().map(|block| block.key.clone()).collect();
         authorized_keys::drop_refusals(node, &keys, deadline)?;
         lock.renew();
     }
-    if !repairs.keys.is_empty() || repairs.certificate.is_some() {
+    if !repairs.key_problems.is_empty() || repairs.certificate_problem.is_some() {
         lock.renew();
         if !node.path(sshd::AUTHORIZED_KEYS).is_symlink() {
             sshd::link_to_shared_keys(node, root_keys::SHARED, &facts.former_keys)?;
         }
-        if repairs.certificate.as_ref().is_some_and(|problem| problem.id == BAD_KEY) {
+        if repairs.certificate_problem.as_ref().is_some_and(|problem| problem.id == BAD_KEY) {
             node.remove(&format!("/etc/pve/nodes/{}/pve-ssl.key", facts.node_name))?;
         }
         update_certificates(node, request, &repairs, &lock, deadline)?;
     }
     drop(lock);
-    if repairs.certificate.is_some() || repairs.api.is_some() {
+    if repairs.certificate_problem.is_some() || repairs.api_problem.is_some() {
         reload_api(node, deadline)?;
     }
     Ok(repairs)
 }
 
-fn write(node: &Node, edit: &Edit) -> anyhow::Result<()> {
+fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
     let is_world_readable =
-        std::fs::metadata(node.path(&edit.path)).is_ok_and(|found| found.permissions().mode() & 0o004 != 0);
+        std::fs::metadata(node.path(&edit.path)).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0);
     let mode = if is_world_readable { FileMode::Public } else { FileMode::Private };
     node.write(&edit.path, &edit.after, mode)?;
     ensure!(
@@ -71,15 +72,15 @@ fn update_certificates(
     deadline: Deadline,
 ) -> anyhow::Result<()> {
     let mut args = vec!["updatecerts"];
-    args.extend(repairs.certificate.as_ref().map(|_| "--force"));
+    args.extend(repairs.certificate_problem.as_ref().map(|_| "--force"));
     let (mut problems, mut message) = (Vec::new(), String::new());
     for _ in 0..MAX_ATTEMPTS {
         let cmd = Cmd::new("pvecm", args.iter().copied(), deadline.remaining(node).max(Duration::from_secs(1)));
         message = node.run(&cmd)?.tail().replace('\n', " | ");
         lock.renew();
-        let observed = inspect::inspect_files(node, request)?;
-        problems = observed.key_problems;
-        problems.extend(observed.certificate.problem.map(|problem| problem.finding));
+        let current_facts = inspect::inspect_files(node, request)?;
+        problems = current_facts.key_problems;
+        problems.extend(current_facts.certificate.problem.map(|problem| problem.finding));
         if problems.is_empty() {
             return Ok(());
         }

@@ -25,8 +25,8 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 const API_TIMEOUT: Duration = Duration::from_secs(15);
 const ROOT_KEY: &str = "/root/.ssh/id_rsa.pub";
 
-/// Inspects this node. Fails unless it is a quorate member of the requested cluster, because nothing in /etc/pve could
-/// be repaired otherwise.
+/// Inspects this node. Fails unless it is a quorate member of the requested cluster, because otherwise nothing in
+/// /etc/pve could be repaired.
 pub fn inspect(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Result<Facts> {
     let mut facts = inspect_files(node, request)?;
     match &facts.certificate.problem {
@@ -42,10 +42,10 @@ pub fn inspect(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Re
 /// Like [`inspect`], but does not check the CA or the API.
 pub(super) fn inspect_files(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let node_name = names::own_name(node)?;
-    let members = members(node, &node_name, &request.cluster_name)?;
+    let members = quorate_members(node, &node_name, &request.cluster_name)?;
     let (identities, unverified) = identities(node, request, &node_name, &members)?;
     let (key_problems, mut key_notes) = check_root_keys(node, &node_name, &members, &identities)?;
-    let (former_keys, relink_notes) = keys_in_own_file(node, &members)?;
+    let (former_keys, relink_notes) = inspect_local_key_file(node, &members)?;
     key_notes.extend(relink_notes);
     let certificate = node_certificate::inspect(node, &node_name, request.renew_days, TOOL_TIMEOUT)?;
     let files = known_hosts_files(node, &members)?;
@@ -53,33 +53,33 @@ pub(super) fn inspect_files(node: &Node, request: &Request) -> anyhow::Result<Fa
         node_name,
         identities,
         unverified,
-        files,
+        known_hosts_files: files,
         key_problems,
         key_notes,
         former_keys,
-        shadows: authorized_keys::shadows(node)?,
+        shadowing_entries: authorized_keys::shadows(node)?,
         certificate,
         ca_problem: None,
         api: ApiCertificate::Expected,
     })
 }
 
-fn members(node: &Node, own: &str, cluster: &str) -> anyhow::Result<Vec<ConfNode>> {
+fn quorate_members(node: &Node, own_name: &str, cluster: &str) -> anyhow::Result<Vec<ConfNode>> {
     let conf = observe::shared_conf(node)?.with_context(|| {
-        format!("node {own:?} is not in a cluster: run this on the members of {cluster:?}")
+        format!("node {own_name:?} is not in a cluster: run this on the members of {cluster:?}")
     })?;
     let name = conf.cluster_name().unwrap_or_default();
     ensure!(
         name == cluster,
-        "node {own:?} is in cluster {name:?}, not {cluster:?}: run this on the members of the requested cluster"
+        "node {own_name:?} is in cluster {name:?}, not {cluster:?}: run this on the members of the requested cluster"
     );
-    let votes = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
+    let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
     ensure!(
-        votes.quorate && observe::is_pmxcfs_quorate(node)?,
-        "cluster {cluster:?} has no quorum on {own:?} ({} of {} votes), so nothing in /etc/pve can be repaired: \
+        quorum.quorate && observe::is_pmxcfs_quorate(node)?,
+        "cluster {cluster:?} has no quorum on {own_name:?} ({} of {} votes), so nothing in /etc/pve can be repaired: \
          bring its nodes online first",
-        votes.total_votes,
-        votes.expected_votes
+        quorum.total_votes,
+        quorum.expected_votes
     );
     Ok(conf.nodes())
 }
@@ -89,20 +89,20 @@ fn members(node: &Node, own: &str, cluster: &str) -> anyhow::Result<Vec<ConfNode
 fn identities(
     node: &Node,
     request: &Request,
-    own: &str,
+    own_name: &str,
     members: &[ConfNode],
 ) -> anyhow::Result<(Vec<Identity>, Vec<String>)> {
-    let (mut known, mut unverified) = (Vec::new(), Vec::new());
+    let (mut verified, mut unverified) = (Vec::new(), Vec::new());
     let own_facts = own_facts(node)?;
     for member in members {
-        let entry = request.nodes.iter().find(|wanted| wanted.name == member.name);
-        let facts = if member.name == own { Some(&own_facts) } else { entry.and_then(DesiredNode::facts) };
+        let entry = request.nodes.iter().find(|desired| desired.name == member.name);
+        let facts = if member.name == own_name { Some(&own_facts) } else { entry.and_then(DesiredNode::facts) };
         let Some(facts) = facts.filter(|facts| !facts.host_keys.is_empty()) else {
             unverified.push(member.name.clone());
             continue;
         };
         ensure!(
-            member.name == own || facts.node == member.name,
+            member.name == own_name || facts.node == member.name,
             "the facts given for node {:?} belong to {:?}: pass each node its own facts",
             member.name,
             facts.node
@@ -112,17 +112,17 @@ fn identities(
             None => Identity::new(&DesiredNode { name: member.name.clone(), ..DesiredNode::default() }, facts),
         };
         member.links.values().for_each(|address| identity.add_name(address));
-        known.push(identity);
+        verified.push(identity);
     }
-    Ok((known, unverified))
+    Ok((verified, unverified))
 }
 
 fn own_facts(node: &Node) -> anyhow::Result<NodeFacts> {
     let hostname = node.read("/proc/sys/kernel/hostname")?.unwrap_or_default().trim().to_owned();
-    let own = inventory::node_name(&hostname).to_owned();
-    let name_addresses = names::resolve(node, &own, TOOL_TIMEOUT)?;
+    let own_name = inventory::node_name(&hostname).to_owned();
+    let name_addresses = names::resolve(node, &own_name, TOOL_TIMEOUT)?;
     Ok(NodeFacts {
-        node: own,
+        node: own_name,
         hostname,
         name_addresses,
         host_keys: ssh_keys::host_keys(node)?,
@@ -131,9 +131,9 @@ fn own_facts(node: &Node) -> anyhow::Result<NodeFacts> {
 }
 
 fn known_hosts_files(node: &Node, members: &[ConfNode]) -> anyhow::Result<Vec<KnownHosts>> {
-    let published = members.iter().map(|member| published_key_path(&member.name));
+    let published_paths = members.iter().map(|member| published_key_path(&member.name));
     let mut files = Vec::new();
-    for path in known_hosts::FILES.map(str::to_owned).into_iter().chain(published) {
+    for path in known_hosts::FILES.map(str::to_owned).into_iter().chain(published_paths) {
         let symlink_target = link_target(node, &path);
         if symlink_target.as_deref() == Some(known_hosts::CLUSTER_FILE) {
             continue;
@@ -158,7 +158,7 @@ fn link_target(node: &Node, path: &str) -> Option<String> {
 /// `updatecerts_and_ssh`), and notes on those that must not be repaired automatically.
 fn check_root_keys(
     node: &Node,
-    own: &str,
+    own_name: &str,
     members: &[ConfNode],
     identities: &[Identity],
 ) -> anyhow::Result<(Vec<String>, Vec<String>)> {
@@ -177,15 +177,15 @@ fn check_root_keys(
     }
     let authorized = node.read(shared)?.unwrap_or_default();
     let key_of =
-        |line: &str| line.split_whitespace().find(|word| word.starts_with("AAAA")).map(str::to_owned);
+        |line: &str| line.split_whitespace().find(|field| field.starts_with("AAAA")).map(str::to_owned);
     match node.read(ROOT_KEY)?.as_deref().and_then(key_of) {
         None => problems.push(format!("root's key {ROOT_KEY}, which is needed to log in to the other nodes, is missing")),
         Some(key) => {
             let mut lines = authorized.lines().filter(|line| !line.starts_with('#'));
             if !lines.clone().any(|line| key_of(line).as_ref() == Some(&key)) {
-                problems.push(format!("the root key of {own} is not in {shared}"));
+                problems.push(format!("the root key of {own_name} is not in {shared}"));
             }
-            let comment = format!("root@{own}");
+            let comment = format!("root@{own_name}");
             let is_own = |line: &str| line.split_whitespace().last() == Some(&comment);
             if lines.any(|line| is_own(line) && key_of(line).as_ref() != Some(&key)) {
                 notes.push(format!(
@@ -200,29 +200,29 @@ fn check_root_keys(
     notes.extend(keys_of_former_nodes(&authorized, &names, &historical_nodes).into_iter().map(|comment| {
         format!("{shared} has a key for {comment}, a node that is not in the cluster: remove it")
     }));
-    problems.extend(published_key_problem(node, own, identities)?);
+    problems.extend(published_key_problem(node, own_name, identities)?);
     Ok((problems, notes))
 }
 
-/// If root's `authorized_keys` is not a symlink, returns the keys of former members in it, and notes on which keys are
-/// dropped and which are kept.
-fn keys_in_own_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<String>, Vec<String>)> {
+/// If root's `authorized_keys` is not a symlink, returns the keys of former members that the file contains, and notes
+/// about which keys are dropped and which are kept.
+fn inspect_local_key_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<String>, Vec<String>)> {
     if link_target(node, AUTHORIZED_KEYS).is_some() {
         return Ok((Vec::new(), Vec::new()));
     }
     let members = members.iter().map(|member| member.name.as_str()).collect();
-    let mut former = revoked_keys::still_authorised(node, &members)?;
-    let own = node.read(AUTHORIZED_KEYS)?.unwrap_or_default();
+    let mut former_keys = revoked_keys::still_authorised(node, &members)?;
+    let local_keys = node.read(AUTHORIZED_KEYS)?.unwrap_or_default();
     let has_key = |text: &str, key: &str| text.lines().any(|line| root_keys::key_of(line) == Some(key));
-    former.retain(|found| has_key(&own, &found.entry.key));
-    let dropped = Vec::from_iter(former.iter().map(|found| found.entry.key.clone()));
+    former_keys.retain(|former_key| has_key(&local_keys, &former_key.entry.key));
+    let dropped = Vec::from_iter(former_keys.iter().map(|former_key| former_key.entry.key.clone()));
 
-    let mut elsewhere = String::new();
+    let mut other_key_files = String::new();
     for path in [root_keys::SHARED, OWN_KEYS, ROOT_KEY] {
-        elsewhere = format!("{elsewhere}\n{}", node.read(path)?.unwrap_or_default());
+        other_key_files = format!("{other_key_files}\n{}", node.read(path)?.unwrap_or_default());
     }
-    let is_moved = |key: &str| !has_key(&elsewhere, key) && !dropped.iter().any(|other| other == key);
-    let moved = own.lines().filter(|line| root_keys::key_of(line).is_some_and(is_moved));
+    let is_moved = |key: &str| !has_key(&other_key_files, key) && !dropped.iter().any(|other| other == key);
+    let moved = local_keys.lines().filter(|line| root_keys::key_of(line).is_some_and(is_moved));
     let comments = moved.filter_map(root_keys::comment_of);
     let moved =
         Vec::from_iter(comments.map(|comment| if comment.is_empty() { "(no comment)" } else { comment }));
@@ -235,8 +235,8 @@ fn keys_in_own_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<St
             moved.join(", ")
         ));
     }
-    if !former.is_empty() {
-        let names = BTreeSet::from_iter(former.iter().map(|found| found.node.as_str()));
+    if !former_keys.is_empty() {
+        let names = BTreeSet::from_iter(former_keys.iter().map(|former_key| former_key.node.as_str()));
         notes.push(format!(
             "{AUTHORIZED_KEYS} has keys of the former members {}, which are dropped",
             Vec::from_iter(names).join(", ")
@@ -247,9 +247,9 @@ fn keys_in_own_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(Vec<St
 
 /// Returns a problem if this node's host key is not published for the other nodes. Before Proxmox VE 9, a missing file
 /// is accepted, because the node may not use it.
-fn published_key_problem(node: &Node, own: &str, identities: &[Identity]) -> anyhow::Result<Option<String>> {
-    let path = published_key_path(own);
-    let Some(identity) = identities.iter().find(|identity| identity.node == own) else { return Ok(None) };
+fn published_key_problem(node: &Node, own_name: &str, identities: &[Identity]) -> anyhow::Result<Option<String>> {
+    let path = published_key_path(own_name);
+    let Some(identity) = identities.iter().find(|identity| identity.node == own_name) else { return Ok(None) };
     let Some(content) = node.read(&path)? else {
         let version =
             packages::pve_version(node)?.and_then(|version| version.pve_cluster).unwrap_or_default();
@@ -257,15 +257,15 @@ fn published_key_problem(node: &Node, own: &str, identities: &[Identity]) -> any
         return Ok((major >= Some(9)).then(|| format!("{path} is missing")));
     };
     // A wrong key is not reported here, because it is replaced in place like any other `known_hosts` entry.
-    let is_published = content.split_whitespace().next() == Some(own)
+    let is_published = content.split_whitespace().next() == Some(own_name)
         && identity.keys.iter().any(|key| content.split_whitespace().nth(1) == Some(&key.algorithm));
     Ok((!is_published).then(|| format!("{path} has no host key for this node")))
 }
 
 /// Checks which certificate the API serves, allowing time for a recent reload to take effect.
 ///
-/// A reload that is still in progress is not waited for. Another reload would achieve nothing, and validation verifies
-/// the result.
+/// Does not wait for a reload that is still in progress: another reload would achieve nothing, and validation verifies
+/// the result later.
 fn check_api_certificate(node: &Node, deadline: Deadline) -> ApiCertificate {
     let served = || -> anyhow::Result<ApiCertificate> {
         let address = names::own_address(node)?;

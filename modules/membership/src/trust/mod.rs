@@ -40,7 +40,7 @@ pub struct Facts {
     /// Members whose host keys are not known.
     pub unverified: Vec<String>,
     /// The `known_hosts` files that exist on this node.
-    pub files: Vec<KnownHosts>,
+    pub known_hosts_files: Vec<KnownHosts>,
     /// How root's keys differ from the setup that Proxmox VE creates.
     pub key_problems: Vec<String>,
     /// Observations about root's keys that the administrator should review.
@@ -49,7 +49,7 @@ pub struct Facts {
     /// a symlink.
     pub former_keys: Vec<String>,
     /// Lines in the shared keys that prevent one of this node's keys from granting root access.
-    pub shadows: Vec<Shadow>,
+    pub shadowing_entries: Vec<Shadow>,
     /// The state of this node's certificate.
     pub certificate: CertificateState,
     /// Why the cluster CA cannot sign a new certificate.
@@ -84,13 +84,13 @@ pub struct Plan {
     /// The `known_hosts` files to rewrite.
     pub edits: Vec<Edit>,
     /// The reasons for running the Proxmox VE setup of root's keys again.
-    pub keys: Vec<String>,
-    /// cloud-init's root login blocks that must be removed from the shared keys.
+    pub key_problems: Vec<String>,
+    /// The cloud-init entries that block root login and must be removed from the shared keys.
     pub cloud_init_blocks: Vec<Shadow>,
     /// The reason for regenerating this node's certificate.
-    pub certificate: Option<Finding>,
-    /// The reason for reloading the API although the certificate is not regenerated.
-    pub api: Option<String>,
+    pub certificate_problem: Option<Finding>,
+    /// The reason for reloading the API, in cases where the certificate is not regenerated.
+    pub api_problem: Option<String>,
     /// Problems that are reported but not repaired.
     pub notes: Vec<String>,
 }
@@ -111,14 +111,14 @@ impl Plan {
     /// Returns whether the plan contains any repair.
     pub fn has_work(&self) -> bool {
         !(self.edits.is_empty()
-            && self.keys.is_empty()
+            && self.key_problems.is_empty()
             && self.cloud_init_blocks.is_empty()
-            && self.certificate.is_none()
-            && self.api.is_none())
+            && self.certificate_problem.is_none()
+            && self.api_problem.is_none())
     }
 
     /// Returns a one-line description of each problem that the plan repairs.
-    pub fn lines(&self) -> Vec<String> {
+    pub fn descriptions(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for edit in &self.edits {
             for conflict in &edit.conflicts {
@@ -128,7 +128,7 @@ impl Plan {
                 ));
             }
         }
-        lines.extend_from_slice(&self.keys);
+        lines.extend_from_slice(&self.key_problems);
         lines.extend(self.cloud_init_blocks.iter().map(|block| {
             let path = root_keys::SHARED;
             format!(
@@ -136,8 +136,8 @@ impl Plan {
                 block.line
             )
         }));
-        lines.extend(self.certificate.as_ref().map(|problem| problem.finding.clone()));
-        lines.extend(self.api.clone());
+        lines.extend(self.certificate_problem.as_ref().map(|problem| problem.finding.clone()));
+        lines.extend(self.api_problem.clone());
         lines
     }
 }
@@ -148,8 +148,8 @@ const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is
 
 /// Plans the repairs. Fails if a problem cannot be repaired on this node without harming other nodes.
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
-    let mut plan = Plan { keys: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
-    for shadow in &facts.shadows {
+    let mut plan = Plan { key_problems: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
+    for shadow in &facts.shadowing_entries {
         match shadow.is_refusal {
             true => plan.cloud_init_blocks.push(shadow.clone()),
             false => plan.notes.push(format!(
@@ -161,7 +161,7 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
             )),
         }
     }
-    for KnownHosts { path, content, link_target } in &facts.files {
+    for KnownHosts { path, content, link_target } in &facts.known_hosts_files {
         let Some(Repaired { content: after, conflicts }) = known_hosts::repair(content, &facts.identities)
         else {
             continue;
@@ -175,9 +175,9 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
         }
     }
     match (&facts.certificate.problem, &facts.ca_problem) {
-        (problem, None) => plan.certificate.clone_from(problem),
+        (problem, None) => plan.certificate_problem.clone_from(problem),
         (None, Some(_)) => {}
-        // The certificate is still valid, and a new one would not last any longer.
+        // The certificate is still valid, and a new one from this CA would not be valid for any longer.
         (Some(problem), Some(ca_problem)) if problem.id == EXPIRING => {
             plan.notes.push(format!("{}, and {ca_problem}: {CA_REMEDY}", problem.finding));
         }
@@ -188,9 +188,9 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
     match &facts.api {
         ApiCertificate::Expected => {}
         ApiCertificate::Different(served) => {
-            plan.api = Some(format!("the API serves {served}, which is not the node's certificate"))
+            plan.api_problem = Some(format!("the API serves {served}, which is not the node's certificate"))
         }
-        ApiCertificate::Unknown(why) => plan.notes.push(why.clone()),
+        ApiCertificate::Unknown(reason) => plan.notes.push(reason.clone()),
     }
     Ok(plan)
 }

@@ -14,11 +14,11 @@ fn facts() -> Facts {
             keys: vec![key],
         }],
         unverified: Vec::new(),
-        files: Vec::new(),
+        known_hosts_files: Vec::new(),
         key_problems: Vec::new(),
         key_notes: Vec::new(),
         former_keys: Vec::new(),
-        shadows: Vec::new(),
+        shadowing_entries: Vec::new(),
         certificate: CertificateState { expires: "some day".into(), problem: None },
         ca_problem: None,
         api: ApiCertificate::Expected,
@@ -38,10 +38,10 @@ fn healthy_member_needs_no_repairs() {
 #[test]
 fn symlinked_known_hosts_file_is_reported_and_not_rewritten() {
     let mut facts = facts();
-    let wrong = b"pve2 ssh-rsa OLD\n".to_vec();
-    facts.files = vec![KnownHosts {
+    let wrong_entry = b"pve2 ssh-rsa OLD\n".to_vec();
+    facts.known_hosts_files = vec![KnownHosts {
         path: "/root/.ssh/known_hosts".into(),
-        content: wrong,
+        content: wrong_entry,
         link_target: Some("/srv/hosts".into()),
     }];
     let planned = plan(&facts).unwrap();
@@ -50,8 +50,8 @@ fn symlinked_known_hosts_file_is_reported_and_not_rewritten() {
         planned.notes,
         ["/root/.ssh/known_hosts is a symlink to /srv/hosts, which has a wrong key for pve2: correct that file"]
     );
-    facts.files[0].link_target = None;
-    assert_eq!(plan(&facts).unwrap().lines(), ["/root/.ssh/known_hosts line 1: wrong ssh-rsa key for pve2"]);
+    facts.known_hosts_files[0].link_target = None;
+    assert_eq!(plan(&facts).unwrap().descriptions(), ["/root/.ssh/known_hosts line 1: wrong ssh-rsa key for pve2"]);
 }
 
 #[test]

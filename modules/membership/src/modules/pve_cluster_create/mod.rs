@@ -26,7 +26,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         return update_lock(node, is_check, &args).map_err(lock_failure);
     }
     let cluster_name = args.cluster_name.clone();
-    let target = |own: &str| request_target(&cluster_name, own);
+    let target = |own_name: &str| request_target(&cluster_name, own_name);
     let mut session = Session::begin(node, args.timeout, is_check, Request::KIND, target)?;
     session.audit = args.audit;
     if let Some(text) = session.unfinished.take() {
@@ -34,11 +34,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let name = session.facts.node.clone();
     session.describe_attempt(&cluster_name, None, vec![name.clone()]);
-    let what = format!("node {name:?} cannot create cluster {cluster_name:?}");
-    let plan = plan::plan(&session.facts, &args).map_err(|problems| session.refusal(&what, &problems))?;
+    let context = format!("node {name:?} cannot create cluster {cluster_name:?}");
+    let plan = plan::plan(&session.facts, &args).map_err(|problems| session.refusal(&context, &problems))?;
     let address = own_address(&session.facts);
     let outcome: Result<Outcome, Failure> = match plan {
-        Plan::Keep { differences } => {
+        Plan::AlreadyExists { differences } => {
             let changed = session.attached.is_some();
             session.warnings.extend(differences);
             let msg = format!("node {name:?} is a quorate member of cluster {cluster_name:?}");
@@ -70,7 +70,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     })
 }
 
-/// Takes or releases the lock that a controller holds while it creates a cluster. The lock is stored below /run, so
+/// Takes or releases the lock that a controller holds while it creates a cluster. The lock is stored under /run, so
 /// this does not count as a change.
 fn update_lock(node: &Node, is_check: bool, args: &Args) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
@@ -90,10 +90,10 @@ fn lock_failure(error: anyhow::Error) -> Failure {
     Failure::from(error).with("claimed_by_another", is_locked)
 }
 
-fn request_target(cluster_name: &str, own: &str) -> String {
+fn request_target(cluster_name: &str, own_name: &str) -> String {
     let request = Request {
         cluster_name: cluster_name.to_owned(),
-        node: own.to_owned(),
+        node: own_name.to_owned(),
         links: Vec::new(),
         nodeid: 1,
         votes: 1,

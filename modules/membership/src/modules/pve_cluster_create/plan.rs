@@ -14,7 +14,7 @@ use crate::join::check;
 /// The action to take on this node.
 pub(super) enum Plan {
     /// The cluster already exists.
-    Keep {
+    AlreadyExists {
         /// The settings that differ from the arguments. They are not changed.
         differences: Vec<String>,
     },
@@ -39,7 +39,7 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
             )]);
         }
         Some(_) if facts.state == ClusterState::Member => {
-            return Ok(Plan::Keep { differences: differences(facts, args, &links) });
+            return Ok(Plan::AlreadyExists { differences: differences(facts, args, &links) });
         }
         Some(cluster) => {
             return Err(vec![format!(
@@ -84,29 +84,29 @@ fn preview(request: &Request, token_coefficient: Option<u32>) -> String {
 
 fn differences(facts: &NodeFacts, args: &Args, links: &[LinkAddress]) -> Vec<String> {
     let cluster = facts.cluster.as_ref();
-    let own = cluster.and_then(|cluster| cluster.nodes.iter().find(|node| node.name == facts.node));
-    let Some(own) = own else { return Vec::new() };
-    let mut found = Vec::new();
-    let mut compare = |what: &str, actual: String, requested: String| {
+    let own_entry = cluster.and_then(|cluster| cluster.nodes.iter().find(|node| node.name == facts.node));
+    let Some(own_entry) = own_entry else { return Vec::new() };
+    let mut warnings = Vec::new();
+    let mut compare = |setting: &str, actual: String, requested: String| {
         if actual != requested {
-            found.push(format!("{what} is {actual}, not {requested}: this module does not change an existing cluster"));
+            warnings.push(format!("{setting} is {actual}, not {requested}: this module does not change an existing cluster"));
         }
     };
     if args.links.is_some() {
         let requested: BTreeMap<u8, String> = by_number(links);
-        compare("the set of links", format!("{:?}", own.links), format!("{requested:?}"));
+        compare("the set of links", format!("{:?}", own_entry.links), format!("{requested:?}"));
     }
     // The defaults only apply to a new cluster, so an existing one is not compared with them.
     if args.nodeid != 1 {
-        compare("the node ID", own.nodeid.to_string(), args.nodeid.to_string());
+        compare("the node ID", own_entry.nodeid.to_string(), args.nodeid.to_string());
     }
     if args.votes != 1 {
-        compare("the number of votes", own.votes.to_string(), args.votes.to_string());
+        compare("the number of votes", own_entry.votes.to_string(), args.votes.to_string());
     }
     let conf = cluster.and_then(|cluster| CorosyncConf::parse(&cluster.text).ok());
     if let (Some(requested), Some(conf)) = (args.token_coefficient, conf) {
         let actual = conf.token_coefficient().map_or("not set".to_owned(), |value| value.to_string());
         compare("the token coefficient", actual, requested.to_string());
     }
-    found
+    warnings
 }

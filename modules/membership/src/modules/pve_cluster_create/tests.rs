@@ -44,12 +44,12 @@ fn first_run_creates_the_cluster_and_second_run_changes_nothing() {
 #[test]
 fn cloud_init_root_block_is_not_shared_with_the_cluster() {
     let fake = fresh_node("pve1", "10.88.0.11");
-    let block =
+    let blocking_line =
         "command=\"echo 'Please login as the user \\\"debian\\\"';exit 142\" ssh-ed25519 AAAAadmin admin\n";
-    fake.write("/etc/pve/priv/authorized_keys", format!("{block}{CONTROLLER_KEY}\n"));
+    fake.write("/etc/pve/priv/authorized_keys", format!("{blocking_line}{CONTROLLER_KEY}\n"));
     assert_eq!(call(&fake, args())["changed"], true);
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), format!("{CONTROLLER_KEY}\n"));
-    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{block}{CONTROLLER_KEY}\n"));
+    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), format!("{blocking_line}{CONTROLLER_KEY}\n"));
 }
 
 #[test]
@@ -70,15 +70,15 @@ fn api_that_denies_access_to_its_own_node_is_not_waited_for() {
 #[test]
 fn node_locked_by_another_controller_does_not_create_a_cluster() {
     let fake = fresh_node("pve1", "10.88.0.11");
-    let claim = |owner: &str, state: &str| {
+    let set_lock = |owner: &str, state: &str| {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
     };
     let before = state(&fake);
-    for claimed in [claim("a", "locked"), claim("a", "locked")] {
-        assert_eq!(claimed["changed"], false, "{claimed:?}");
+    for result in [set_lock("a", "locked"), set_lock("a", "locked")] {
+        assert_eq!(result["changed"], false, "{result:?}");
     }
     assert_unchanged(&fake, &before);
-    let other_owner = claim("b", "locked");
+    let other_owner = set_lock("b", "locked");
     assert!(other_owner["msg"].as_str().unwrap().contains("another controller"), "{other_owner:?}");
     assert_eq!(other_owner["claimed_by_another"], true, "{other_owner:?}");
     for args in [args(), json!({ "cluster_name": "prod", "claim": "b" })] {
@@ -86,14 +86,14 @@ fn node_locked_by_another_controller_does_not_create_a_cluster() {
         assert_eq!(refused["claimed_by_another"], true, "{refused:?}");
     }
     // Only the owner can release the lock, and a lock that is no longer held does not allow the creation.
-    claim("b", "unlocked");
+    set_lock("b", "unlocked");
     assert_eq!(call(&fake, args())["failed"], true);
-    claim("a", "unlocked");
+    set_lock("a", "unlocked");
     let expired = call(&fake, json!({ "cluster_name": "prod", "claim": "a" }));
     assert!(expired["msg"].as_str().unwrap().contains("expired"), "{expired:?}");
     assert_eq!(expired["claimed_by_another"], false, "{expired:?}");
     assert_unchanged(&fake, &before);
-    claim("a", "locked");
+    set_lock("a", "locked");
     let mut owner_args = args();
     owner_args["claim"] = json!("a");
     assert_eq!(call(&fake, owner_args)["changed"], true);
@@ -102,13 +102,13 @@ fn node_locked_by_another_controller_does_not_create_a_cluster() {
 #[test]
 fn former_states_claimed_and_released_take_and_release_the_lock() {
     let fake = fresh_node("pve1", "10.88.0.11");
-    let set = |owner: &str, state: &str| {
+    let set_lock = |owner: &str, state: &str| {
         call(&fake, json!({ "cluster_name": "prod", "state": state, "claim": owner }))
     };
-    assert_eq!(set("a", "claimed")["changed"], false);
-    assert_eq!(set("b", "locked")["claimed_by_another"], true);
-    assert_eq!(set("a", "released")["changed"], false);
-    assert_eq!(set("b", "locked")["changed"], false);
+    assert_eq!(set_lock("a", "claimed")["changed"], false);
+    assert_eq!(set_lock("b", "locked")["claimed_by_another"], true);
+    assert_eq!(set_lock("a", "released")["changed"], false);
+    assert_eq!(set_lock("b", "locked")["changed"], false);
 }
 
 #[test]
@@ -140,13 +140,13 @@ fn rerun_converges_after_a_kill_at_any_command() {
 
 #[test]
 fn creation_is_not_rolled_back_after_other_nodes_have_joined() {
-    let killed = |number| {
+    let kill_at = |number| {
         let fake = fresh_node("pve1", "10.88.0.11");
         let has_completed =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         (!has_completed).then_some(fake)
     };
-    let fake = (1..).map_while(killed).last().unwrap();
+    let fake = (1..).map_while(kill_at).last().unwrap();
     let conf = conf_with_second_node().replace("oracle", "prod");
     for path in ["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] {
         fake.write(path, &conf);

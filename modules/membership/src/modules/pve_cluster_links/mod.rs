@@ -36,11 +36,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         Session::begin(node, args.timeout, is_check, Request::KIND, |_| links::target(&cluster_name))?;
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
-    let what = format!("the links of {cluster_name:?} were not changed");
-    let status = session.inspect("ask every member for its links", |node| links::inspect(node, &cluster_name))?;
+    let context = format!("the links of {cluster_name:?} were not changed");
+    let status = session.inspect("query the links of every member", |node| links::inspect(node, &cluster_name))?;
     let desired = links::desired_links(&status.conf, &status.running.links, &nodes, &networks)
-        .map_err(|problems| session.refusal(&what, &problems))?;
-    let changes = session.inspect("order the changes", |_| status.running.changes(&desired))?;
+        .map_err(|problems| session.refusal(&context, &problems))?;
+    let changes = session.inspect("plan the order of the changes", |_| status.running.changes(&desired))?;
     let has_changes = !changes.is_empty() || status.is_rejected;
     let steps = Vec::from_iter(changes.iter().map(Change::to_string));
     let steps =
@@ -51,15 +51,15 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         }
         (true, true) => format!("the links of {cluster_name:?} would be changed: {steps}"),
         (true, false) => {
-            let armed = links::ha_armed_members(node, &status.conf)?.join(", ");
-            if !armed.is_empty() {
-                let problem = format!("HA is armed on {armed}: disarm it first with pve_ha_disarm");
-                return Err(session.refusal(&what, &[problem]));
+            let armed_members = links::ha_armed_members(node, &status.conf)?.join(", ");
+            if !armed_members.is_empty() {
+                let problem = format!("HA is armed on {armed_members}: disarm it first with pve_ha_disarm");
+                return Err(session.refusal(&context, &[problem]));
             }
             session.perform(Request {
                 cluster_name: cluster_name.clone(),
-                former: status.running.links.clone(),
-                wanted: desired.clone(),
+                previous: status.running.links.clone(),
+                desired: desired.clone(),
                 config_version: status.conf.config_version().unwrap_or_default(),
             })?;
             format!("the links of {cluster_name:?} were changed: {steps}")
@@ -91,10 +91,10 @@ fn with_link_results(outcome: Outcome, status: &LinkStatus, desired: &Links, cha
         .with("addresses", BTreeSet::from_iter(addresses))
 }
 
-fn diff(status: &LinkStatus, desired: &Links, writes: usize) -> Diff {
+fn diff(status: &LinkStatus, desired: &Links, write_count: usize) -> Diff {
     let mut after = status.conf.clone();
     after.set_links(desired);
-    (0..writes).for_each(|_| _ = after.increment_version());
+    (0..write_count).for_each(|_| _ = after.increment_version());
     Diff::text(SHARED_CONF, status.conf.render(), after.render())
 }
 

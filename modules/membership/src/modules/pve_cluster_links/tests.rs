@@ -40,24 +40,24 @@ fn links(fake: &Fake) -> String {
 #[test]
 fn link_changes_are_idempotent_and_keep_an_unspecified_priority() {
     let fake = cluster();
-    let mut second = args(&[(1, 89)]);
-    second["hosts"][1]["links"][0]["priority"] = json!(20);
+    let mut add_second_link = args(&[(1, 89)]);
+    add_second_link["hosts"][1]["links"][0]["priority"] = json!(20);
     let before = state(&fake);
-    let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, second.clone()), true)));
+    let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, add_second_link.clone()), true)));
     assert_eq!(
         preview["new_links"]["pve3"],
         json!([{"number": 1, "address": "10.89.0.13"}]),
         "{preview:?}"
     );
     assert_unchanged(&fake, &before);
-    for (args, after) in [
-        (second, "0 10.88.0.12 0, 1 10.89.0.12 20"),
+    for (args, expected_links) in [
+        (add_second_link, "0 10.88.0.12 0, 1 10.89.0.12 20"),
         (args(&[(1, 90)]), "0 10.88.0.12 0, 1 10.90.0.12 20"),
         (args(&[(0, 88)]), "0 10.88.0.12 0"),
         (args(&[(0, 91)]), "0 10.91.0.12 0"),
     ] {
         let result = call(&fake, args.clone());
-        assert_eq!(links(&fake), after, "{result:?}");
+        assert_eq!(links(&fake), expected_links, "{result:?}");
         assert_eq!((&result["changed"], &call(&fake, args)["changed"]), (&json!(true), &json!(false)));
     }
 }
@@ -99,10 +99,10 @@ fn rerun_reaches_the_desired_links_and_priority_after_a_kill_at_any_command() {
         let mut with_priority = args(&[(0, 88)]);
         with_priority["hosts"][0]["links"][0]["priority"] = json!(7);
         call(&fake, with_priority);
-        let moved = invocation(&MODULE, args(&[(0, 90)]));
-        let completed = killed_at(&fake, number, |node| run_module(run, node, &moved));
-        let again = call(&fake, args(&[(0, 90)]));
-        assert_eq!(links(&fake), "0 10.90.0.12 7", "{number}: {again:?}");
+        let move_link = invocation(&MODULE, args(&[(0, 90)]));
+        let completed = killed_at(&fake, number, |node| run_module(run, node, &move_link));
+        let rerun = call(&fake, args(&[(0, 90)]));
+        assert_eq!(links(&fake), "0 10.90.0.12 7", "{number}: {rerun:?}");
         if completed.is_some() {
             assert!(number > 16, "{number}");
             break;

@@ -29,44 +29,44 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 
 fn restore_quorum(node: &Node, args: &Args, is_check: bool, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
-    let (cluster, gone) = (&args.cluster_name, comma_list::split(&args.gone));
-    let refusal = |problems: Vec<String>| format!("nothing was changed:\n- {}", problems.join("\n- "));
-    let own = lost_members::gather_stable_facts(node, &gone)?;
+    let (cluster, lost_names) = (&args.cluster_name, comma_list::split(&args.gone));
+    let refusal_message = |problems: Vec<String>| format!("nothing was changed:\n- {}", problems.join("\n- "));
+    let own_facts = lost_members::gather_stable_facts(node, &lost_names)?;
     let plan =
-        lost_members::plan(cluster, &own, &args.nodes, &gone).map_err(|problems| anyhow::anyhow!(refusal(problems)))?;
+        lost_members::plan(cluster, &own_facts, &args.nodes, &lost_names).map_err(|problems| anyhow::anyhow!(refusal_message(problems)))?;
     let survivors = Vec::from_iter(plan.after.nodes().into_iter().map(|member| member.name));
-    let members = format!("{cluster:?} consists of {}", survivors.join(", "));
-    if !survivors.contains(&own.node) || !plan.has_changes(node)? {
-        return Ok(Outcome::unchanged(members).with("survivors", survivors));
+    let description = format!("{cluster:?} consists of {}", survivors.join(", "));
+    if !survivors.contains(&own_facts.node) || !plan.has_changes(node)? {
+        return Ok(Outcome::unchanged(description).with("survivors", survivors));
     }
     let reachable = plan.still_reachable(node, &args.nodes);
-    ensure!(reachable.is_empty(), refusal(reachable));
+    ensure!(reachable.is_empty(), refusal_message(reachable));
     let diff = Diff::text(SHARED_CONF, plan.before.render(), plan.after.render());
     let outcome = |msg: String| Outcome::changed(msg).with("survivors", &survivors).diff(diff);
     if is_check {
-        return Ok(outcome(format!("{} would continue without {}", survivors.join(", "), gone.join(", "))));
+        return Ok(outcome(format!("{} would continue without {}", survivors.join(", "), lost_names.join(", "))));
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let applied = steps.attempt(node, "start corosync without them", || plan.apply(node, deadline));
+    let apply_result = steps.attempt(node, "start corosync without the lost members", || plan.apply(node, deadline));
     let entry = Entry {
         operation: "give_up_members".to_owned(),
         duration: steps.elapsed(node),
-        ..Entry::for_cluster(cluster, gone.clone())
+        ..Entry::for_cluster(cluster, lost_names.clone())
     };
-    let is_quorate = args.audit.record_result(node, entry, applied, &mut steps.warnings)?;
+    let is_quorate = args.audit.record_result(node, entry, apply_result, &mut steps.warnings)?;
     // The members have already been removed, so a failure to list their guests is only a warning.
-    steps.warnings.extend(follow_up_notes(node, &plan, &gone).unwrap_or_else(|error| vec![format!("{error:#}")]));
+    steps.warnings.extend(follow_up_notes(node, &plan, &lost_names).unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(outcome(if is_quorate {
-        format!("{members} and has quorum")
+        format!("{description} and has quorum")
     } else {
-        format!("{members} but does not have quorum yet")
+        format!("{description} but does not have quorum yet")
     }))
 }
 
-fn follow_up_notes(node: &Node, plan: &Plan, gone: &[String]) -> anyhow::Result<Vec<String>> {
+fn follow_up_notes(node: &Node, plan: &Plan, lost_names: &[String]) -> anyhow::Result<Vec<String>> {
     let mut notes = Vec::new();
-    for name in gone {
+    for name in lost_names {
         let guests = Vec::from_iter(observe::guests(node, name)?.iter().map(u32::to_string)).join(", ");
         if !guests.is_empty() {
             notes.push(format!(

@@ -18,13 +18,13 @@ fn member(name: &str, online: &[&str]) -> Fake {
     fake
 }
 
-fn call(responding: &[&Fake], gone: &str, is_check: bool) -> Map<String, Value> {
+fn call(responding: &[&Fake], lost_names: &str, is_check: bool) -> Map<String, Value> {
     let node_entry = |fake: &&Fake| {
         let facts = gather(&fake.node(), Duration::from_secs(1));
         json!({"name": facts.node, "address": facts.address, "info": facts})
     };
     let nodes = Vec::from_iter(responding.iter().map(node_entry));
-    let mut call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [gone]}));
+    let mut call = invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [lost_names]}));
     call.check_mode = is_check;
     fields(run_module(run, &responding[0].node(), &call))
 }
@@ -63,19 +63,19 @@ fn rerun_completes_a_run_that_was_killed_while_corosync_was_stopped() {
 
 #[test]
 fn refuses_unless_quorum_is_lost_and_exactly_the_given_members_are_offline() {
-    let (alone, second, pair) = (member("pve1", &[]), member("pve2", &[]), member("pve1", &["pve2"]));
+    let (isolated, second, with_peer_online) = (member("pve1", &[]), member("pve2", &[]), member("pve1", &["pve2"]));
     let reachable = member("pve1", &[]);
     reachable.machine().ports.insert("10.88.0.13:22".parse().unwrap(), Port::Open);
     let cases: [(&[&Fake], &str, &str); 5] = [
-        (&[&alone, &second], "pve2,pve3", "pve2 is reachable, so it is not lost"),
-        (&[&alone], "pve2,pve4", "pve3 is not specified as lost"),
-        (&[&pair], "pve2,pve3", "corosync on pve1 reports pve2 as online"),
-        (&[&pair, &second], "pve3", "the cluster has quorum"),
+        (&[&isolated, &second], "pve2,pve3", "pve2 is reachable, so it is not lost"),
+        (&[&isolated], "pve2,pve4", "pve3 is not specified as lost"),
+        (&[&with_peer_online], "pve2,pve3", "corosync on pve1 reports pve2 as online"),
+        (&[&with_peer_online, &second], "pve3", "the cluster has quorum"),
         (&[&reachable], "pve2,pve3", "pve3 still responds at 10.88.0.13 port 22"),
     ];
-    for (responding, gone, expected) in cases {
+    for (responding, lost_names, expected) in cases {
         let before = read_tree(&responding[0].path("/"));
-        let result = call(responding, gone, false);
+        let result = call(responding, lost_names, false);
         assert!(result["failed"] == true && result["msg"].to_string().contains(expected), "{result:?}");
         assert!(before == read_tree(&responding[0].path("/")), "{expected}");
     }
@@ -84,9 +84,9 @@ fn refuses_unless_quorum_is_lost_and_exactly_the_given_members_are_offline() {
 #[test]
 fn waits_for_corosync_to_notice_recently_lost_members() {
     let fake = member("pve1", &["pve2", "pve3"]);
-    let lost = fake.machine().clock + Duration::from_secs(11);
+    let lost_at = fake.machine().clock + Duration::from_secs(11);
     fake.on(move |machine, _| {
-        if machine.clock > lost {
+        if machine.clock > lost_at {
             machine.online = Some([].into());
         }
         None

@@ -31,35 +31,35 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let (mut applied, mut failed) = (Vec::new(), Vec::new());
     if args.apply {
         names::ensure_root(node)?;
-        let own = names::own_name(node)?;
+        let own_name = names::own_name(node)?;
         let local_findings: Vec<&Finding> = diagnosis
             .diagnoses
             .iter()
-            .filter(|found| found.node == own && LOCAL_ACTIONS.contains(&found.action))
+            .filter(|finding| finding.node == own_name && LOCAL_ACTIONS.contains(&finding.action))
             .collect();
         if !local_findings.is_empty() && !is_check {
             args.audit.ensure_writable(node)?;
         }
-        for found in local_findings {
+        for finding in local_findings {
             if is_check {
-                applied.push(format!("{own} [{}]: {} (would be applied)", found.id, found.hint));
+                applied.push(format!("{own_name} [{}]: {} (would be applied)", finding.id, finding.hint));
                 continue;
             }
-            let done = steps.attempt(node, &found.id, || {
-                recovery::apply(node, found, diagnosis.newest_conf.as_deref(), deadline)
+            let apply_result = steps.attempt(node, &finding.id, || {
+                recovery::apply(node, finding, diagnosis.newest_conf.as_deref(), deadline)
             });
             let entry = Entry {
                 cluster: args.cluster_name.clone(),
                 operation: "recover".to_owned(),
-                method: Some(found.id.clone()),
-                subjects: vec![own.clone()],
+                method: Some(finding.id.clone()),
+                subjects: vec![own_name.clone()],
                 duration: steps.elapsed(node),
                 ..Entry::default()
             };
             // An audit log failure must neither invalidate a completed repair nor block the next remedy.
-            match AuditPolicy::BestEffort.record_result(node, entry, done, &mut steps.warnings) {
-                Ok(text) => applied.push(format!("{own} [{}]: {text}", found.id)),
-                Err(error) => failed.push(format!("{own} [{}]: {error:#}", found.id)),
+            match AuditPolicy::BestEffort.record_result(node, entry, apply_result, &mut steps.warnings) {
+                Ok(text) => applied.push(format!("{own_name} [{}]: {text}", finding.id)),
+                Err(error) => failed.push(format!("{own_name} [{}]: {error:#}", finding.id)),
             }
         }
     }
@@ -70,7 +70,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (count, ..) => format!("{count} problem(s) found in {:?}", args.cluster_name),
     };
     let fields = serde_json::json!({
-        "diagnoses": diagnosis.diagnoses.iter().map(as_result).collect::<Vec<_>>(),
+        "diagnoses": diagnosis.diagnoses.iter().map(finding_to_json).collect::<Vec<_>>(),
         "report": report(&args.nodes, &diagnosis),
         "apply_on": LOCAL_ACTIONS.iter().flat_map(|action| diagnosis.nodes(*action)).collect::<BTreeSet<_>>(),
         "withdraw": diagnosis.nodes(Action::Withdraw),
@@ -86,8 +86,8 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 }
 
 /// Converts a finding into an entry of the `diagnoses` return value.
-fn as_result(found: &Finding) -> serde_json::Value {
-    let Finding { id, node, finding, hint, action, .. } = found;
+fn finding_to_json(diagnosis: &Finding) -> serde_json::Value {
+    let Finding { id, node, finding, hint, action, .. } = diagnosis;
     serde_json::json!({"id": id, "node": node, "finding": finding, "remedy": hint, "action": action})
 }
 
@@ -102,8 +102,8 @@ fn report(nodes: &[DesiredNode], diagnosis: &Diagnosis) -> Vec<String> {
         };
         let conf = facts.cluster.as_ref();
         let online =
-            conf.into_iter().flat_map(|conf| &conf.nodes).filter(|listed| listed.online == Some(true));
-        let online: Vec<&str> = online.map(|listed| listed.name.as_str()).collect();
+            conf.into_iter().flat_map(|conf| &conf.nodes).filter(|conf_node| conf_node.online == Some(true));
+        let online: Vec<&str> = online.map(|conf_node| conf_node.name.as_str()).collect();
         let state = serde_json::json!(facts.state);
         lines.push(format!(
             "{:16} {:12} {:7} {:9} {}",
@@ -112,16 +112,16 @@ fn report(nodes: &[DesiredNode], diagnosis: &Diagnosis) -> Vec<String> {
             conf.map_or_else(|| "-".to_owned(), |conf| conf.config_version.to_string()),
             facts.quorum.as_ref().map_or_else(
                 || "-".to_owned(),
-                |votes| format!("{}/{}", votes.total_votes, votes.expected_votes)
+                |quorum| format!("{}/{}", quorum.total_votes, quorum.expected_votes)
             ),
             if online.is_empty() { "-".to_owned() } else { online.join(" ") }
         ));
     }
-    for found in &diagnosis.diagnoses {
-        let label = if found.action == Action::Manual { "manual fix" } else { "safe to apply" };
-        let node = if found.node.is_empty() { "cluster" } else { &found.node };
-        lines.push(format!("{node} {found}"));
-        lines.push(format!("    {label}: {}", found.hint));
+    for finding in &diagnosis.diagnoses {
+        let label = if finding.action == Action::Manual { "manual fix" } else { "safe to apply" };
+        let node = if finding.node.is_empty() { "cluster" } else { &finding.node };
+        lines.push(format!("{node} {finding}"));
+        lines.push(format!("    {label}: {}", finding.hint));
     }
     lines
 }

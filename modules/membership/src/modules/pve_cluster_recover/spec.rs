@@ -45,10 +45,11 @@ const TABLE: Spec = Spec {
                 Ret::new(
                     "id",
                     Kind::Str,
-                    &["V(unreachable), V(unknown-node), V(unfinished-operation), V(broken-configuration), V(other-cluster), \
-                       V(address-not-local), V(remnants), V(two-quorate-parts), V(no-quorum), V(duplicate-nodeid), \
-                       V(removed), V(not-reloaded), V(half-member), V(authkey-differs), V(older-configuration), V(service-down), V(cut-off) or \
-                       V(incomplete-member)."],
+                    &["V(unreachable), V(not-known), V(unknown-node), V(unfinished-operation), \
+                         V(broken-configuration), V(other-cluster), V(address-not-local), V(remnants), \
+                         V(two-quorate-parts), V(no-quorum), V(duplicate-nodeid), V(renamed), V(removed), \
+                         V(not-reloaded), V(half-member), V(authkey-differs), V(older-configuration), \
+                         V(service-down), V(cut-off), V(old-address) or V(incomplete-member)."],
                 ),
                 Ret::new("node", Kind::Str, &["The affected node. Empty if the problem concerns the whole cluster."]),
                 Ret::new("finding", Kind::Str, &["A description of the problem."]),

@@ -42,7 +42,7 @@ fn check_and_repair(
     let mut plan = trust::plan(&facts)?;
     if plan.has_work() && !is_check {
         audit.ensure_writable(node)?;
-        let repaired = steps.attempt(node, "repair it", || trust::apply(node, request, deadline));
+        let repaired = steps.attempt(node, "apply the repairs", || trust::apply(node, request, deadline));
         let entry = Entry {
             cluster: request.cluster_name.clone(),
             operation: "mend_trust".to_owned(),
@@ -52,15 +52,15 @@ fn check_and_repair(
         };
         plan = audit.record_result(node, entry, repaired, &mut steps.warnings)?;
     }
-    let lines = plan.lines();
+    let descriptions = plan.descriptions();
     let changed = plan.has_work();
     let msg = match (changed, is_check) {
         (false, _) => format!("the keys and the certificate of node {:?} are correct", facts.node_name),
-        (true, true) => format!("would be repaired: {}", lines.join("; ")),
-        (true, false) => format!("repaired: {}", lines.join("; ")),
+        (true, true) => format!("would be repaired: {}", descriptions.join("; ")),
+        (true, false) => format!("repaired: {}", descriptions.join("; ")),
     };
     let outcome = Outcome::new(changed, msg)
-        .with("mended", &lines)
+        .with("mended", &descriptions)
         .with("unverified", &facts.unverified)
         .with("notes", &plan.notes);
     let outcome = diffs(&facts, &plan).into_iter().fold(outcome, Outcome::diff);
@@ -73,14 +73,14 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
         let (before, after) = (String::from_utf8_lossy(&edit.before), String::from_utf8_lossy(&edit.after));
         diffs.push(Diff::text(&edit.path, before, after));
     }
-    if !plan.keys.is_empty() {
-        diffs.push(Diff::text("root's keys", plan.keys.join("\n") + "\n", "as set up by Proxmox VE\n"));
+    if !plan.key_problems.is_empty() {
+        diffs.push(Diff::text("root's keys", plan.key_problems.join("\n") + "\n", "as set up by Proxmox VE\n"));
     }
     if !plan.cloud_init_blocks.is_empty() {
         let keys: String = plan.cloud_init_blocks.iter().map(|block| format!("{} blocked\n", block.key)).collect();
         diffs.push(Diff::text("/etc/pve/priv/authorized_keys", keys, ""));
     }
-    if let Some(problem) = &plan.certificate {
+    if let Some(problem) = &plan.certificate_problem {
         let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.node_name);
         diffs.push(Diff::text(
             &path,
@@ -88,7 +88,7 @@ fn diffs(facts: &Facts, plan: &Plan) -> Vec<Diff> {
             "a new certificate signed by the cluster CA\n",
         ));
     }
-    if let Some(problem_text) = &plan.api {
+    if let Some(problem_text) = &plan.api_problem {
         diffs.push(Diff::text("pveproxy", format!("{problem_text}\n"), "the API serves the node's certificate\n"));
     }
     diffs

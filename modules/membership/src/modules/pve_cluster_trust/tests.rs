@@ -25,8 +25,8 @@ const OWN_PEM: &str = "/etc/pve/nodes/pve1/pve-ssl.pem";
 const OWN_KEY: &str = "/etc/pve/nodes/pve1/pve-ssl.key";
 const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
 
-fn pem(what: &str) -> String {
-    format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64::encode(what.as_bytes()))
+fn pem(label: &str) -> String {
+    format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", base64::encode(label.as_bytes()))
 }
 
 /// Returns pve1 of a three-node cluster, as set up by Proxmox VE. The fake openssl bases its verdict on the label that
@@ -35,40 +35,40 @@ fn member() -> Fake {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     fake.on(|machine, cmd| {
-        let has_label = |what: &str| cmd.input().contains(&base64::encode(what.as_bytes()));
+        let has_label = |label: &str| cmd.input().contains(&base64::encode(label.as_bytes()));
         let line = cmd.line();
-        let refused = |stdout: &str, stderr: &str| {
+        let failure_output = |stdout: &str, stderr: &str| {
             Some(Ok(Output { code: Some(1), stdout: stdout.to_owned(), stderr: stderr.to_owned() }))
         };
-        let printed =
+        let success_output =
             |text: &str| Some(Ok(Output { code: Some(0), stdout: text.to_owned(), stderr: String::new() }));
         match cmd.program.as_str() {
             "systemctl" if line == "systemctl reload-or-restart pveproxy" => {
                 machine.served_fingerprint = None;
                 None
             }
-            "openssl" if has_label("garbage") => refused("", "Could not find certificate"),
+            "openssl" if has_label("garbage") => failure_output("", "Could not find certificate"),
             "openssl" if has_label("ended") && line.contains("-checkend") => {
-                refused("notAfter=Jan  1 00:00:00 2026 GMT\n", "")
+                failure_output("notAfter=Jan  1 00:00:00 2026 GMT\n", "")
             }
-            "openssl" if has_label("soon") && line.contains("-checkend 2592000") => refused("", ""),
+            "openssl" if has_label("soon") && line.contains("-checkend 2592000") => failure_output("", ""),
             "openssl" if has_label("foreign") && line.contains("verify") => {
-                refused("", "error 20 at 0 depth lookup")
+                failure_output("", "error 20 at 0 depth lookup")
             }
             "openssl" if has_label("of another") && line.contains("-checkhost") => {
-                printed("notAfter=x\nHostname pve1 does NOT match certificate\n")
+                success_output("notAfter=x\nHostname pve1 does NOT match certificate\n")
             }
-            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "broken" => refused("", "no key"),
-            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "another" => printed("another"),
+            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "broken" => failure_output("", "no key"),
+            "openssl" if line == "openssl pkey -pubout" && cmd.input() == "another" => success_output("another"),
             _ => None,
         }
     });
     fake.write("/root/.ssh/id_rsa.pub", "ssh-rsa AAAAown root@pve1\n");
     fake.write(SHARED_KEYS, "ssh-rsa AAAAown root@pve1\nssh-rsa AAAAtwo root@pve2\n");
     symlink(SHARED_KEYS, fake.path("/root/.ssh/authorized_keys")).unwrap();
-    let own = fake.machine().read("/etc/ssh/ssh_host_ed25519_key.pub");
-    let own = own.rsplit_once(' ').unwrap().0;
-    fake.write("/etc/pve/nodes/pve1/ssh_known_hosts", format!("pve1 {own}"));
+    let own_host_key = fake.machine().read("/etc/ssh/ssh_host_ed25519_key.pub");
+    let own_host_key = own_host_key.rsplit_once(' ').unwrap().0;
+    fake.write("/etc/pve/nodes/pve1/ssh_known_hosts", format!("pve1 {own_host_key}"));
     for (name, key) in [("pve2", KEYS[0]), ("pve3", KEYS[1])] {
         fake.write(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"), format!("{name} ssh-ed25519 {key}"));
         fake.write(&format!("/etc/pve/nodes/{name}/pve-ssl.pem"), pem("garbage"));
@@ -119,9 +119,9 @@ fn assert_repairs(break_node: impl FnOnce(&Fake), expected: &[&str]) -> Fake {
     let repaired = call(&fake, false);
     assert_eq!((&repaired["changed"], &repaired["mended"]), (&json!(true), &json!(expected)), "{repaired:?}");
     let after = state(&fake);
-    let again = call(&fake, false);
+    let rerun = call(&fake, false);
     assert_eq!(
-        (&again["changed"], &again["mended"], &again["diff"]),
+        (&rerun["changed"], &rerun["mended"], &rerun["diff"]),
         (&json!(false), &json!([]), &json!([]))
     );
     assert_unchanged(&fake, &after);
@@ -161,7 +161,7 @@ fn published_host_key_of_another_member_is_corrected() {
 #[test]
 fn each_certificate_problem_renews_only_the_local_certificate() {
     let foreign_ca = "the certificate is not signed by this cluster's CA: error 20 at 0 depth lookup";
-    for (what, expected) in [
+    for (label, expected) in [
         ("garbage", "openssl can't read /etc/pve/nodes/pve1/pve-ssl.pem: Could not find certificate"),
         ("ended", "the certificate expired on Nov 22 15:00:00 2028 GMT"),
         ("soon", "the certificate expires on Nov 22 15:00:00 2028 GMT"),
@@ -173,13 +173,13 @@ fn each_certificate_problem_renews_only_the_local_certificate() {
                 fake.write("/etc/pve/nodes/pve1/pveproxy-ssl.pem", pem("garbage"));
                 fake.machine().served_fingerprint =
                     Some(formats::certificate::fingerprint_of_pem(&pem("garbage")).unwrap());
-                fake.write(OWN_PEM, pem(what));
+                fake.write(OWN_PEM, pem(label));
                 // Once the certificate is valid, the one that the API serves is checked too.
                 fs::remove_file(fake.path("/etc/pve/nodes/pve1/pveproxy-ssl.pem")).unwrap();
             },
             &[expected],
         );
-        assert!(!fake.machine().read(OWN_PEM).contains(&base64::encode(what.as_bytes())));
+        assert!(!fake.machine().read(OWN_PEM).contains(&base64::encode(label.as_bytes())));
         assert_eq!(fake.machine().served_fingerprint, None, "the API was not reloaded");
         for other in ["pve2", "pve3"] {
             assert_eq!(fake.machine().read(&format!("/etc/pve/nodes/{other}/pve-ssl.pem")), pem("garbage"));
@@ -195,8 +195,8 @@ fn missing_certificate_and_unusable_key_are_repaired() {
     let delete = |path: &'static str| move |fake: &Fake| fs::remove_file(fake.path(path)).unwrap();
     assert_repairs(delete(OWN_PEM), &["/etc/pve/nodes/pve1/pve-ssl.pem is missing"]);
     assert_repairs(delete(OWN_KEY), &["the certificate's key, pve-ssl.key, is missing"]);
-    let broken = |fake: &Fake| fake.write(OWN_KEY, "broken");
-    let fake = assert_repairs(broken, &["openssl can't read the certificate's key, pve-ssl.key"]);
+    let corrupt_key = |fake: &Fake| fake.write(OWN_KEY, "broken");
+    let fake = assert_repairs(corrupt_key, &["openssl can't read the certificate's key, pve-ssl.key"]);
     assert_eq!(fake.machine().read(OWN_KEY), "key");
 }
 
@@ -318,12 +318,12 @@ fn nothing_is_changed_without_quorum_or_with_mismatched_facts() {
 #[test]
 fn entries_for_a_member_without_facts_are_left_unchanged() {
     let fake = member();
-    let wrong = format!("pve2 ssh-ed25519 {}\n", KEYS[2]);
-    fake.write("/root/.ssh/known_hosts", &wrong);
+    let wrong_entry = format!("pve2 ssh-ed25519 {}\n", KEYS[2]);
+    fake.write("/root/.ssh/known_hosts", &wrong_entry);
     let args = json!({"cluster_name": "oracle", "nodes": [{"name": "pve2", "address": "10.88.0.12"}]});
     let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
     assert_eq!((&result["changed"], &result["unverified"]), (&json!(false), &json!(["pve2", "pve3"])));
-    assert_eq!(fake.machine().read("/root/.ssh/known_hosts"), wrong);
+    assert_eq!(fake.machine().read("/root/.ssh/known_hosts"), wrong_entry);
 }
 
 #[test]
@@ -425,10 +425,10 @@ fn key_of_a_former_member_is_not_kept_as_an_administrator_key() {
     let removed = tools::ssh_keys::fingerprint_of("AAAAfour").unwrap();
     fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{removed} pve4\n"));
     fake.write("/etc/pve/nodes/pve5/pve-ssl.pem", "");
-    let desk = "ssh-ed25519 AAAAdesk root@desk\n";
-    fake.write(link, format!("no-pty ssh-rsa AAAAfour backup\n{desk}ssh-rsa AAAAfive root@pve5\n"));
+    let admin_key = "ssh-ed25519 AAAAdesk root@desk\n";
+    fake.write(link, format!("no-pty ssh-rsa AAAAfour backup\n{admin_key}ssh-rsa AAAAfive root@pve5\n"));
     let preview = call(&fake, true)["notes"].to_string();
     assert_eq!(call(&fake, false)["changed"], true);
-    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), desk);
+    assert_eq!(fake.machine().read("/root/.ssh/authorized_keys2"), admin_key);
     assert!(preview.contains("root@desk") && preview.contains("former members pve4, pve5"), "{preview}");
 }

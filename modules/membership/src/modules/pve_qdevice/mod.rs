@@ -59,11 +59,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         refusals: Vec::new(),
     };
     let mut steps = Steps::start(node);
-    let result = steps.attempt(node, "quorum device", || {
+    let result = steps.attempt(node, "configure the quorum device", || {
         names::ensure_root(node)?;
         match run.state {
             State::Serving => run.serve(),
-            State::Forgotten => run.forget(),
+            State::Forgotten => run.remove_certificate(),
             State::Paused => run.remove(),
             State::Requested => run.set_up(),
             State::Absent => run.remove().and_then(|outcome| run.end_pause(outcome)),
@@ -87,27 +87,27 @@ impl Run<'_> {
         let (node, deadline) = (self.node, self.deadline);
         let (cluster, requests) = (self.request.cluster_name.clone(), std::mem::take(&mut self.requests));
         let serve = |is_check: bool| qnetd::serve(node, &cluster, &requests, is_check, deadline);
-        let mut service = serve(true)?;
+        let mut setup = serve(true)?;
         if !self.is_check {
-            let has_changes = !service.done.is_empty();
-            service = if has_changes { self.audited(|| serve(false))? } else { serve(false)? };
+            let has_changes = !setup.actions.is_empty();
+            setup = if has_changes { self.audited(|| serve(false))? } else { serve(false)? };
         }
-        let outcome = build_outcome("QNetd is already running on this host", &service.done)
-            .with("certificates", Value::Object(service.certificates));
-        Ok(match service.ca {
+        let outcome = build_outcome("QNetd is already running on this host", &setup.actions)
+            .with("certificates", Value::Object(setup.certificates));
+        Ok(match setup.ca {
             Some(pem) => outcome.with("ca", Value::String(pem)),
             None => outcome,
         })
     }
 
-    fn forget(&mut self) -> StateResult {
+    fn remove_certificate(&mut self) -> StateResult {
         let (node, cluster) = (self.node, self.request.cluster_name.clone());
-        let exists = qnetd::forget(node, &cluster, true)?;
+        let exists = qnetd::remove_certificate(node, &cluster, true)?;
         if exists && !self.is_check {
-            self.audited(|| qnetd::forget(node, &cluster, false))?;
+            self.audited(|| qnetd::remove_certificate(node, &cluster, false))?;
         }
-        let done = [format!("certificate of cluster {cluster:?} removed")];
-        Ok(build_outcome("this host has no certificate for the cluster", if exists { &done } else { &[] }))
+        let actions = [format!("certificate of cluster {cluster:?} removed")];
+        Ok(build_outcome("this host has no certificate for the cluster", if exists { &actions } else { &[] }))
     }
 
     fn set_up(&mut self) -> StateResult {
@@ -144,8 +144,8 @@ impl Run<'_> {
             let signing_request = self.audited(|| qdevice::request_certificate(node, &request, &facts, deadline))?;
             return Ok(build_outcome("", &["key and certificate request created".to_owned()]).with("request", signing_request));
         }
-        let done = self.audited(|| qdevice::set_up(node, &request, &facts, deadline))?;
-        Ok(build_outcome("", &done).diff(diff))
+        let actions = self.audited(|| qdevice::set_up(node, &request, &facts, deadline))?;
+        Ok(build_outcome("", &actions).diff(diff))
     }
 
     fn remove(&mut self) -> StateResult {
@@ -161,12 +161,12 @@ impl Run<'_> {
         if self.is_check {
             return Ok(build_outcome("", &["the device would be removed".to_owned()]).diff(diff));
         }
-        let paused = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
-        let done = self.audited(|| {
-            paused.map_or(Ok(()), |host| qdevice::record_pause(node, host))?;
+        let paused_host = facts.conf.qdevice_host().filter(|_| self.state == State::Paused);
+        let actions = self.audited(|| {
+            paused_host.map_or(Ok(()), |host| qdevice::record_pause(node, host))?;
             qdevice::remove(node, &request, deadline)
         })?;
-        let outcome = build_outcome("", &done).diff(diff);
+        let outcome = build_outcome("", &actions).diff(diff);
         let offline = qdevice::offline_nodes(&facts);
         Ok(match offline.is_empty() {
             true => outcome,
@@ -190,8 +190,8 @@ impl Run<'_> {
 
     fn ensure_all_members_included(&self, facts: &Facts) -> anyhow::Result<()> {
         let Some(members) = &self.members else { return Ok(()) };
-        let listed = facts.conf.nodes().into_iter().map(|node| node.name);
-        let missing: Vec<String> = listed.filter(|name| !members.contains(name)).collect();
+        let configured_names = facts.conf.nodes().into_iter().map(|node| node.name);
+        let missing: Vec<String> = configured_names.filter(|name| !members.contains(name)).collect();
         anyhow::ensure!(
             missing.is_empty(),
             "some members ({}) are unreachable, excluded by --limit or not in the inventory, but every member needs \
@@ -211,7 +211,7 @@ impl Run<'_> {
             return Ok(());
         }
         if !self.is_check {
-            let entry = Entry { result: "refused".to_owned(), ..self.entry() };
+            let entry = Entry { result: "refused".to_owned(), ..self.audit_entry() };
             audit::record_or_warn(self.node, entry, &mut self.warnings);
         }
         anyhow::bail!("{}", self.refusal_messages().join("; "))
@@ -223,11 +223,11 @@ impl Run<'_> {
         let started = self.node.monotonic();
         let result = work();
         let duration = self.node.monotonic().saturating_sub(started).as_secs_f64();
-        let entry = Entry { duration, ..self.entry() };
+        let entry = Entry { duration, ..self.audit_entry() };
         self.audit.record_result(self.node, entry, result, &mut self.warnings)
     }
 
-    fn entry(&self) -> Entry {
+    fn audit_entry(&self) -> Entry {
         Entry {
             cluster: self.request.cluster_name.clone(),
             operation: "qdevice".to_owned(),
@@ -239,9 +239,9 @@ impl Run<'_> {
 }
 
 /// Builds the outcome from the actions taken, or with `unchanged_msg` if there were none.
-fn build_outcome(unchanged_msg: &str, done: &[String]) -> Outcome {
-    let msg = if done.is_empty() { unchanged_msg.to_owned() } else { done.join("; ") };
-    Outcome::new(!done.is_empty(), msg).with("done", done)
+fn build_outcome(unchanged_msg: &str, actions: &[String]) -> Outcome {
+    let msg = if actions.is_empty() { unchanged_msg.to_owned() } else { actions.join("; ") };
+    Outcome::new(!actions.is_empty(), msg).with("done", actions)
 }
 
 fn diff(facts: &Facts, request: &Request) -> Diff {

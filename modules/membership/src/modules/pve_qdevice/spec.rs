@@ -118,7 +118,7 @@ const TABLE: Spec = Spec {
         Ret::new("faults", Kind::List, &["The reasons for the refusal, each with its ID."])
             .elements(Kind::Str)
             .returned("when refused"),
-        Ret::new("refusals", Kind::List, &["The IDs of the reasons for the refusal."])
+        Ret::new("refusals", Kind::List, &["The IDs of the checks that failed."])
             .elements(Kind::Str)
             .returned("when refused")
             .sample(r#"["not-installed"]"#),

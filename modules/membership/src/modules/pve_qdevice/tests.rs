@@ -114,17 +114,17 @@ fn with_quorum_options(lines: &str) -> Fake {
 fn two_node_is_removed_when_the_device_is_added_and_restored_on_failure() {
     let (fake, host) = (with_quorum_options("  two_node: 1\n  wait_for_all: 0\n"), qnetd());
     let before = conf(&fake);
-    let done = set_up(&fake, &host).pop().unwrap();
-    assert!(done["done"].to_string().contains(r#"\"two_node: 1\" removed from corosync.conf"#), "{done:?}");
+    let result = set_up(&fake, &host).pop().unwrap();
+    assert!(result["done"].to_string().contains(r#"\"two_node: 1\" removed from corosync.conf"#), "{result:?}");
     let after = conf(&fake);
     assert!(!after.quorum_options().two_node && after.problems().is_empty());
     assert_eq!(after.config_version(), before.config_version().map(|version| version + 1));
 
-    let silent = with_quorum_options("  two_node: 1\n  wait_for_all: 0\n");
-    silent.machine().qnetd_votes = false;
-    let failed = set_up(&silent, &host).pop().unwrap();
+    let without_vote = with_quorum_options("  two_node: 1\n  wait_for_all: 0\n");
+    without_vote.machine().qnetd_votes = false;
+    let failed = set_up(&without_vote, &host).pop().unwrap();
     assert!(failed["msg"].as_str().unwrap().contains("the change was rolled back"), "{failed:?}");
-    assert_eq!(conf(&silent).quorum_options(), before.quorum_options());
+    assert_eq!(conf(&without_vote).quorum_options(), before.quorum_options());
 }
 
 #[test]
@@ -160,9 +160,9 @@ fn removal_restores_the_previous_state() {
     let mut after = state(&fake);
     // Only the config version differs from the original configuration.
     for path in [CONF, "/etc/corosync/corosync.conf"] {
-        let version = |text: &String| text.replace("config_version: 4", "config_version: 2");
+        let reset_version = |text: &String| text.replace("config_version: 4", "config_version: 2");
         let path = fake.path(path);
-        after.entry(path).and_modify(|text| *text = version(text));
+        after.entry(path).and_modify(|text| *text = reset_version(text));
     }
     assert_eq!(after, before);
     assert_eq!(call(&fake, json!({"state": "absent"}))["changed"], false);
@@ -262,19 +262,19 @@ fn device_stays_in_corosync_conf_while_another_member_uses_it() {
 
 #[test]
 fn member_gets_a_new_certificate_when_the_host_has_another_ca() {
-    let (fake, old) = (member(), qnetd());
-    set_up(&fake, &old);
-    let new = qnetd();
-    new.machine().hostname = "replaced".to_owned();
-    new.write("/proc/sys/kernel/hostname", "replaced\n");
-    let results = set_up(&fake, &new);
+    let (fake, old_host) = (member(), qnetd());
+    set_up(&fake, &old_host);
+    let new_host = qnetd();
+    new_host.machine().hostname = "replaced".to_owned();
+    new_host.write("/proc/sys/kernel/hostname", "replaced\n");
+    let results = set_up(&fake, &new_host);
     assert!(results.iter().all(|result| result["changed"] == true), "{results:?}");
     assert_eq!(conf(&fake).qdevice_votes(), 1);
 }
 
 #[test]
 fn every_refusal_is_reported_before_anything_changes() {
-    let refused = |change: &dyn Fn(&Fake), args: Value, id: &str| {
+    let assert_refused = |change: &dyn Fn(&Fake), args: Value, id: &str| {
         let fake = member();
         change(&fake);
         let before = state(&fake);
@@ -293,36 +293,36 @@ fn every_refusal_is_reported_before_anything_changes() {
         fake.machine().write(CONF, changed.render());
         fake.machine().write("/etc/corosync/corosync.conf", changed.render());
     };
-    refused(&|fake| rewrite(fake, &|conf| _ = conf.remove_node("pve2")), request_args(), "odd-votes");
+    assert_refused(&|fake| rewrite(fake, &|conf| _ = conf.remove_node("pve2")), request_args(), "odd-votes");
     let with_extra_vote = |conf: &mut CorosyncConf| {
         let node = conf.node("pve2").unwrap();
         conf.upsert_node(&formats::corosync_conf::ConfNode { votes: 2, ..node });
     };
-    refused(&|fake| rewrite(fake, &with_extra_vote), request_args(), "odd-votes");
-    let alone = |fake: &Fake| fake.machine().online = Some(std::collections::BTreeSet::new());
-    refused(&alone, request_args(), "nodes-offline");
-    refused(&alone, request_args(), "no-quorum");
-    refused(&|fake| rewrite(fake, &|conf| conf.set_qdevice("10.88.0.31")), request_args(), "other-device");
-    refused(&|_| {}, json!({"state": "requested", "host": "10.88.0.12"}), "host-is-member");
-    let silent =
+    assert_refused(&|fake| rewrite(fake, &with_extra_vote), request_args(), "odd-votes");
+    let isolate = |fake: &Fake| fake.machine().online = Some(std::collections::BTreeSet::new());
+    assert_refused(&isolate, request_args(), "nodes-offline");
+    assert_refused(&isolate, request_args(), "no-quorum");
+    assert_refused(&|fake| rewrite(fake, &|conf| conf.set_qdevice("10.88.0.31")), request_args(), "other-device");
+    assert_refused(&|_| {}, json!({"state": "requested", "host": "10.88.0.12"}), "host-is-member");
+    let drop_packets =
         |fake: &Fake| _ = fake.machine().ports.insert(format!("{HOST}:5403").parse().unwrap(), Port::Silent);
-    refused(&silent, request_args(), "qnetd-unreachable");
+    assert_refused(&drop_packets, request_args(), "qnetd-unreachable");
     // Once QNetd is set up, a refused connection also counts as unreachable.
     let ca = call(&qnetd(), json!({"state": "serving"}))["ca"].clone();
-    let closed = |fake: &Fake| fake.machine().ports.clear();
-    refused(&closed, json!({"state": "requested", "host": HOST, "ca": ca}), "qnetd-unreachable");
-    refused(&|fake| _ = fake.machine().units.remove("corosync-qdevice.service"), request_args(), "not-installed");
-    let configured = |fake: &Fake| rewrite(fake, &|conf| conf.set_qdevice(HOST));
-    let halved = |fake: &Fake| {
-        configured(fake);
-        alone(fake);
+    let close_ports = |fake: &Fake| fake.machine().ports.clear();
+    assert_refused(&close_ports, json!({"state": "requested", "host": HOST, "ca": ca}), "qnetd-unreachable");
+    assert_refused(&|fake| _ = fake.machine().units.remove("corosync-qdevice.service"), request_args(), "not-installed");
+    let add_device = |fake: &Fake| rewrite(fake, &|conf| conf.set_qdevice(HOST));
+    let isolate_with_device = |fake: &Fake| {
+        add_device(fake);
+        isolate(fake);
     };
-    refused(&halved, json!({"state": "absent"}), "quorum-forecast");
-    let armed = |fake: &Fake| {
-        configured(fake);
+    assert_refused(&isolate_with_device, json!({"state": "absent"}), "quorum-forecast");
+    let arm_ha = |fake: &Fake| {
+        add_device(fake);
         fake.write("/etc/pve/nodes/pve1/lrm_status", r#"{"state":"active"}"#);
     };
-    refused(&armed, json!({"state": "absent"}), "ha-active");
+    assert_refused(&arm_ha, json!({"state": "absent"}), "ha-active");
 }
 
 #[test]
@@ -336,8 +336,8 @@ fn unwritable_audit_log_prevents_changes_or_causes_a_warning() {
     let refused = call(&host, json!({"state": "serving"}));
     assert!(refused["msg"].as_str().unwrap().contains("so nothing was done"), "{refused:?}");
     assert_unchanged(&host, &before);
-    let done = call(&host, json!({"state": "serving", "audit": "best_effort"}));
-    assert_eq!((&done["changed"], done["warnings"].as_array().unwrap().len()), (&json!(true), 1), "{done:?}");
+    let result = call(&host, json!({"state": "serving", "audit": "best_effort"}));
+    assert_eq!((&result["changed"], result["warnings"].as_array().unwrap().len()), (&json!(true), 1), "{result:?}");
     // A refusal is still reported, even if it cannot be audited.
     let refused = call(&with_unwritable_log(member()), json!({"state": "requested", "host": "10.88.0.12"}));
     assert_eq!(refused["refusals"], json!(["host-is-member"]), "{refused:?}");
@@ -388,11 +388,11 @@ fn finishes_before_kill(fake: &Fake, number: usize, work: impl FnOnce()) -> bool
 #[test]
 fn every_member_must_be_included_in_the_run() {
     let fake = member();
-    let with = |members: Value| call(&fake, json!({"state": "requested", "host": HOST, "members": members}));
+    let call_with_members = |members: Value| call(&fake, json!({"state": "requested", "host": HOST, "members": members}));
     assert!(
-        with(json!(["pve1"]))["msg"].as_str().unwrap().starts_with("some members (pve2) are unreachable")
+        call_with_members(json!(["pve1"]))["msg"].as_str().unwrap().starts_with("some members (pve2) are unreachable")
     );
-    assert_eq!(with(json!(["pve2", "pve1"]))["msg"], "the quorum device can be set up");
+    assert_eq!(call_with_members(json!(["pve2", "pve1"]))["msg"], "the quorum device can be set up");
 }
 
 #[test]
