@@ -26,16 +26,16 @@ pub fn login(request: &Request<'_>) -> ApiResult {
     if !auth::check_password(request.host, &user, password) {
         return Err(ApiError::status(401, "authentication failure\n"));
     }
-    let failed = |error: String| ApiError::die(format!("{error}\n"));
+    let to_api_error = |error: String| ApiError::die(format!("{error}\n"));
     if auth::needs_second_factor(request.host, &user, password) {
         // A partial ticket is valid only for the second authentication step, which no client in the lab performs.
-        let ticket = auth::issue_ticket(request.host, "!tfa!%7B%22totp%22%3Atrue%7D").map_err(failed)?;
-        let csrf = auth::csrf_token(request.host, &user).map_err(failed)?;
-        let partial = json!({ "username": user, "ticket": ticket, "CSRFPreventionToken": csrf, "NeedTFA": 1 });
-        return Ok(partial.into());
+        let ticket = auth::issue_ticket(request.host, "!tfa!%7B%22totp%22%3Atrue%7D").map_err(to_api_error)?;
+        let csrf = auth::csrf_token(request.host, &user).map_err(to_api_error)?;
+        let partial_response = json!({ "username": user, "ticket": ticket, "CSRFPreventionToken": csrf, "NeedTFA": 1 });
+        return Ok(partial_response.into());
     }
-    let ticket = auth::issue_ticket(request.host, &user).map_err(failed)?;
-    let csrf = auth::csrf_token(request.host, &user).map_err(failed)?;
+    let ticket = auth::issue_ticket(request.host, &user).map_err(to_api_error)?;
+    let csrf = auth::csrf_token(request.host, &user).map_err(to_api_error)?;
     let mut response = json!({
         "username": user,
         "ticket": ticket,
@@ -50,7 +50,7 @@ pub fn login(request: &Request<'_>) -> ApiResult {
 
 /// Returns root's capabilities as they are listed in the login response.
 fn capabilities() -> Value {
-    let set = |names: &[&str]| -> Value {
+    let privilege_set = |names: &[&str]| -> Value {
         names
             .iter()
             .map(|name| ((*name).to_owned(), Value::from(1)))
@@ -58,19 +58,19 @@ fn capabilities() -> Value {
             .into()
     };
     json!({
-        "access": set(&["Group.Allocate", "Permissions.Modify", "User.Modify"]),
-        "dc": set(&["SDN.Allocate", "SDN.Audit", "SDN.Use", "Sys.Audit", "Sys.Modify"]),
-        "mapping": set(&["Mapping.Audit", "Mapping.Modify", "Mapping.Use", "Permissions.Modify"]),
-        "nodes": set(&[
+        "access": privilege_set(&["Group.Allocate", "Permissions.Modify", "User.Modify"]),
+        "dc": privilege_set(&["SDN.Allocate", "SDN.Audit", "SDN.Use", "Sys.Audit", "Sys.Modify"]),
+        "mapping": privilege_set(&["Mapping.Audit", "Mapping.Modify", "Mapping.Use", "Permissions.Modify"]),
+        "nodes": privilege_set(&[
             "Permissions.Modify", "Sys.AccessNetwork", "Sys.Audit", "Sys.Console", "Sys.Incoming",
             "Sys.Modify", "Sys.PowerMgmt", "Sys.Syslog",
         ]),
-        "sdn": set(&["Permissions.Modify", "SDN.Allocate", "SDN.Audit", "SDN.Use"]),
-        "storage": set(&[
+        "sdn": privilege_set(&["Permissions.Modify", "SDN.Allocate", "SDN.Audit", "SDN.Use"]),
+        "storage": privilege_set(&[
             "Datastore.Allocate", "Datastore.AllocateSpace", "Datastore.AllocateTemplate", "Datastore.Audit",
             "Permissions.Modify",
         ]),
-        "vms": set(&[
+        "vms": privilege_set(&[
             "Permissions.Modify", "VM.Allocate", "VM.Audit", "VM.Backup", "VM.Clone", "VM.Config.CDROM",
             "VM.Config.CPU", "VM.Config.Cloudinit", "VM.Config.Disk", "VM.Config.HWType", "VM.Config.Memory",
             "VM.Config.Network", "VM.Config.Options", "VM.Console", "VM.GuestAgent.Audit",

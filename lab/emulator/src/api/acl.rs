@@ -19,7 +19,7 @@ const SCHEMA: [Param; 7] = [
 
 pub fn list_entries(request: &Request<'_>) -> ApiResult {
     let (host, caller) = (request.host, &request.caller);
-    let may_see = |line: &&Line| {
+    let is_visible = |line: &&Line| {
         caller
             .require(host, "/access", "Sys.Audit")
             .or_else(|_| caller.require(host, line.get(field::ACL_PATH), "Permissions.Modify"))
@@ -35,7 +35,7 @@ pub fn list_entries(request: &Request<'_>) -> ApiResult {
         };
         json!({"path": line.get(field::ACL_PATH), "propagate": u8::from(line.get(field::ACL_PROPAGATE) == "1"), "roleid": line.get(field::ACL_ROLE), "type": kind, "ugid": subject})
     };
-    Ok(Value::from_iter(UserCfg::load(host).all("acl").filter(may_see).map(to_json)).into())
+    Ok(Value::from_iter(UserCfg::load(host).entries("acl").filter(is_visible).map(to_json)).into())
 }
 
 pub fn change(request: &Request<'_>) -> ApiResult {
@@ -64,12 +64,12 @@ pub fn change(request: &Request<'_>) -> ApiResult {
             for (kind, id) in &subjects {
                 cfg.find(kind, id).ok_or_else(|| ApiError::die(format!("{kind} '{id}' does not exist\n")))?;
                 let name = if *kind == "group" { format!("@{id}") } else { (*id).to_owned() };
-                cfg.lines.retain(|old| {
+                cfg.lines.retain(|existing| {
                     [
-                        old.get(field::KIND),
-                        old.get(field::ACL_PATH),
-                        old.get(field::ACL_SUBJECT),
-                        old.get(field::ACL_ROLE),
+                        existing.get(field::KIND),
+                        existing.get(field::ACL_PATH),
+                        existing.get(field::ACL_SUBJECT),
+                        existing.get(field::ACL_ROLE),
                     ] != ["acl", &path, &name, role]
                 });
                 cfg.lines.extend(
@@ -94,7 +94,7 @@ pub fn permissions(request: &Request<'_>) -> ApiResult {
     let privileges = UserCfg::load(host)
         .privileges(subject, path)
         .into_iter()
-        .map(|(name, is_propagate)| (name, u8::from(is_propagate)));
+        .map(|(name, propagates)| (name, u8::from(propagates)));
     Ok(json!({ path: Value::from_iter(privileges) }).into())
 }
 

@@ -9,20 +9,20 @@ use super::{ApiResult, ApiError, Request, lock, sections};
 use crate::ceph;
 use crate::host::Host;
 
-const JOBS: &str = "/etc/pve/jobs.cfg";
+const JOBS_CFG: &str = "/etc/pve/jobs.cfg";
 
 /// Creates, updates or deletes a backup job.
 pub fn change(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     request.caller.require(host, "/", "Sys.Modify")?;
     let id = id.or(params.get("id").map(String::as_str)).unwrap_or_default();
-    let refusal = match request.method {
+    let error = match request.method {
         "POST" => ApiError::die(format!("Job '{id}' already exists\n")),
         "DELETE" => ApiError::parameters([("id".to_owned(), format!("No such job '{id}'"))].into()),
         _ => ApiError::die("no such vzdump job\n"),
     };
     lock::with_cluster_lock(host, "file-jobs_cfg", || {
-        sections::change(host, JOBS, &format!("vzdump: {id}"), request.method, params.clone(), refusal)
+        sections::change(host, JOBS_CFG, &format!("vzdump: {id}"), request.method, params.clone(), error)
     })
 }
 
@@ -33,17 +33,17 @@ pub fn list_backups(host: &Host, id: &str) -> ApiResult {
 
 /// Lists a storage's backups and the disk images under `images/VMID` (PVE/Storage/Plugin.pm, `list_images`).
 pub fn list_backups_and_disks(host: &Host, id: &str) -> ApiResult {
-    let mut all = backups(host, id)?;
-    for owner in fs::read_dir(content_directory(host, id, "images")?).into_iter().flatten().flatten() {
-        let Some(vmid) = owner.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
+    let mut volumes = backups(host, id)?;
+    for guest_dir in fs::read_dir(content_directory(host, id, "images")?).into_iter().flatten().flatten() {
+        let Some(vmid) = guest_dir.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
             continue;
         };
-        for file in fs::read_dir(owner.path()).into_iter().flatten().flatten() {
+        for file in fs::read_dir(guest_dir.path()).into_iter().flatten().flatten() {
             let volid = format!("{id}:{vmid}/{}", file.file_name().to_string_lossy());
-            all.push(json!({"content": "images", "vmid": vmid, "volid": volid}));
+            volumes.push(json!({"content": "images", "vmid": vmid, "volid": volid}));
         }
     }
-    Ok(Value::from(all).into())
+    Ok(Value::from(volumes).into())
 }
 
 fn content_directory(host: &Host, id: &str, name: &str) -> Result<PathBuf, ApiError> {
@@ -54,7 +54,7 @@ fn content_directory(host: &Host, id: &str, name: &str) -> Result<PathBuf, ApiEr
 
 fn backups(host: &Host, id: &str) -> Result<Vec<Value>, ApiError> {
     let directory = content_directory(host, id, "dump")?;
-    let backup = |file: fs::DirEntry| {
+    let parse_backup = |file: fs::DirEntry| {
         // Example: vzdump-lxc-101-2026_12_25-02_00_01.tar.zst
         let name = file.file_name().into_string().ok()?;
         let ["vzdump", kind, vmid, day, time] = name.split('.').next()?.split('-').collect::<Vec<_>>()[..]
@@ -68,5 +68,5 @@ fn backups(host: &Host, id: &str) -> Result<Vec<Value>, ApiError> {
             json!({"content": "backup", "ctime": ctime, "subtype": kind, "vmid": vmid, "volid": format!("{id}:backup/{name}")}),
         )
     };
-    Ok(fs::read_dir(directory).into_iter().flatten().flatten().filter_map(backup).collect())
+    Ok(fs::read_dir(directory).into_iter().flatten().flatten().filter_map(parse_backup).collect())
 }

@@ -17,7 +17,7 @@ pub fn version() -> ApiResult {
 /// Lists the cluster and its nodes. A standalone node lists only itself, with node ID 0.
 pub fn status(host: &Host) -> ApiResult {
     let local_name = host.nodename();
-    let node = |name: &str, id: u64, online: bool, address: Option<String>| {
+    let node_entry = |name: &str, id: u64, online: bool, address: Option<String>| {
         let mut map = Map::new();
         map.insert("id".to_owned(), format!("node/{name}").into());
         if let Some(address) = address {
@@ -32,14 +32,14 @@ pub fn status(host: &Host) -> ApiResult {
         Value::Object(map)
     };
     let Some(state) = corosync::cluster_state(host) else {
-        return Ok(json!([node(&local_name, 0, true, host.own_address())]).into());
+        return Ok(json!([node_entry(&local_name, 0, true, host.own_address())]).into());
     };
     let mut list = vec![json!({
         "id": "cluster", "name": state.name, "nodes": state.nodes, "quorate": u8::from(state.is_quorate),
         "type": "cluster", "version": state.version,
     })];
     for member in shuffled(state.members) {
-        list.push(node(&member.name, member.id, member.is_online, member.address));
+        list.push(node_entry(&member.name, member.id, member.is_online, member.address));
     }
     Ok(Value::from(list).into())
 }

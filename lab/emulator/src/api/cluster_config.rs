@@ -68,7 +68,7 @@ pub fn join_info(host: &Host, params: &Params) -> ApiResult {
     schema::verify(&[optional("node", Kind::NodeName)], params)?;
     let Some(conf) = config(host)? else {
         return Err(ApiError {
-            exit: 2,
+            exit_code: 2,
             ..ApiError::status(424, "node is not in a cluster, no join info available!")
         });
     };

@@ -44,14 +44,14 @@ pub fn run(host: &Host, task: &Task, params: &Params) -> Result<(), String> {
     task.line(&format!("Writing corosync config to {CLUSTER_CONF}"));
     host.write(CLUSTER_CONF, conf.to_string().as_bytes(), 0o640).map_err(to_message)?;
     ssh_keys::merge_authorized_keys(host).map_err(to_message)?;
-    updatecerts::node_files(host, false).map_err(to_message)?;
+    updatecerts::ensure_node_files(host, false).map_err(to_message)?;
     ssh_keys::merge_known_hosts(host, &address).map_err(to_message)?;
     task.line("Restart corosync and cluster filesystem");
     host.delays.sleep(Step::CreateCluster);
-    let restarted = host.run(&["systemctl", "restart", "corosync", "pve-cluster"]);
-    if !restarted.succeeded() {
+    let restart_output = host.run(&["systemctl", "restart", "corosync", "pve-cluster"]);
+    if !restart_output.succeeded() {
         // Like PVE, the emulator does not act on a failed restart, so the task still succeeds.
-        task.record(&restarted.stderr);
+        task.record(&restart_output.stderr);
     }
     Ok(())
 }

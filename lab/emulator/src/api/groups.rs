@@ -14,7 +14,7 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     match (request.method, id) {
         ("GET", None) => {
             let privileges = ["User.Modify", "Sys.Audit", "Group.Allocate"];
-            let visible = cfg.all("group").filter(|line| {
+            let visible = cfg.entries("group").filter(|line| {
                 caller.require_any(host, &format!("/access/groups/{}", line.get(field::ID)), &privileges).is_ok()
             });
             Ok(Value::from_iter(visible.map(|line| {

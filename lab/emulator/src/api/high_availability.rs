@@ -1,4 +1,4 @@
-//! `/cluster/ha`: resources, rules and status, and the errors for HA groups, which rules have replaced.
+//! `/cluster/ha`: HA resources, rules and status. Requests for HA groups fail, because rules have replaced groups.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use crate::ha::{self, config, rules, status};
 
 /// The states that can be requested for a resource.
 const STATES: &[&str] = &["started", "stopped", "enabled", "disabled", "ignored"];
-pub const RESOURCE: [Param; 8] = [
+pub const RESOURCE_SCHEMA: [Param; 8] = [
     required("sid", Kind::Text),
     optional("comment", Kind::Text),
     optional("failback", Kind::Boolean),
@@ -19,7 +19,7 @@ pub const RESOURCE: [Param; 8] = [
     optional("type", Kind::OneOf(&["ct", "vm"])),
 ];
 /// The parameters of a rule.
-pub const RULE: [Param; 9] = [
+pub const RULE_SCHEMA: [Param; 9] = [
     required("type", Kind::OneOf(&["node-affinity", "resource-affinity"])),
     required("rule", Kind::Text),
     required("resources", Kind::Text),
@@ -31,53 +31,53 @@ pub const RULE: [Param; 9] = [
     optional("digest", Kind::Text),
 ];
 /// The additional parameters that an update accepts.
-pub const CHANGE: [Param; 2] = [optional("delete", Kind::Text), optional("digest", Kind::Text)];
+pub const UPDATE_PARAMS: [Param; 2] = [optional("delete", Kind::Text), optional("digest", Kind::Text)];
 
 pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     let privilege = if request.method == "GET" { "Sys.Audit" } else { "Sys.Console" };
     request.caller.require(host, "/", privilege)?;
-    let done = |result: Result<(), ApiError>| result.map(|()| Value::Null.into());
+    let to_reply = |result: Result<(), ApiError>| result.map(|()| Value::Null.into());
     match (request.method, rest) {
         ("GET", ["status", "current"]) => Ok(Value::from(status::rows(host)).into()),
         ("GET", ["status", "manager_status"]) => Ok(status::full_status(host).into()),
         ("POST", ["status", "disarm-ha"]) => {
             schema::verify(&[required("resource-mode", Kind::OneOf(&["freeze", "ignore"]))], params)?;
-            done(ha::queue_command(host, &format!("disarm-ha {}", params["resource-mode"])))
+            to_reply(ha::queue_command(host, &format!("disarm-ha {}", params["resource-mode"])))
         }
-        ("POST", ["status", "arm-ha"]) => done(ha::queue_command(host, "arm-ha")),
+        ("POST", ["status", "arm-ha"]) => to_reply(ha::queue_command(host, "arm-ha")),
         ("GET", ["resources"]) => {
-            let all = config::resources(host);
-            let matching = all.iter().filter(|resource| params.get("type").is_none_or(|kind| *kind == resource.kind));
+            let resources = config::resources(host);
+            let matching = resources.iter().filter(|resource| params.get("type").is_none_or(|kind| *kind == resource.kind));
             Ok(matching.map(|section| config::to_api_json(host, section)).collect::<Value>().into())
         }
         ("POST", ["resources"]) => {
-            schema::verify(&RESOURCE, params)?;
-            done(config::add(host, params))
+            schema::verify(&RESOURCE_SCHEMA, params)?;
+            to_reply(config::add(host, params))
         }
         ("GET", ["resources", sid]) => {
             let sid = config::parse_sid(host, sid)?;
-            let all = config::resources(host);
-            let found = all.iter().find(|section| section.sid() == sid);
-            let section = found.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
+            let resources = config::resources(host);
+            let matching_section = resources.iter().find(|section| section.sid() == sid);
+            let section = matching_section.ok_or_else(|| ApiError::die(format!("no such resource '{sid}'\n")))?;
             Ok(config::to_api_json(host, section).into())
         }
         ("PUT", ["resources", sid]) => {
-            schema::verify(&[&RESOURCE[1..], &CHANGE[..]].concat(), params)?;
-            done(config::set(host, sid, params))
+            schema::verify(&[&RESOURCE_SCHEMA[1..], &UPDATE_PARAMS[..]].concat(), params)?;
+            to_reply(config::set(host, sid, params))
         }
-        ("DELETE", ["resources", sid]) => done(config::remove(host, sid, params)),
+        ("DELETE", ["resources", sid]) => to_reply(config::remove(host, sid, params)),
         ("GET", ["rules"]) => Ok(Value::from(rules::list(host, params)).into()),
         ("POST", ["rules"]) => {
-            schema::verify(&RULE, params)?;
-            done(rules::add(host, params))
+            schema::verify(&RULE_SCHEMA, params)?;
+            to_reply(rules::add(host, params))
         }
         ("GET", ["rules", name]) => {
             let rule = rules::list(host, params).into_iter().find(|rule| rule["rule"] == *name);
             rule.map(Into::into).ok_or_else(|| ApiError::die(format!("no such ha rule '{name}'\n")))
         }
-        ("PUT", ["rules", name]) => done(rules::set(host, name, params)),
-        ("DELETE", ["rules", name]) => done(rules::remove(host, name)),
+        ("PUT", ["rules", name]) => to_reply(rules::set(host, name, params)),
+        ("DELETE", ["rules", name]) => to_reply(rules::remove(host, name)),
         // The exit code is 2 because Perl's last errno comes from the missing groups file.
         ("GET", ["groups", ..]) => {
             Err(ApiError::errno("cannot index groups: ha groups have been migrated to rules\n", 2))

@@ -44,7 +44,7 @@ pub struct Interface {
     /// The position in the file, or `None` for a new interface.
     pub priority: Option<usize>,
     /// Unrecognised option lines, by address family.
-    lines: BTreeMap<&'static str, Vec<String>>,
+    unknown_options: BTreeMap<&'static str, Vec<String>>,
     comments: Vec<String>,
 }
 
@@ -71,8 +71,8 @@ impl Interface {
     fn read_option(&mut self, family: &'static str, line: &str) {
         let Some((key, value)) = line.split_once(char::is_whitespace) else { return };
         let value = value.trim();
-        let known = KNOWN_OPTIONS.iter().find(|(option, field)| *option == key || *field == key).map(|(_, field)| *field);
-        match (key, known) {
+        let api_name = KNOWN_OPTIONS.iter().find(|(option, field)| *option == key || *field == key).map(|(_, field)| *field);
+        match (key, api_name) {
             ("address", _) => self.set(&format!("cidr{family}"), value),
             ("netmask", _) => {
                 let length =
@@ -88,7 +88,7 @@ impl Interface {
             }
             (_, Some("bridge_vlan_aware")) => self.set("bridge_vlan_aware", "1"),
             (_, Some(field)) => self.set(field, value),
-            _ => self.lines.entry(family).or_default().push(line.to_owned()),
+            _ => self.unknown_options.entry(family).or_default().push(line.to_owned()),
         }
     }
 
@@ -129,7 +129,7 @@ impl Interface {
                     .iter()
                     .try_for_each(|value| writeln!(text, "\t{option} {value}"))?;
             }
-            self.lines.get(family).into_iter().flatten().try_for_each(|line| writeln!(text, "\t{line}"))?;
+            self.unknown_options.get(family).into_iter().flatten().try_for_each(|line| writeln!(text, "\t{line}"))?;
             self.comments.iter().filter(|_| index == 0).try_for_each(|line| writeln!(text, "{line}"))?;
             writeln!(text)?;
         }
@@ -156,13 +156,13 @@ impl Config {
     /// Parses the file. `nics` lists the physical NICs, which are included even if they have no stanza.
     pub fn parse(text: &str, nics: &[String]) -> Config {
         let (mut config, mut priority) = (Config::default(), 2..);
-        let mut open: Option<(&str, &'static str)> = None;
+        let mut current_stanza: Option<(&str, &'static str)> = None;
         for line in text.lines().map(str::trim) {
-            match (&line.split_whitespace().collect::<Vec<_>>()[..], open) {
-                ([], _) => open = None,
+            match (&line.split_whitespace().collect::<Vec<_>>()[..], current_stanza) {
+                ([], _) => current_stanza = None,
                 (["auto" | "allow-auto" | "allow-hotplug", names @ ..], _) => {
                     names.iter().for_each(|name| config.entry(name).set("autostart", "1"));
-                    open = None;
+                    current_stanza = None;
                 }
                 (["iface", name, family, method], _) => {
                     let family = if *family == "inet6" { "6" } else { "" };
@@ -170,7 +170,7 @@ impl Config {
                     interface.priority = interface.priority.or_else(|| priority.next());
                     interface.families.push(family);
                     interface.set(&format!("method{family}"), method);
-                    open = Some((name, family));
+                    current_stanza = Some((name, family));
                 }
                 ([first, ..], Some((name, _))) if first.starts_with('#') => {
                     config.entry(name).comments.push(line.to_owned())
@@ -181,7 +181,7 @@ impl Config {
                 }
                 _ => {
                     config.other_lines.extend(priority.next().map(|position| (position, line.to_owned())));
-                    open = None;
+                    current_stanza = None;
                 }
             }
         }
@@ -220,16 +220,16 @@ impl Config {
                 .position(|kind| *kind == root.get("type"));
             (rank, name.matches('.').count() + interface.priority.unwrap_or(50000))
         });
-        let (mut text, mut others) = (HEADER.to_owned(), &self.other_lines[..]);
+        let (mut text, mut remaining_lines) = (HEADER.to_owned(), &self.other_lines[..]);
         for (name, interface) in ordered {
             let (earlier, later) =
-                others.split_at(others.partition_point(|(position, _)| Some(*position) < interface.priority));
+                remaining_lines.split_at(remaining_lines.partition_point(|(position, _)| Some(*position) < interface.priority));
             earlier.iter().for_each(|(_, line)| text.extend([line, "\n"]));
             text.push_str(if earlier.is_empty() { "" } else { "\n" });
-            others = later;
+            remaining_lines = later;
             interface.write(name, &mut text).map_err(|error| error.to_string())?;
         }
-        others.iter().for_each(|(_, line)| text.extend([line, "\n"]));
+        remaining_lines.iter().for_each(|(_, line)| text.extend([line, "\n"]));
         Ok(text)
     }
 
@@ -248,7 +248,7 @@ impl Config {
                 .rsplit_once('.')
                 .filter(|_| !self.interfaces.contains_key(port))
                 .map_or(port, |(parent, _)| parent);
-            let Some(lower) = self.interfaces.get(device) else {
+            let Some(port_interface) = self.interfaces.get(device) else {
                 return Err(match kind {
                     "bond" => format!(
                         "bond '{name}' - wrong interface type on slave '{port}' ('' != 'eth or bond')"
@@ -258,7 +258,7 @@ impl Config {
             };
             if kind == "bond" {
                 self.check_mtu(name, port)?;
-            } else if device == port && ["method", "method6"].iter().any(|method| lower.get(method) == "static")
+            } else if device == port && ["method", "method6"].iter().any(|method| port_interface.get(method) == "static")
             {
                 return Err(format!(
                     "iface {port} - ip address can't be set on interface if bridged in {name}"

@@ -28,14 +28,14 @@ pub const SCHEMA: [Param; 7] = [
 
 /// The terminal on which `pvecm add` prompts the user.
 pub trait Terminal {
-    /// Shows the question and returns the line that was entered, or `None` at the end of the input.
-    fn ask(&self, question: &str) -> Option<String>;
+    /// Shows the prompt and returns the line that was entered, or `None` at the end of the input.
+    fn prompt(&self, prompt: &str) -> Option<String>;
 }
 
 struct NoTerminal;
 
 impl Terminal for NoTerminal {
-    fn ask(&self, _: &str) -> Option<String> {
+    fn prompt(&self, _: &str) -> Option<String> {
         None
     }
 }
@@ -69,7 +69,7 @@ pub fn join(host: &Host, task: &Task, params: &Params, terminal: &dyn Terminal) 
     let path = format!("/cluster/config/nodes/{}", host.nodename());
     let join_data = match client.post(&path, &request) {
         Ok(join_data) => join_data,
-        Err(error) => return Err(report_refusal(task, &error)),
+        Err(error) => return Err(report_rejection(task, &error)),
     };
     task.line("Join request OK, finishing setup locally");
     finish(host, task, &join_data)
@@ -124,23 +124,23 @@ pub fn assert_joinable(host: &Host, task: &Task, params: &Params) -> Result<(), 
     Err("Check if node may join a cluster failed!".to_owned())
 }
 
-fn connect(task: &Task, peer: &str, pinned: Option<&str>, terminal: &dyn Terminal) -> Result<Client, String> {
-    let presented = Client::probe(peer).map_err(|error| error.to_string())?;
-    match pinned {
-        Some(pinned) if pinned.eq_ignore_ascii_case(&presented) => {}
-        Some(_) => return Err(format!("fingerprint '{presented}' not verified, abort!")),
+fn connect(task: &Task, peer: &str, expected_fingerprint: Option<&str>, terminal: &dyn Terminal) -> Result<Client, String> {
+    let server_fingerprint = Client::probe(peer).map_err(|error| error.to_string())?;
+    match expected_fingerprint {
+        Some(expected_fingerprint) if expected_fingerprint.eq_ignore_ascii_case(&server_fingerprint) => {}
+        Some(_) => return Err(format!("fingerprint '{server_fingerprint}' not verified, abort!")),
         None => {
             task.line(&format!("The authenticity of host '{peer}' can't be established."));
-            task.line(&format!("X509 SHA256 key fingerprint is {presented}."));
-            let question = "Are you sure you want to continue connecting (yes/no)? ";
-            task.print(question);
-            let answer = terminal.ask("").unwrap_or_default();
+            task.line(&format!("X509 SHA256 key fingerprint is {server_fingerprint}."));
+            let prompt = "Are you sure you want to continue connecting (yes/no)? ";
+            task.print(prompt);
+            let answer = terminal.prompt("").unwrap_or_default();
             if answer.trim() != "yes" {
                 return Err("Fingerprint not verified, abort!".to_owned());
             }
         }
     }
-    Ok(Client::new(peer, presented))
+    Ok(Client::new(peer, server_fingerprint))
 }
 
 /// Builds the parameters of the request that is sent to the member.
@@ -159,7 +159,7 @@ fn addition_request(host: &Host, task: &Task, params: &Params) -> Result<Params,
     Ok(request)
 }
 
-fn report_refusal(task: &Task, error: &ClientError) -> String {
+fn report_rejection(task: &Task, error: &ClientError) -> String {
     task.line(&format!("An error occurred on the cluster node: {}", error.message.trim_end()));
     for problem in error.errors.values() {
         task.line(&format!("! {}", problem.trim_end()));
@@ -191,17 +191,17 @@ pub fn finish(host: &Host, task: &Task, join_data: &Value) -> Result<(), String>
 pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
     let to_message = |error: io::Error| error.to_string();
     task.line("stopping pve-cluster service");
-    let stopped = host.run(&["systemctl", "stop", "pve-cluster"]);
-    if !stopped.succeeded() {
-        return Err(format!("can't stop pve-cluster service: {}", stopped.stderr.trim()));
+    let stop_output = host.run(&["systemctl", "stop", "pve-cluster"]);
+    if !stop_output.succeeded() {
+        return Err(format!("can't stop pve-cluster service: {}", stop_output.stderr.trim()));
     }
     backup_database(host, task).map_err(to_message)?;
     for suffix in ["", "-wal", "-shm"] {
         host.remove(&format!("{DATABASE}{suffix}")).map_err(to_message)?;
     }
-    let started = host.run(&["systemctl", "start", "corosync", "pve-cluster"]);
-    if !started.succeeded() {
-        let stderr = started.stderr.trim_end();
+    let start_output = host.run(&["systemctl", "start", "corosync", "pve-cluster"]);
+    if !start_output.succeeded() {
+        let stderr = start_output.stderr.trim_end();
         let (head, last) = stderr.rsplit_once('\n').unwrap_or(("", stderr));
         if !head.is_empty() {
             task.warn(head);
@@ -214,7 +214,7 @@ pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
     updatecerts::run(host, true, &|line| task.line(line)).map_err(to_message)?;
     task.line("merge authorized SSH keys");
     if let Err(error) = updatecerts::finish(host) {
-        lose_node_files(host);
+        remove_node_files(host);
         return Err(error.to_string());
     }
     task.line("generated new node certificate, restart pveproxy and pvedaemon services");
@@ -223,9 +223,9 @@ pub fn finish_with_files(host: &Host, task: &Task) -> Result<(), String> {
     Ok(())
 }
 
-/// Deletes the files that were missing, despite having been written, after the only observed real join that failed this
-/// late.
-fn lose_node_files(host: &Host) {
+/// Deletes the node's certificate, key and known hosts file. Only one real join has been observed to fail this late,
+/// and these files were missing afterwards even though they had been written.
+fn remove_node_files(host: &Host) {
     for file in ["pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"] {
         let _ = host.remove(&host.node_file(file));
     }
@@ -245,9 +245,9 @@ fn backup_database(host: &Host, task: &Task) -> io::Result<()> {
     let name = format!("{directory}/config-{}.sql.gz", epoch());
     task.line(&format!("backup old database to '{name}'"));
     let dump = LocalDatabase::at(&host.path(DATABASE)).dump()?;
-    let plain = name.trim_end_matches(".gz");
-    host.write(plain, dump.as_bytes(), 0o644)?;
-    let path = host.path(plain).to_string_lossy().into_owned();
-    let compressed = host.run(&["gzip", "-f", &path]);
-    if compressed.succeeded() { Ok(()) } else { Err(io::Error::other(format!("gzip: {}", compressed.stderr.trim()))) }
+    let uncompressed_path = name.trim_end_matches(".gz");
+    host.write(uncompressed_path, dump.as_bytes(), 0o644)?;
+    let path = host.path(uncompressed_path).to_string_lossy().into_owned();
+    let gzip_output = host.run(&["gzip", "-f", &path]);
+    if gzip_output.succeeded() { Ok(()) } else { Err(io::Error::other(format!("gzip: {}", gzip_output.stderr.trim()))) }
 }

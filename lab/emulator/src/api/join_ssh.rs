@@ -22,27 +22,27 @@ pub fn join_over_ssh(host: &Host, task: &Task, params: &Params) -> Result<(), St
     task.line("copy corosync auth key");
     let directory = format!("/var/lib/pve-cluster/.pvecm_add.tmp.{}", std::process::id());
     host.create_dir(&directory, 0o755).map_err(|error| error.to_string())?;
-    let fetched = fetch(host, peer, &directory);
+    let fetch_result = fetch(host, peer, &directory);
     for file in ["authkey", "corosync.conf"] {
         let _ = host.remove(&format!("{directory}/{file}"));
     }
     let _ = std::fs::remove_dir(host.path(&directory));
-    fetched?;
+    fetch_result?;
     finish_with_files(host, task)
 }
 
 fn copy_ssh_id(host: &Host, peer: &str) -> Result<(), String> {
     let target = format!("root@{peer}");
     // ssh prompts for the host key and for passwords directly on the terminal.
-    let copied = host.system.run_interactive(&["ssh-copy-id", "-i", "/root/.ssh/id_rsa", &target]);
-    if copied.succeeded() {
+    let output = host.system.run_interactive(&["ssh-copy-id", "-i", "/root/.ssh/id_rsa", &target]);
+    if output.succeeded() {
         return Ok(());
     }
-    let last = copied.stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
+    let last_line = output.stderr.lines().rfind(|base_argv| !base_argv.trim().is_empty()).unwrap_or_default();
     // Messages from ssh are passed on, but those from ssh-copy-id itself are not.
-    let reason = match last.contains("ssh-copy-id") || last.is_empty() {
-        true => format!("exit code {}", copied.status),
-        false => last.to_owned(),
+    let reason = match last_line.contains("ssh-copy-id") || last_line.is_empty() {
+        true => format!("exit code {}", output.status),
+        false => last_line.to_owned(),
     };
     Err(format!("unable to copy ssh ID: {reason}"))
 }
@@ -52,8 +52,8 @@ fn add_node(host: &Host, task: &Task, params: &Params, version: u32) -> Result<(
     let local_address = host.own_address().ok_or_else(|| format!("can't resolve '{}'", host.nodename()))?;
     let name = host.nodename();
     let peer = params["hostname"].as_str();
-    let line = ["ssh", peer, "-o", "BatchMode=yes", "pvecm", "addnode", &name, "--force", "1"];
-    let mut argv: Vec<String> = line.map(str::to_owned).to_vec();
+    let base_argv = ["ssh", peer, "-o", "BatchMode=yes", "pvecm", "addnode", &name, "--force", "1"];
+    let mut argv: Vec<String> = base_argv.map(str::to_owned).to_vec();
     for option in ["nodeid", "votes"] {
         if let Some(value) = params.get(option) {
             argv.extend([format!("--{option}"), value.clone()]);
@@ -68,11 +68,11 @@ fn add_node(host: &Host, task: &Task, params: &Params, version: u32) -> Result<(
         argv.extend([format!("--{name}"), value.clone()]);
     }
     let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
-    let added = host.run(&argv);
-    if added.succeeded() {
+    let output = host.run(&argv);
+    if output.succeeded() {
         return Ok(());
     }
-    task.warn(added.stderr.trim_end());
+    task.warn(output.stderr.trim_end());
     Err(format!("unable to add node: command failed ({})", argv.join(" ")))
 }
 
@@ -80,8 +80,8 @@ fn fetch(host: &Host, peer: &str, directory: &str) -> Result<(), String> {
     let local_directory = host.path(directory).to_string_lossy().into_owned();
     let sources = [AUTHKEY, CLUSTER_CONF].map(|file| format!("[{peer}]:{file}"));
     let rsh = "--rsh=ssh -l root -o BatchMode=yes";
-    let fetched = host.run(&["rsync", rsh, "-lpgoq", &sources[0], &sources[1], &local_directory]);
-    if !fetched.succeeded() {
+    let rsync_output = host.run(&["rsync", rsh, "-lpgoq", &sources[0], &sources[1], &local_directory]);
+    if !rsync_output.succeeded() {
         return Err(format!("can't rsync data from host '{peer}'"));
     }
     let to_message = |error: std::io::Error| error.to_string();

@@ -56,7 +56,7 @@ pub fn with_local_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError
     loop {
         let file = fs::OpenOptions::new().write(true).create(true).truncate(false).open(&path)?;
         match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
-            Ok(_held) => return work(),
+            Ok(_guard) => return work(),
             Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(50)),
             Err(_) => {
                 return Err(ApiError::die(format!("can't lock file '{LOCAL_LOCK}' - got timeout\n")));

@@ -26,10 +26,10 @@ pub const ADD_SCHEMA: [Param; 7] = [
 /// How long to wait for the remaining nodes to notice that a killed corosync has left.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-fn invalid_config(problem: &str, exit: u8) -> ApiError {
+fn invalid_config(problem: &str, exit_code: u8) -> ApiError {
     ApiError {
         errors: [("error0".to_owned(), problem.to_owned())].into(),
-        exit,
+        exit_code,
         ..ApiError::die("invalid corosync.conf\n")
     }
 }
@@ -57,10 +57,10 @@ fn with_config_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) 
     if !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
-    // A single node has no contention, and could not release the cluster lock once a second node is in the node list
-    // (PVE/API2/ClusterConfig.pm, config_change_lock).
-    let is_alone = corosync::config(host).is_ok_and(|conf| conf.nodes().len() <= 1);
-    lock::with_local_lock(host, || match is_alone {
+    // A single-node cluster does not take the cluster lock. Nothing competes for it, and the node could not release it
+    // once a second node is in the node list (PVE/API2/ClusterConfig.pm, config_change_lock).
+    let is_single_node = corosync::config(host).is_ok_and(|conf| conf.nodes().len() <= 1);
+    lock::with_local_lock(host, || match is_single_node {
         true => work(),
         false => lock::with_cluster_lock(host, "file-corosync_conf", work),
     })
@@ -84,7 +84,7 @@ fn add_locked(host: &Host, params: &Params) -> Result<Reply, ApiError> {
     }
     let name = params["node"].as_str();
     let is_forced = params.get("force").and_then(|text| parse_boolean(text)).unwrap_or(false);
-    let mut printed = String::new();
+    let mut stdout = String::new();
     let links = requested_links(&conf, params)?;
     let existing = conf.node(name).cloned();
     check_links(&conf, &links, name)?;
@@ -92,10 +92,10 @@ fn add_locked(host: &Host, params: &Params) -> Result<Reply, ApiError> {
         if !is_forced {
             return Err(ApiError::die(format!("can't add existing node '{name}'\n")));
         }
-        printed = format!("forcing overwrite of configured node '{name}'\n");
+        stdout = format!("forcing overwrite of configured node '{name}'\n");
     }
-    let kept_id = existing.as_ref().and_then(|node| node.get("nodeid")).map(str::to_owned);
-    let id = params.get("nodeid").cloned().or(kept_id).unwrap_or_else(|| free_id(&conf));
+    let existing_id = existing.as_ref().and_then(|node| node.get("nodeid")).map(str::to_owned);
+    let id = params.get("nodeid").cloned().or(existing_id).unwrap_or_else(|| free_id(&conf));
     let mut node = Section::default();
     node.set("name", name);
     node.set("nodeid", id);
@@ -113,13 +113,13 @@ fn add_locked(host: &Host, params: &Params) -> Result<Reply, ApiError> {
         "corosync_conf": conf.to_string(),
         "warnings": [],
     });
-    Ok(Reply { data, printed, total: None })
+    Ok(Reply { data, stdout, total: None })
 }
 
 fn free_id(conf: &CorosyncConf) -> String {
-    let taken: BTreeSet<u64> =
+    let used_ids: BTreeSet<u64> =
         conf.nodes().iter().filter_map(|node| node.get("nodeid")?.parse().ok()).collect();
-    (1..).find(|id| !taken.contains(id)).unwrap_or(1).to_string()
+    (1..).find(|id| !used_ids.contains(id)).unwrap_or(1).to_string()
 }
 
 fn requested_links(
@@ -138,8 +138,8 @@ fn requested_links(
                 "no links given but multiple links found on other nodes, fallback only supported on single-link clusters\n",
             ));
         }
-        let only = conf.links().first().copied().unwrap_or(0);
-        links.insert(only, Link { address: address.clone(), priority: None });
+        let link_number = conf.links().first().copied().unwrap_or(0);
+        links.insert(link_number, Link { address: address.clone(), priority: None });
     }
     Ok(links)
 }
@@ -186,36 +186,36 @@ pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
     if host.exists(CLUSTER_CONF) && !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
-    let unknown =
-        |exit| ApiError::errno(format!("Node/IP: {name} is not a known host of the cluster.\n"), exit);
+    let unknown_node_error =
+        |exit_code| ApiError::errno(format!("Node/IP: {name} is not a known host of the cluster.\n"), exit_code);
     if !host.exists(CLUSTER_CONF) {
-        return Err(unknown(2));
+        return Err(unknown_node_error(2));
     }
     with_config_lock(host, || {
         let mut conf = member_config(host)?;
-        let found = conf
+        let entry = conf
             .nodes()
             .iter()
             .find(|node| {
                 node.texts().any(|(key, text)| text == name && (key == "name" || key.starts_with("ring")))
             })
             .cloned()
-            .ok_or_else(|| unknown(255))?;
-        let node = node_name(&found).to_owned();
+            .ok_or_else(|| unknown_node_error(255))?;
+        let node = node_name(&entry).to_owned();
         if node == host.nodename() {
             return Err(ApiError::die("Cannot delete myself from cluster!\n"));
         }
-        let id = found.get("nodeid").unwrap_or_default().to_owned();
-        let killed = host.run(&["corosync-cfgtool", "-k", &id]);
-        if killed.stderr.trim().is_empty() {
+        let id = entry.get("nodeid").unwrap_or_default().to_owned();
+        let kill_output = host.run(&["corosync-cfgtool", "-k", &id]);
+        if kill_output.stderr.trim().is_empty() {
             wait_until_node_left(host, &id);
         } else {
-            eprintln!("{}", killed.stderr.trim_end());
+            eprintln!("{}", kill_output.stderr.trim_end());
         }
         conf.nodes_mut().retain(|other| node_name(other) != node);
         write_config(host, &mut conf)?;
-        let printed = format!("Killing node {id}\n");
-        Ok(Reply { printed, ..Reply::default() })
+        let stdout = format!("Killing node {id}\n");
+        Ok(Reply { stdout, ..Reply::default() })
     })
 }
 

@@ -43,7 +43,7 @@ use crate::modelled;
 pub use join::{Terminal, join};
 pub use join_ssh::join_over_ssh;
 pub use lock::{with_cluster_lock, with_local_lock};
-pub use tree::{call, children, other_node, start_task};
+pub use tree::{call, children, remote_node, start_task};
 pub use worker::run_from_stdin as run_worker;
 
 pub type Params = BTreeMap<String, String>;
@@ -82,7 +82,7 @@ impl Caller {
         Err(ApiError::status(403, format!("Permission check failed ({path}, {})\n", privileges.join("|"))))
     }
 
-    fn require_self_or(&self, host: &Host, user: &str, privilege: &str) -> Result<(), ApiError> {
+    fn require_same_user_or_privilege(&self, host: &Host, user: &str, privilege: &str) -> Result<(), ApiError> {
         if self.user == user && !self.is_token {
             return Ok(());
         }
@@ -105,17 +105,17 @@ pub struct ApiError {
     pub message: String,
     pub errors: BTreeMap<String, String>,
     /// The exit code of a shell command that fails with this error. Perl's `die` exits with the last errno.
-    pub exit: u8,
+    pub exit_code: u8,
 }
 
 impl ApiError {
     pub fn die(message: impl Into<String>) -> ApiError {
-        ApiError { message: message.into(), exit: 255, ..ApiError::default() }
+        ApiError { message: message.into(), exit_code: 255, ..ApiError::default() }
     }
 
     /// Creates the error of a `die` that follows a failed system call.
-    pub fn errno(message: impl Into<String>, exit: u8) -> ApiError {
-        ApiError { exit, ..ApiError::die(message) }
+    pub fn errno(message: impl Into<String>, exit_code: u8) -> ApiError {
+        ApiError { exit_code, ..ApiError::die(message) }
     }
 
     pub fn status(status: u16, message: impl Into<String>) -> ApiError {
@@ -142,8 +142,8 @@ impl ApiError {
 
 impl From<std::io::Error> for ApiError {
     fn from(error: std::io::Error) -> ApiError {
-        let exit = error.raw_os_error().and_then(|errno| u8::try_from(errno).ok()).unwrap_or(255);
-        ApiError::errno(format!("{error}\n"), exit)
+        let exit_code = error.raw_os_error().and_then(|errno| u8::try_from(errno).ok()).unwrap_or(255);
+        ApiError::errno(format!("{error}\n"), exit_code)
     }
 }
 
@@ -158,11 +158,11 @@ pub struct Request<'a> {
 
 impl Request<'_> {
     /// Returns the request's parameters, plus the parameter `name` if the path supplies a value for it.
-    fn params_with(&self, name: &str, in_path: Option<&str>) -> Params {
+    fn params_with(&self, name: &str, path_value: Option<&str>) -> Params {
         self.params
             .clone()
             .into_iter()
-            .chain(in_path.map(|value| (name.to_owned(), value.to_owned())))
+            .chain(path_value.map(|value| (name.to_owned(), value.to_owned())))
             .collect()
     }
 
@@ -198,7 +198,7 @@ pub struct Reply {
     pub data: Value,
     pub total: Option<usize>,
     /// The text that the call prints before its result when it is run from a shell.
-    pub printed: String,
+    pub stdout: String,
 }
 
 impl From<Value> for Reply {

@@ -10,8 +10,8 @@ use super::{ApiResult, ApiError, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
-const FILE: &str = "/etc/network/interfaces";
-const STAGED: &str = "/etc/network/interfaces.new";
+const INTERFACES_FILE: &str = "/etc/network/interfaces";
+const STAGED_FILE: &str = "/etc/network/interfaces.new";
 const SCHEMA: [Param; 19] = [
     required("type", Kind::OneOf(&["bridge", "bond", "eth", "vlan"])),
     required("iface", Kind::Text),
@@ -42,7 +42,7 @@ pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> ApiResult {
     match (request.method, rest) {
         ("GET", []) => return Ok(list(&read(host)).into()),
         ("PUT", []) => return start_task(request, "srvreload", "networking", Params::new()),
-        ("DELETE", []) => host.remove(STAGED)?,
+        ("DELETE", []) => host.remove(STAGED_FILE)?,
         ("POST", []) => change(host, None, request.params.clone())?,
         ("PUT", [name]) => change(host, Some(name), request.params.clone())?,
         ("DELETE", [name]) => {
@@ -55,17 +55,17 @@ pub fn call(request: &Request<'_>, node: &str, rest: &[&str]) -> ApiResult {
     Ok(Value::Null.into())
 }
 
-const SDN: &str = "/etc/network/interfaces.d/sdn";
+const SDN_FILE: &str = "/etc/network/interfaces.d/sdn";
 
 /// Runs the task that applies the staged file. No copy of the previous file is kept.
 pub fn reload(host: &Host, task: &Task) -> Result<(), ApiError> {
-    if host.exists(STAGED) {
-        fs::rename(host.path(STAGED), host.path(FILE))?;
+    if host.exists(STAGED_FILE) {
+        fs::rename(host.path(STAGED_FILE), host.path(INTERFACES_FILE))?;
     }
     // The lab has no SDN networks, so this file is empty.
-    if !host.exists(SDN) {
+    if !host.exists(SDN_FILE) {
         host.create_dir("/etc/network/interfaces.d", 0o755)?;
-        host.write(SDN, b"", 0o644)?;
+        host.write(SDN_FILE, b"", 0o644)?;
     }
     let output = host.run(&["ifreload", "-a"]);
     for line in output.stderr.lines() {
@@ -89,17 +89,17 @@ fn parameter_error(parameter: &str, text: &str) -> ApiError {
 }
 
 fn read(host: &Host) -> Config {
-    let text = host.read_text(STAGED).or_else(|_| host.read_text(FILE)).unwrap_or_default();
+    let text = host.read_text(STAGED_FILE).or_else(|_| host.read_text(INTERFACES_FILE)).unwrap_or_default();
     let links = fs::read_dir(host.path("/sys/class/net")).into_iter().flatten().flatten();
     let names = links.filter(|link| link.path().join("device").exists()).map(|link| link.file_name());
     // In a container, /sys/class/net may also show the host's NICs, which do not belong to the node.
-    let is_own = |name: &String| host.run(&["ip", "link", "show", "dev", name]).succeeded();
-    Config::parse(&text, &names.filter_map(|name| name.into_string().ok()).filter(is_own).collect::<Vec<_>>())
+    let belongs_to_node = |name: &String| host.run(&["ip", "link", "show", "dev", name]).succeeded();
+    Config::parse(&text, &names.filter_map(|name| name.into_string().ok()).filter(belongs_to_node).collect::<Vec<_>>())
 }
 
 fn stage(host: &Host, config: Config) -> Result<(), ApiError> {
     let text = config.write().map_err(|text| ApiError::die(format!("{text}\n")))?;
-    Ok(host.write(STAGED, text.as_bytes(), 0o644)?)
+    Ok(host.write(STAGED_FILE, text.as_bytes(), 0o644)?)
 }
 
 /// Updates the interface `existing_name`, or adds a new interface if no name is given.
@@ -111,7 +111,7 @@ fn change(host: &Host, existing_name: Option<&str>, mut params: Params) -> Resul
     let mut interface = match (config.interfaces.remove(&name), existing_name) {
         (Some(_), None) => return Err(parameter_error("iface", "interface already exists")),
         (None, Some(_)) => return Err(parameter_error("iface", "interface does not exist")),
-        (found, _) => found.unwrap_or_default(),
+        (existing, _) => existing.unwrap_or_default(),
     };
     for (other, other_interface) in &config.interfaces {
         for (key, label) in [("gateway", "Default gateway"), ("gateway6", "Default ipv6 gateway")] {

@@ -13,19 +13,19 @@ pub(super) const ROOT_DISK: (u64, u64) = (22_583_631_872, 270_553_174_016);
 /// Dispatches a request for a path under `/nodes/X`.
 pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> ApiResult {
     let host = request.host;
-    let audit = || request.caller.require(host, &format!("/nodes/{node}"), "Sys.Audit");
+    let require_audit = || request.caller.require(host, &format!("/nodes/{node}"), "Sys.Audit");
     match (method, rest) {
-        ("GET", ["status"]) => audit().map(|()| status(host).into()),
+        ("GET", ["status"]) => require_audit().map(|()| status(host).into()),
         ("GET", ["version"]) => cluster::version(),
         ("GET", ["tasks"]) => task_list(request),
         ("GET", ["tasks", upid, "status"]) => task_status(host, upid),
         ("GET", ["tasks", upid, "log"]) => task_log(request, upid),
         ("GET", ["certificates", "info"]) => settings::certificates(host, node),
-        ("GET", ["dns"]) => audit().and_then(|()| settings::dns(host)),
-        ("GET", ["hosts"]) => audit().and_then(|()| settings::hosts(host)),
-        ("GET", ["time"]) => audit().and_then(|()| settings::time(host)),
+        ("GET", ["dns"]) => require_audit().and_then(|()| settings::dns(host)),
+        ("GET", ["hosts"]) => require_audit().and_then(|()| settings::hosts(host)),
+        ("GET", ["time"]) => require_audit().and_then(|()| settings::time(host)),
         (_, ["network", rest @ ..]) => network::call(request, node, rest),
-        ("GET", ["services"]) => audit().and_then(|()| settings::services(host)),
+        ("GET", ["services"]) => require_audit().and_then(|()| settings::services(host)),
         (_, ["ceph" | "disks", _, ..]) => ceph::call(request, rest),
         _ => Err(super::not_modelled(request)),
     }
@@ -34,7 +34,7 @@ pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> A
 /// Returns this node's load, memory usage and versions.
 pub(super) fn status(host: &Host) -> Value {
     let read = |path: &str| host.read_text(path).unwrap_or_default();
-    let first_word = |text: String| text.split([' ', '.']).next().and_then(|word| word.parse::<u64>().ok());
+    let leading_integer = |text: String| text.split([' ', '.']).next().and_then(|word| word.parse::<u64>().ok());
     let meminfo = read("/proc/meminfo");
     let memory = |key: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(key));
@@ -44,7 +44,7 @@ pub(super) fn status(host: &Host) -> Value {
     };
     let cpuinfo = read("/proc/cpuinfo");
     let cpu = |key: &str| {
-        let line = cpuinfo.lines().find(|line| line.split('\t').next().is_some_and(|k| k.trim() == key));
+        let line = cpuinfo.lines().find(|line| line.split('\t').next().is_some_and(|name| name.trim() == key));
         line.and_then(|line| line.split_once(':')).map_or("", |(_, value)| value.trim()).to_owned()
     };
     let cpus = cpuinfo.lines().filter(|line| line.starts_with("processor")).count();
@@ -78,7 +78,7 @@ pub(super) fn status(host: &Host) -> Value {
             "used": ROOT_DISK.0,
         },
         "swap": {"free": memory("SwapFree"), "total": memory("SwapTotal"), "used": 0},
-        "uptime": first_word(read("/proc/uptime")).unwrap_or(0),
+        "uptime": leading_integer(read("/proc/uptime")).unwrap_or(0),
         "wait": 0,
     })
 }
@@ -114,15 +114,15 @@ fn task_status(host: &Host, text: &str) -> ApiResult {
 fn task_log(request: &Request<'_>, text: &str) -> ApiResult {
     let upid = upid(text)?;
     let log = request.host.read_text(&upid.log_file()).map_err(|_| ApiError::die("no such task\n"))?;
-    let number = |name: &str, default: usize| {
+    let numeric_param = |name: &str, default: usize| {
         request.params.get(name).and_then(|text| text.parse().ok()).unwrap_or(default)
     };
     let lines: Vec<&str> = log.lines().collect();
     let page: Vec<Value> = lines
         .iter()
         .enumerate()
-        .skip(number("start", 0))
-        .take(number("limit", 50))
+        .skip(numeric_param("start", 0))
+        .take(numeric_param("limit", 50))
         .map(|(index, line)| json!({"n": index + 1, "t": line}))
         .collect();
     Ok(Reply { data: page.into(), total: Some(lines.len()), ..Reply::default() })

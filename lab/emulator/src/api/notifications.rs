@@ -10,22 +10,22 @@ use serde_json::Value;
 use super::sections::{self, LIST_SEPARATOR};
 use super::{ApiResult, ApiError, Params, Request, lock};
 
-const TARGETS: &str = "/etc/pve/notifications.cfg";
-const PASSWORDS: &str = "/etc/pve/priv/notifications.cfg";
+const CONFIG_FILE: &str = "/etc/pve/notifications.cfg";
+const PASSWORDS_FILE: &str = "/etc/pve/priv/notifications.cfg";
 
 pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let (host, method) = (request.host, request.method);
     request.caller.require(host, "/mapping/notifications", "Mapping.Modify")?;
     let name_param = request.params.get("name").map_or("", String::as_str);
     let (kind, name) = match (method, rest) {
-        ("POST", ["targets", name, "test"]) => return test(request, name),
+        ("POST", ["targets", name, "test"]) => return send_test_message(request, name),
         ("POST", ["endpoints", "smtp"]) => ("smtp", name_param),
         ("POST", ["matchers"]) => ("matcher", name_param),
         ("PUT" | "DELETE", ["endpoints", "smtp", name]) => ("smtp", *name),
         ("PUT" | "DELETE", ["matchers", name]) => ("matcher", *name),
         _ => return Err(super::not_modelled(request)),
     };
-    let refusal = || match method {
+    let existence_error = || match method {
         "POST" => ApiError::status(
             400,
             format!("Cannot create '{name}', an entity with the same name already exists\n"),
@@ -39,22 +39,22 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
         let (header, mut public) = (format!("{kind}: {name}"), request.params.clone());
         let mut private = Params::from_iter(public.remove_entry("password"));
         private.extend(public.get("delete").map(|keys| ("delete".to_owned(), keys.clone())));
-        let reply = sections::change(host, TARGETS, &header, method, public, refusal())?;
+        let reply = sections::change(host, CONFIG_FILE, &header, method, public, existence_error())?;
         if kind == "smtp" {
-            sections::change(host, PASSWORDS, &header, method, private, refusal())
+            sections::change(host, PASSWORDS_FILE, &header, method, private, existence_error())
         } else {
             Ok(reply)
         }
     })
 }
 
-fn test(request: &Request<'_>, name: &str) -> ApiResult {
-    let target = sections::read(request.host, TARGETS).remove(&format!("smtp: {name}"));
+fn send_test_message(request: &Request<'_>, name: &str) -> ApiResult {
+    let target = sections::read(request.host, CONFIG_FILE).remove(&format!("smtp: {name}"));
     let target =
         target.ok_or_else(|| ApiError::status(404, format!("endpoint '{name}' does not exist\n")))?;
-    let failed =
+    let failure_message =
         |error| format!("Could not test target: could not notify via endpoint(s): {name}: {error}\n");
-    send(&target, name, &request.host.nodename()).map_err(|error| ApiError::status(500, failed(error)))?;
+    send(&target, name, &request.host.nodename()).map_err(|error| ApiError::status(500, failure_message(error)))?;
     Ok(Value::Null.into())
 }
 
@@ -65,7 +65,7 @@ fn send(target: &Params, name: &str, node: &str) -> std::io::Result<()> {
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     let mut replies = BufReader::new(stream.try_clone()?).lines();
     let mut lines = vec![format!("HELO {node}"), format!("MAIL FROM:<{}>", value("from-address"))];
-    lines.extend(value("mailto").split(LIST_SEPARATOR).map(|to| format!("RCPT TO:<{to}>")));
+    lines.extend(value("mailto").split(LIST_SEPARATOR).map(|recipient| format!("RCPT TO:<{recipient}>")));
     let message = format!(
         "From: \"Proxmox VE\" <{}>\r\nTo: {}\r\nSubject: Test notification\r\n\r\nThis is a test of the notification target '{name}'.\r\n.",
         value("from-address"),

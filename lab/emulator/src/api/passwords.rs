@@ -54,14 +54,14 @@ pub(super) fn edit_lines(
     host: &Host,
     path: &str,
     keep: impl Fn(&str) -> bool,
-    added: Option<&str>,
+    new_line: Option<&str>,
 ) -> Result<(), ApiError> {
     let text = host.read_text(path).unwrap_or_default();
     let mut lines: Vec<&str> = text.lines().filter(|line| !line.is_empty() && keep(line)).collect();
-    lines.extend(added);
-    let joined: String = lines.iter().map(|line| format!("{line}\n")).collect();
-    if joined == text {
+    lines.extend(new_line);
+    let new_text: String = lines.iter().map(|line| format!("{line}\n")).collect();
+    if new_text == text {
         return Ok(());
     }
-    Ok(host.write(path, joined.as_bytes(), 0o600)?)
+    Ok(host.write(path, new_text.as_bytes(), 0o600)?)
 }

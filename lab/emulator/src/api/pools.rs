@@ -16,15 +16,15 @@ const SCHEMA: [Param; 6] = [
     optional("delete", Kind::Boolean),
 ];
 
-pub fn call(request: &Request<'_>, in_path: Option<&str>) -> ApiResult {
-    let (host, params) = (request.host, request.params_with("poolid", in_path));
+pub fn call(request: &Request<'_>, path_id: Option<&str>) -> ApiResult {
+    let (host, params) = (request.host, request.params_with("poolid", path_id));
     let require = |id: &str, privilege: &str| request.caller.require(host, &format!("/pool/{id}"), privilege);
     let to_json =
         |pool: &Line| with_comment(json!({"poolid": pool.get(field::ID)}), pool.text(field::POOL_COMMENT));
     let mut cfg = UserCfg::load(host);
     if request.method == "GET" && !params.contains_key("poolid") {
         return Ok(Value::from_iter(
-            cfg.all("pool").filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok()).map(to_json),
+            cfg.entries("pool").filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok()).map(to_json),
         )
         .into());
     }
@@ -39,9 +39,9 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> ApiResult {
     if request.method == "GET" {
         require(id, "Pool.Audit")?;
         let pool = cfg.existing("pool", id)?;
-        let mut found = to_json(pool);
-        found["members"] = members(request, pool).into();
-        return Ok(if in_path.is_some() { found } else { json!([found]) }.into());
+        let mut entry = to_json(pool);
+        entry["members"] = members(request, pool).into();
+        return Ok(if path_id.is_some() { entry } else { json!([entry]) }.into());
     }
     require(id, "Pool.Allocate")?;
     let prefix = if request.method == "PUT" {
@@ -59,11 +59,11 @@ pub fn call(request: &Request<'_>, in_path: Option<&str>) -> ApiResult {
             return change_members(request, cfg, &params);
         }
         if let Some(member) = members(request, pool).first() {
-            let what = member["vmid"].as_u64().map_or_else(
+            let member_label = member["vmid"].as_u64().map_or_else(
                 || format!("storage '{}'", member["storage"].as_str().unwrap_or_default()),
                 |id| format!("VM {id}"),
             );
-            return Err(ApiError::die(format!("pool '{id}' is not empty (contains {what})\n")));
+            return Err(ApiError::die(format!("pool '{id}' is not empty (contains {member_label})\n")));
         }
         cfg.remove("pool", id, field::ACL_PATH, &format!("/pool/{id}"));
         Ok(Value::Null.into())
@@ -84,22 +84,22 @@ fn change_members(request: &Request<'_>, cfg: &mut UserCfg, params: &Params) -> 
                 &["Permissions.Modify", privilege],
             )?;
             let is_member = cfg.existing("pool", id)?.list(column).contains(name);
-            let other = cfg.all("pool").find(|pool| key == "vms" && pool.list(column).contains(name));
-            let refusal = match (is_adding, is_member, other) {
+            let other_pool = cfg.entries("pool").find(|pool| key == "vms" && pool.list(column).contains(name));
+            let problem = match (is_adding, is_member, other_pool) {
                 (true, true, _) => "is already a pool member".to_owned(),
                 (false, false, _) => "is not a pool member".to_owned(),
-                (true, _, Some(other)) if !is_set(params, "allow-move") => {
-                    format!("belongs already to pool '{}' and 'allow-move' is not set", other.get(field::ID))
+                (true, _, Some(other_pool)) if !is_set(params, "allow-move") => {
+                    format!("belongs already to pool '{}' and 'allow-move' is not set", other_pool.get(field::ID))
                 }
                 _ => {
-                    cfg.all_mut("pool")
+                    cfg.entries_mut("pool")
                         .filter(|_| key == "vms")
-                        .for_each(|pool| pool.set_listed(column, name, false));
-                    cfg.existing("pool", id)?.set_listed(column, name, is_adding);
+                        .for_each(|pool| pool.set_membership(column, name, false));
+                    cfg.existing("pool", id)?.set_membership(column, name, is_adding);
                     continue;
                 }
             };
-            return Err(ApiError::die(format!("{label} {name} {refusal}\n")));
+            return Err(ApiError::die(format!("{label} {name} {problem}\n")));
         }
     }
     Ok(Value::Null.into())

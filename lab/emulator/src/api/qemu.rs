@@ -40,7 +40,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     params.remove("node");
     let [id, rest @ ..] = rest else { return create(request, params) };
     let require = |privilege: &str| request.caller.require(host, &format!("/vms/{id}"), privilege);
-    let task = |kind: &str, params: Params| start_task(request, kind, id, params);
+    let run_task = |kind: &str, params: Params| start_task(request, kind, id, params);
     match (request.method, rest) {
         ("GET", ["config"]) => {
             let guest = require("VM.Audit").and_then(|()| guests::find(host, false, id))?;
@@ -63,7 +63,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
         ("PUT", ["config"]) => change(request, id, params),
         ("POST", ["status", verb]) => {
             require("VM.PowerMgmt").and_then(|()| guests::find(host, false, id))?;
-            task(&format!("qm{verb}"), params)
+            run_task(&format!("qm{verb}"), params)
         }
         ("POST", ["migrate"]) => {
             let guest = require("VM.Migrate").and_then(|()| guests::find(host, false, id))?;
@@ -71,7 +71,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
                 .get("target")
                 .ok_or_else(|| ApiError::parameter("target", "property is missing and it is not optional"))?;
             migration::check(host, &guest, target, is_set(&params, "online"))?;
-            task("qmigrate", params)
+            run_task("qmigrate", params)
         }
         _ => {
             let guest = require("VM.Allocate").and_then(|()| guests::find(host, false, id))?;
@@ -83,15 +83,15 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
             if guests::is_running(host, guest.id) {
                 return Err(ApiError::die(format!("VM {id} is running - destroy failed\n")));
             }
-            task("qmdestroy", params)
+            run_task("qmdestroy", params)
         }
     }
 }
 
 /// `GET /cluster/nextid`.
 pub fn next_id(host: &Host) -> ApiResult {
-    let taken: Vec<u32> = guests::of_cluster(host).iter().map(|(_, guest)| guest.id).collect();
-    Ok(json!((100..u32::MAX).find(|id| !taken.contains(id)).map(|id| id.to_string())).into())
+    let used_ids: Vec<u32> = guests::of_cluster(host).iter().map(|(_, guest)| guest.id).collect();
+    Ok(json!((100..u32::MAX).find(|id| !used_ids.contains(id)).map(|id| id.to_string())).into())
 }
 
 /// Runs a VM task of the given kind.
@@ -114,7 +114,7 @@ pub fn run(host: &Host, task: &Task, kind: &str, params: &Params) -> Result<(), 
         "qmdestroy" => {
             host.remove(&config_path(host, id))?;
             let cleanup = UserCfg::change(host, "access permissions cleanup failed", |cfg| {
-                cfg.all_mut("pool").for_each(|pool| pool.set_listed(field::POOL_GUESTS, id, false));
+                cfg.entries_mut("pool").for_each(|pool| pool.set_membership(field::POOL_GUESTS, id, false));
                 cfg.remove("", "", field::ACL_PATH, &format!("/vms/{id}"));
                 Ok(Reply::default())
             });
@@ -180,14 +180,14 @@ fn change(request: &Request<'_>, id: &str, mut params: Params) -> ApiResult {
     write_settings(host, id, settings)?;
     params.extend((!deleted.is_empty()).then(|| ("delete".to_owned(), deleted)));
     let arguments: String = params.iter().map(|(key, value)| format!(" -{key} {value}")).collect();
-    Ok(Reply { printed: format!("update VM {id}:{arguments}\n"), ..Reply::default() })
+    Ok(Reply { stdout: format!("update VM {id}:{arguments}\n"), ..Reply::default() })
 }
 
 fn verify(request: &Request<'_>, params: &Params) -> Result<(), ApiError> {
     let schema = SETTINGS.iter().map(|(param, _)| *param).chain([required("vmid", Kind::Format(vmid_error))]);
     schema::verify(&Vec::from_iter(schema), params)?;
-    let given = SETTINGS.iter().filter(|(param, _)| params.contains_key(param.name));
-    given.into_iter().try_for_each(|(_, privilege)| {
+    let requested_settings = SETTINGS.iter().filter(|(param, _)| params.contains_key(param.name));
+    requested_settings.into_iter().try_for_each(|(_, privilege)| {
         request.caller.require(request.host, &format!("/vms/{}", params["vmid"]), privilege)
     })
 }
@@ -219,9 +219,9 @@ fn write_settings(host: &Host, id: &str, mut settings: Params) -> Result<(), Api
 }
 
 fn vmid_error(text: &str) -> Option<String> {
-    let is_id =
+    let is_valid =
         text.parse::<u32>().is_ok_and(|id| (100..=999_999_999).contains(&id) && id.to_string() == text);
-    (!is_id).then(|| "value does not look like a valid VM ID".to_owned())
+    (!is_valid).then(|| "value does not look like a valid VM ID".to_owned())
 }
 
 fn name_error(text: &str) -> Option<String> {

@@ -58,18 +58,18 @@ pub fn list_guests(request: &Request<'_>, is_container: bool) -> ApiResult {
     let host = request.host;
     let is_allowed =
         |guest: &&Guest| request.caller.require(host, &format!("/vms/{}", guest.id), "VM.Audit").is_ok();
-    let all = guests::of_node(host, is_container);
-    Ok(Value::from_iter(all.iter().filter(is_allowed).map(|guest| state(guest, guests::is_running(host, guest.id))))
+    let node_guests = guests::of_node(host, is_container);
+    Ok(Value::from_iter(node_guests.iter().filter(is_allowed).map(|guest| state(guest, guests::is_running(host, guest.id))))
         .into())
 }
 
 /// Returns a guest's status as reported by the node that hosts it.
 pub fn state(guest: &Guest, is_running: bool) -> Value {
-    let number =
+    let numeric_setting =
         |key: &str, default: u64| guest.value(key).and_then(|value| value.parse().ok()).unwrap_or(default);
     let (key, prefix) = if guest.is_container { ("hostname", "CT") } else { ("name", "VM ") };
     let mut state = json!({
-        "cpu": 0, "cpus": number("cores", 1) * number("sockets", 1), "disk": 0, "maxdisk": guest.boot_disk_size(), "maxmem": number("memory", 512) << 20,
+        "cpu": 0, "cpus": numeric_setting("cores", 1) * numeric_setting("sockets", 1), "disk": 0, "maxdisk": guest.boot_disk_size(), "maxmem": numeric_setting("memory", 512) << 20,
         "mem": 0, "memhost": 0, "name": guest.value(key).map_or_else(|| format!("{prefix}{}", guest.id), str::to_owned),
         "netin": 0, "netout": 0, "status": if is_running { "running" } else { "stopped" }, "uptime": 0, "vmid": guest.id,
     });
@@ -100,7 +100,7 @@ pub(super) fn guests(host: &Host) -> Vec<Value> {
                 merged(merged(entry, state), json!({"diskread": 0, "diskwrite": 0, "template": template}));
         }
         let pool = cfg
-            .all("pool")
+            .entries("pool")
             .find(|pool| pool.list(field::POOL_GUESTS).contains(guest.id.to_string().as_str()));
         pool.into_iter().for_each(|pool| entry["pool"] = pool.get(field::ID).into());
         entry
@@ -109,10 +109,10 @@ pub(super) fn guests(host: &Host) -> Vec<Value> {
 }
 
 pub(super) fn storages(host: &Host) -> Vec<Value> {
-    let (all, mut list) = (ceph::storages(host), Vec::new());
+    let (configured, mut list) = (ceph::storages(host), Vec::new());
     for (node, is_online) in members(host) {
         let status = if is_online || host.exists(NO_STATUS_MARKER) { "available" } else { "unknown" };
-        list.extend(all.iter().filter(|storage| migration::is_available_on(storage, &node) && storage.setting("disable").is_none()).map(|storage| {
+        list.extend(configured.iter().filter(|storage| migration::is_available_on(storage, &node) && storage.setting("disable").is_none()).map(|storage| {
             json!({
                 "content": storage.setting("content"), "disk": node::ROOT_DISK.0, "id": format!("storage/{node}/{}", storage.name),
                 "maxdisk": node::ROOT_DISK.1, "node": node, "plugintype": storage.kind, "shared": u8::from(migration::is_shared(storage)),
@@ -126,13 +126,13 @@ pub(super) fn storages(host: &Host) -> Vec<Value> {
 /// Lists the nodes. They all run on the same host, so they report the same figures.
 fn nodes(host: &Host) -> Vec<Value> {
     let local_status = node::status(host);
-    let online = json!({
+    let online_fields = json!({
         "cpu": 0, "disk": node::ROOT_DISK.0, "level": "", "maxcpu": local_status["cpuinfo"]["cpus"], "maxdisk": node::ROOT_DISK.1,
         "maxmem": local_status["memory"]["total"], "mem": local_status["memory"]["used"], "status": "online", "uptime": local_status["uptime"],
     });
     let entry = |(name, is_online): (String, bool)| {
         let extra = match (is_online, host.exists(NO_STATUS_MARKER)) {
-            (true, false) => online.clone(),
+            (true, false) => online_fields.clone(),
             (true, true) => json!({"status": "unknown"}),
             (false, _) => json!({"status": "offline"}),
         };

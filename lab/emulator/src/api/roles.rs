@@ -16,14 +16,14 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let cfg = UserCfg::load(request.host);
     match (request.method, id) {
         ("GET", None) => {
-            let custom = cfg.all("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
-            let all = built_in_roles()
+            let custom = cfg.entries("role").map(|line| (line.get(field::ID), line.get(field::ROLE_PRIVILEGES), 0));
+            let roles = built_in_roles()
                 .map(|(name, privileges)| (name, privileges, 1))
                 .collect::<Vec<_>>()
                 .into_iter()
                 .chain(custom);
             Ok(Value::from_iter(
-                all.map(|(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special})),
+                roles.map(|(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special})),
             )
             .into())
         }
@@ -67,7 +67,7 @@ fn change(request: &Request<'_>, id: Option<&str>) -> ApiResult {
             .get("privs")
             .into_iter()
             .flat_map(|names| list(names))
-            .for_each(|name| line.set_listed(field::ROLE_PRIVILEGES, name, true));
+            .for_each(|name| line.set_membership(field::ROLE_PRIVILEGES, name, true));
         if request.method == "DELETE" {
             cfg.remove("role", id, field::ACL_ROLE, id);
         }

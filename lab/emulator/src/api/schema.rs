@@ -50,8 +50,8 @@ pub const fn optional(name: &'static str, kind: Kind) -> Param {
     Param { name, kind, is_required: false }
 }
 
-const UNKNOWN: &str = "property is not defined in schema and the schema does not allow additional properties";
-const MISSING: &str = "property is missing and it is not optional";
+const UNKNOWN_PROPERTY_ERROR: &str = "property is not defined in schema and the schema does not allow additional properties";
+const MISSING_PROPERTY_ERROR: &str = "property is missing and it is not optional";
 
 pub fn link_number(name: &str) -> Option<u8> {
     name.strip_prefix("link")?.parse().ok().filter(|number| *number < 8)
@@ -103,16 +103,16 @@ pub fn verify(schema: &[Param], params: &Params) -> Result<(), ApiError> {
     let mut errors = BTreeMap::new();
     for param in schema {
         if param.is_required && !params.contains_key(param.name) {
-            errors.insert(param.name.to_owned(), MISSING.to_owned());
+            errors.insert(param.name.to_owned(), MISSING_PROPERTY_ERROR.to_owned());
         }
     }
     for (name, value) in params {
-        let known = schema.iter().find(|param| match param.kind {
+        let definition = schema.iter().find(|param| match param.kind {
             Kind::Links => link_number(name).is_some(),
             _ => param.name == name,
         });
-        let problem = match known {
-            None => Some(UNKNOWN.to_owned()),
+        let problem = match definition {
+            None => Some(UNKNOWN_PROPERTY_ERROR.to_owned()),
             Some(param) => value_error(name, param.kind, value),
         };
         if let Some(problem) = problem {
@@ -203,12 +203,12 @@ pub fn parse_link(text: &str) -> Result<Link, BTreeMap<String, String>> {
                 },
             },
             Some((key, _)) => {
-                problems.insert(key.to_owned(), UNKNOWN.to_owned());
+                problems.insert(key.to_owned(), UNKNOWN_PROPERTY_ERROR.to_owned());
             }
         }
     }
     if link.address.is_empty() && problems.is_empty() {
-        problems.insert("address".to_owned(), MISSING.to_owned());
+        problems.insert("address".to_owned(), MISSING_PROPERTY_ERROR.to_owned());
     }
     if problems.is_empty() { Ok(link) } else { Err(problems) }
 }
@@ -224,11 +224,11 @@ mod tests {
 
     #[test]
     fn node_names_consist_of_letters_digits_and_inner_hyphens() {
-        for good in ["a", "pve1", "a-b", "9x"] {
-            assert!(is_node_name(good), "{good}");
+        for valid in ["a", "pve1", "a-b", "9x"] {
+            assert!(is_node_name(valid), "{valid}");
         }
-        for bad in ["", "-a", "a-", "a.b", "a_b", "a b", "ä"] {
-            assert!(!is_node_name(bad), "{bad}");
+        for invalid in ["", "-a", "a-", "a.b", "a_b", "a b", "ä"] {
+            assert!(!is_node_name(invalid), "{invalid}");
         }
     }
 
@@ -239,7 +239,7 @@ mod tests {
             Ok(Link { address: "10.0.0.1".to_owned(), priority: Some(20) })
         );
         let problems = parse_link("10.0.0.1,prio=1,priority=999").unwrap_err();
-        assert_eq!(problems["prio"], UNKNOWN);
+        assert_eq!(problems["prio"], UNKNOWN_PROPERTY_ERROR);
         assert_eq!(problems["priority"], "value must have a maximum value of 255");
     }
 }

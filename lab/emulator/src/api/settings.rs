@@ -12,15 +12,15 @@ use crate::tasks::epoch;
 pub fn dns(host: &Host) -> ApiResult {
     let text = host.read_text("/etc/resolv.conf").unwrap_or_default();
     let mut map = Map::new();
-    let mut servers = 0;
+    let mut server_count = 0;
     for line in text.lines() {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["search" | "domain", domain, ..] => {
                 map.insert("search".to_owned(), domain.into());
             }
-            ["nameserver", server, ..] if servers < 3 => {
-                servers += 1;
-                map.insert(format!("dns{servers}"), server.into());
+            ["nameserver", server, ..] if server_count < 3 => {
+                server_count += 1;
+                map.insert(format!("dns{server_count}"), server.into());
             }
             _ => {}
         }
@@ -113,20 +113,20 @@ pub fn certificates(host: &Host, node: &str) -> ApiResult {
 fn certificate(host: &Host, name: &str, path: &str) -> Option<Value> {
     let pem = host.read_text(path).ok()?;
     let der = certificates::pem_bytes(&pem)?;
-    let show = |args: &[&str]| {
+    let openssl = |args: &[&str]| {
         let argv: Vec<&str> = ["openssl", "x509", "-noout"].iter().chain(args).copied().collect();
         host.system.run(&argv, Some(pem.as_bytes())).stdout
     };
     let field = |args: &[&str]| {
-        show(args).trim().split_once('=').map(|(_, value)| value.trim().to_owned()).unwrap_or_default()
+        openssl(args).trim().split_once('=').map(|(_, value)| value.trim().to_owned()).unwrap_or_default()
     };
-    let seconds = |date: String| {
+    let to_timestamp = |date: String| {
         let argv = ["date", "-u", "-d", &date, "+%s"];
         host.run(&argv).stdout.trim().parse::<u64>().unwrap_or(0)
     };
-    let text = show(&["-text"]);
+    let text = openssl(&["-text"]);
     let bits = text.split("Public-Key: (").nth(1)?.split(' ').next()?.parse::<u32>().ok()?;
-    let names: Vec<String> = show(&["-ext", "subjectAltName"])
+    let names: Vec<String> = openssl(&["-ext", "subjectAltName"])
         .lines()
         .skip(1)
         .flat_map(|line| line.split(", "))
@@ -136,8 +136,8 @@ fn certificate(host: &Host, name: &str, path: &str) -> Option<Value> {
         "filename": name,
         "fingerprint": certificates::fingerprint(&der),
         "issuer": field(&["-issuer", "-nameopt", "compat"]).trim_start_matches("issuer="),
-        "notafter": seconds(field(&["-enddate"])),
-        "notbefore": seconds(field(&["-startdate"])),
+        "notafter": to_timestamp(field(&["-enddate"])),
+        "notbefore": to_timestamp(field(&["-startdate"])),
         "pem": pem,
         "public-key-bits": bits,
         "public-key-type": "rsaEncryption",
@@ -154,12 +154,12 @@ fn full_address(text: &str) -> String {
     }
 }
 
-const OPTIONS: &str = "/etc/pve/datacenter.cfg";
+const DATACENTER_CFG: &str = "/etc/pve/datacenter.cfg";
 const KEYBOARDS: &[&str] = &[
     "de", "de-ch", "da", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is", "it",
     "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sv", "sl", "tr",
 ];
-const POLICIES: [&str; 4] = ["freeze", "failover", "conditional", "migrate"];
+const SHUTDOWN_POLICIES: [&str; 4] = ["freeze", "failover", "conditional", "migrate"];
 
 /// `GET /cluster/options`.
 pub fn options(host: &Host) -> ApiResult {
@@ -173,7 +173,7 @@ pub fn options(host: &Host) -> ApiResult {
     ] {
         map.insert(key.to_owned(), value);
     }
-    let text = host.read_text(OPTIONS).unwrap_or_default();
+    let text = host.read_text(DATACENTER_CFG).unwrap_or_default();
     for (key, value) in text.lines().filter_map(|line| line.split_once(": ")) {
         let pairs = || value.split(',').filter_map(|pair| pair.split_once('='));
         let is_list = pairs().next().is_some();
@@ -197,22 +197,22 @@ pub fn change_options(request: &Request<'_>) -> ApiResult {
     ];
     schema::verify(&schema, &request.params)?;
     if let Some(policy) = request.params.get("ha").map(|ha| ha.trim_start_matches("shutdown_policy="))
-        && !POLICIES.contains(&policy)
+        && !SHUTDOWN_POLICIES.contains(&policy)
     {
         let problem = format!(
             "invalid format - format error\nha.shutdown_policy: value '{policy}' does not have a value in the enumeration '{}'\n",
-            POLICIES.join(", ")
+            SHUTDOWN_POLICIES.join(", ")
         );
         return Err(ApiError::parameters([("ha".to_owned(), problem)].into()));
     }
     lock::with_cluster_lock(host, "file-datacenter_cfg", || {
-        let text = host.read_text(OPTIONS).unwrap_or_default();
+        let text = host.read_text(DATACENTER_CFG).unwrap_or_default();
         let mut options: std::collections::BTreeMap<&str, &str> =
             text.lines().filter_map(|line| line.split_once(": ")).collect();
         options.extend(request.params.iter().map(|(key, value)| (key.as_str(), value.as_str())));
         // The file starts with the description, even if it is empty.
         let lines: String = options.iter().map(|(key, value)| format!("{key}: {value}\n")).collect();
-        host.write(OPTIONS, format!("\n{lines}").as_bytes(), 0o640)?;
+        host.write(DATACENTER_CFG, format!("\n{lines}").as_bytes(), 0o640)?;
         Ok(Value::Null.into())
     })
 }

@@ -40,10 +40,10 @@ const CONTENT_DIRECTORIES: [(&str, &str); 8] = [
 
 pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     let (host, caller) = (request.host, &request.caller);
-    let all = ceph::storages(host);
+    let storages = ceph::storages(host);
     if let ("GET", None) = (request.method, id) {
         let privileges = ["Datastore.Audit", "Datastore.AllocateSpace"];
-        let visible = all
+        let visible = storages
             .iter()
             .filter(|storage| caller.require_any(host, &format!("/storage/{}", storage.name), &privileges).is_ok());
         let matching = visible.filter(|storage| request.params.get("type").is_none_or(|kind| *kind == storage.kind));
@@ -57,18 +57,18 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
     schema::verify(&SCHEMA, &params)?;
     let id = params.remove("storage").unwrap_or_default();
     let prefix = format!("{} storage failed", request.verb());
-    let missing = || ApiError::die(format!("storage '{id}' does not exist\n"));
-    let kind = match (request.method, all.iter().find(|storage| storage.name == id)) {
+    let not_found_error = || ApiError::die(format!("storage '{id}' does not exist\n"));
+    let kind = match (request.method, storages.iter().find(|storage| storage.name == id)) {
         ("POST", _) => add(host, &id, params)?,
-        ("GET", found) => return Ok(to_json(host, found.ok_or_else(missing)?).into()),
-        (_, None) => return Err(missing().with_prefix(&prefix)),
-        ("PUT", Some(found)) => {
+        ("GET", existing) => return Ok(to_json(host, existing.ok_or_else(not_found_error)?).into()),
+        (_, None) => return Err(not_found_error().with_prefix(&prefix)),
+        ("PUT", Some(existing)) => {
             let deleted = params.remove("delete").unwrap_or_default();
-            let mut settings = found.settings();
+            let mut settings = existing.settings();
             settings.retain(|key, _| !list(&deleted).contains(key.as_str()));
             settings.extend(params);
             ceph::set_storage(host, &id, &lines(&settings)).map_err(|error| error.with_prefix(&prefix))?;
-            found.kind.clone()
+            existing.kind.clone()
         }
         _ => {
             return ceph::remove_storage(host, &id)
@@ -151,15 +151,15 @@ fn name_error(text: &str) -> Option<String> {
     if text.len() < 2 {
         return Some(format!("storage ID '{text}' cannot be shorter than 2 characters"));
     }
-    let is_name =
+    let is_valid =
         text.starts_with(char::is_alphabetic) && text.ends_with(char::is_alphanumeric) && schema::is_id(text);
-    (!is_name).then(|| format!("storage ID '{text}' contains illegal characters"))
+    (!is_valid).then(|| format!("storage ID '{text}' contains illegal characters"))
 }
 
 fn path_error(text: &str) -> Option<String> {
-    let is_path =
+    let is_valid =
         text.starts_with('/') && text.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.@".contains(c));
-    (!is_path).then(|| "value does not look like a valid absolute path".to_owned())
+    (!is_valid).then(|| "value does not look like a valid absolute path".to_owned())
 }
 
 fn content_error(text: &str) -> Option<String> {

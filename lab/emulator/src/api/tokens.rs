@@ -8,7 +8,7 @@ use super::user_cfg::{Line, UserCfg, encode_field, field};
 use super::{ApiResult, ApiError, Request};
 use crate::host::Host;
 
-const SECRETS: &str = "/etc/pve/priv/token.cfg";
+const SECRETS_FILE: &str = "/etc/pve/priv/token.cfg";
 const SCHEMA: [Param; 5] = [
     optional("userid", Kind::Text),
     required("tokenid", Kind::Text),
@@ -19,7 +19,7 @@ const SCHEMA: [Param; 5] = [
 
 pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult {
     let host = request.host;
-    request.caller.require_self_or(host, user, "User.Modify")?;
+    request.caller.require_same_user_or_privilege(host, user, "User.Modify")?;
     let mut cfg = UserCfg::load(host);
     cfg.existing("user", user)?;
     let Some(name) = name else { return Ok(Value::from(list(&cfg, user)).into()) };
@@ -60,7 +60,7 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult 
             return Ok(info.into());
         }
         let secret = host.read_text("/proc/sys/kernel/random/uuid")?.trim().to_owned();
-        edit_lines(host, SECRETS, |_| true, Some(&format!("{id} {secret}")))?;
+        edit_lines(host, SECRETS_FILE, |_| true, Some(&format!("{id} {secret}")))?;
         Ok(json!({"full-tokenid": id, "info": info, "value": secret}).into())
     })
 }
@@ -69,13 +69,13 @@ pub fn call(request: &Request<'_>, user: &str, name: Option<&str>) -> ApiResult 
 pub fn check(host: &Host, text: &str) -> Option<String> {
     let (id, secret) = text.split_once('=')?;
     let line = format!("{id} {secret}");
-    let is_known = !secret.is_empty() && host.read_text(SECRETS).ok()?.lines().any(|known| known == line);
+    let is_known = !secret.is_empty() && host.read_text(SECRETS_FILE).ok()?.lines().any(|stored_line| stored_line == line);
     (is_known && UserCfg::load(host).is_valid(id)).then(|| id.to_owned())
 }
 
 /// Returns the name and details of each of a user's tokens.
-pub(super) fn of_user(cfg: &UserCfg, user: &str) -> impl Iterator<Item = (String, Value)> {
-    cfg.all("token").filter_map(move |line| {
+pub(super) fn user_tokens(cfg: &UserCfg, user: &str) -> impl Iterator<Item = (String, Value)> {
+    cfg.entries("token").filter_map(move |line| {
         Some((line.get(field::ID).strip_prefix(user)?.strip_prefix('!')?.to_owned(), info(line)))
     })
 }
@@ -85,12 +85,12 @@ pub(super) fn list(cfg: &UserCfg, user: &str) -> Vec<Value> {
         info["tokenid"] = name.into();
         info
     };
-    of_user(cfg, user).map(with_name).collect()
+    user_tokens(cfg, user).map(with_name).collect()
 }
 
 pub(super) fn remove(host: &Host, cfg: &mut UserCfg, id: &str) -> Result<(), ApiError> {
     cfg.remove("token", id, field::ACL_SUBJECT, id);
-    edit_lines(host, SECRETS, |line| !line.starts_with(&format!("{id} ")), None)
+    edit_lines(host, SECRETS_FILE, |line| !line.starts_with(&format!("{id} ")), None)
 }
 
 fn info(line: &Line) -> Value {

@@ -7,7 +7,7 @@ use crate::{ceph, modelled};
 
 use super::not_modelled;
 use super::schema::{self};
-use super::worker::{self, Work};
+use super::worker::{self, TaskRequest};
 use super::{
     ApiResult, Params, Reply, Request, access, backups, cluster, cluster_config, create, groups,
     high_availability, join, qemu, membership, nodes, notifications, passwords, pools, resources, acl,
@@ -20,8 +20,8 @@ pub type Child = (&'static str, bool, bool);
 /// Handles one request. Requests for other nodes are not handled here, because the HTTP layer forwards them.
 pub fn call(request: &Request<'_>) -> ApiResult {
     let host = request.host;
-    if let Some(what) = modelled::unmodelled_in_call(request.method, request.path, &request.params) {
-        return Err(modelled::refusal(host, &what));
+    if let Some(feature) = modelled::unmodelled_in_call(request.method, request.path, &request.params) {
+        return Err(modelled::refusal(host, &feature));
     }
     let parts: Vec<&str> = request.path.split('/').filter(|part| !part.is_empty()).collect();
     match (request.method, parts.as_slice()) {
@@ -94,7 +94,7 @@ pub fn call(request: &Request<'_>) -> ApiResult {
 }
 
 /// Returns the node that the path refers to, unless it is the local node.
-pub fn other_node(host: &Host, path: &str) -> Option<String> {
+pub fn remote_node(host: &Host, path: &str) -> Option<String> {
     let mut parts = path.split('/').filter(|part| !part.is_empty());
     let node = parts.next().filter(|first| *first == "nodes").and(parts.next())?;
     parts.next()?;
@@ -120,8 +120,8 @@ fn start(request: &Request<'_>, kind: &str, id: &str) -> ApiResult {
 
 /// Starts a task of a kind that `worker` implements, and returns its UPID.
 pub fn start_task(request: &Request<'_>, kind: &str, id: &str, params: Params) -> ApiResult {
-    let work = Work { kind: kind.to_owned(), id: id.to_owned(), user: request.caller.user.clone(), params };
-    Ok(Value::from(worker::start(request.host, &request.caller, work)?).into())
+    let task_request = TaskRequest { kind: kind.to_owned(), id: id.to_owned(), user: request.caller.user.clone(), params };
+    Ok(Value::from(worker::start(request.host, &request.caller, task_request)?).into())
 }
 
 /// Returns the entries under a path, for `pvesh ls`.

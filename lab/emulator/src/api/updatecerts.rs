@@ -11,7 +11,7 @@ use crate::ssh_keys;
 const VZDUMP_CRON: &str = "# cluster wide vzdump cron schedule\n# Automatically generated file - do not edit\n\nPATH=\"/usr/sbin:/usr/bin:/sbin:/bin\"\n";
 
 /// Creates the node's directories and files. Returns true if the node received a new certificate.
-pub fn node_files(host: &Host, force: bool) -> io::Result<bool> {
+pub fn ensure_node_files(host: &Host, force: bool) -> io::Result<bool> {
     let node = host.nodename();
     host.create_dir("/etc/pve/priv", 0o700)?;
     host.create_dir("/etc/pve/nodes", 0o755)?;
@@ -24,16 +24,16 @@ pub fn node_files(host: &Host, force: bool) -> io::Result<bool> {
     Ok(renewed)
 }
 
-fn cluster_files(host: &Host) -> io::Result<()> {
+fn ensure_cluster_files(host: &Host) -> io::Result<()> {
     ssh_keys::publish_host_key(host)?;
     // On PVE, the HA local resource manager writes this file a few seconds after it starts. None runs here, so the
     // status stays idle.
     let status = host.node_file("lrm_status");
     if !host.exists(&status) {
-        let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         let text = format!(
             "{{\"mode\":\"active\",\"results\":{{}},\"state\":\"wait_for_agent_lock\",\"timestamp\":{}}}",
-            since.as_secs()
+            since_epoch.as_secs()
         );
         host.write(&status, text.as_bytes(), 0o640)?;
     }
@@ -64,14 +64,14 @@ pub fn run(host: &Host, force: bool, report: &dyn Fn(&str)) -> io::Result<bool> 
     if force {
         report("generate new node certificate");
     }
-    node_files(host, force)
+    ensure_node_files(host, force)
 }
 
 /// Runs the final steps: merges root's key into the cluster's authorised keys and creates the files that all nodes
 /// have.
 pub fn finish(host: &Host) -> io::Result<()> {
     ssh_keys::merge_authorized_keys(host)?;
-    cluster_files(host)
+    ensure_cluster_files(host)
 }
 
 /// Waits until the cluster file system is quorate and writable, for as long as `updatecerts` does. Returns false on

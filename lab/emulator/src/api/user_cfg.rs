@@ -74,7 +74,7 @@ impl Line {
     }
 
     /// Adds a name to a list field, or removes it.
-    pub(super) fn set_listed(&mut self, index: usize, name: &str, is_member: bool) {
+    pub(super) fn set_membership(&mut self, index: usize, name: &str, is_member: bool) {
         let mut names = self.list(index);
         if is_member {
             names.insert(name)
@@ -92,9 +92,9 @@ pub(super) fn list(text: &str) -> BTreeSet<&str> {
 
 /// Percent-encodes text as PVE does to store it in a single field.
 pub(super) fn encode_field(text: &str) -> String {
-    let is_plain = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b':' && byte != b'%';
+    let is_unreserved = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b':' && byte != b'%';
     text.bytes()
-        .map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
+        .map(|byte| if is_unreserved(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
         .collect()
 }
 
@@ -131,13 +131,13 @@ impl UserCfg {
 
     /// Modifies the file while holding its lock. Error messages are prefixed with `prefix`.
     pub(super) fn change(host: &Host, prefix: &str, work: impl FnOnce(&mut UserCfg) -> ApiResult) -> ApiResult {
-        let changed = lock::with_cluster_lock(host, "file-user_cfg", || {
+        let result = lock::with_cluster_lock(host, "file-user_cfg", || {
             let mut cfg = UserCfg::load(host);
             let reply = work(&mut cfg)?;
             host.write(PATH, cfg.render().as_bytes(), 0o640)?;
             Ok(reply)
         });
-        changed.map_err(|error| error.with_prefix(prefix))
+        result.map_err(|error| error.with_prefix(prefix))
     }
 
     /// Renders users and their tokens first, then groups, pools, roles and ACLs, with an empty line between the blocks.
@@ -145,12 +145,12 @@ impl UserCfg {
         let kinds: [&[(&str, usize)]; 5] =
             [&[("user", 9), ("token", 5)], &[("group", 4)], &[("pool", 5)], &[("role", 3)], &[("acl", 5)]];
         let render_kinds = |kinds: &[(&str, usize)]| {
-            let rendered = |line: &Line| {
+            let render_line = |line: &Line| {
                 let (_, count) = kinds.iter().find(|(kind, _)| *kind == line.get(field::KIND))?;
                 let text: String = (0..*count).map(|index| format!("{}:", line.get(index))).collect();
                 Some((line.get(field::ID).to_owned(), text + "\n"))
             };
-            BTreeSet::from_iter(self.lines.iter().filter_map(rendered))
+            BTreeSet::from_iter(self.lines.iter().filter_map(render_line))
                 .into_iter()
                 .map(|(_, text)| text)
                 .collect::<String>()
@@ -158,21 +158,21 @@ impl UserCfg {
         kinds.map(render_kinds).join("\n")
     }
 
-    pub(super) fn all(&self, kind: &str) -> impl Iterator<Item = &Line> {
+    pub(super) fn entries(&self, kind: &str) -> impl Iterator<Item = &Line> {
         self.lines.iter().filter(move |line| line.get(field::KIND) == kind)
     }
 
-    pub(super) fn all_mut(&mut self, kind: &str) -> impl Iterator<Item = &mut Line> {
+    pub(super) fn entries_mut(&mut self, kind: &str) -> impl Iterator<Item = &mut Line> {
         self.lines.iter_mut().filter(move |line| line.get(field::KIND) == kind)
     }
 
     pub(super) fn find(&self, kind: &str, id: &str) -> Option<&Line> {
-        self.all(kind).find(|line| line.get(field::ID) == id)
+        self.entries(kind).find(|line| line.get(field::ID) == id)
     }
 
     /// Returns the line with this kind and ID, or fails if there is none.
     pub(super) fn existing(&mut self, kind: &str, id: &str) -> Result<&mut Line, ApiError> {
-        self.all_mut(kind).find(|line| line.get(field::ID) == id).ok_or_else(|| {
+        self.entries_mut(kind).find(|line| line.get(field::ID) == id).ok_or_else(|| {
             match (kind, id.split_once('!')) {
                 ("token", Some((user, name))) => {
                     ApiError::die(format!("no such token '{name}' for user '{user}'\n"))
@@ -217,7 +217,7 @@ impl UserCfg {
     }
 
     pub(super) fn groups_of(&self, user: &str) -> Vec<&str> {
-        self.all("group")
+        self.entries("group")
             .filter(|line| line.list(field::GROUP_USERS).contains(user))
             .map(|line| line.get(field::ID))
             .collect()
@@ -236,10 +236,10 @@ impl UserCfg {
         match self.find("token", subject).map(|line| line.get(field::TOKEN_PRIVSEP)) {
             Some("0") => user_privileges,
             _ => {
-                let shared = |(name, propagates): (String, bool)| {
+                let intersect = |(name, propagates): (String, bool)| {
                     Some((name.clone(), propagates & user_privileges.get(&name)?))
                 };
-                self.granted(subject, path).into_iter().filter_map(shared).collect()
+                self.granted(subject, path).into_iter().filter_map(intersect).collect()
             }
         }
     }
@@ -249,7 +249,7 @@ impl UserCfg {
         for (index, prefix) in [(field::POOL_GUESTS, "/vms/"), (field::POOL_STORAGES, "/storage/")] {
             let contains_path = |pool: &&Line| path.strip_prefix(prefix).is_some_and(|id| pool.list(index).contains(id));
             for role in self
-                .all("pool")
+                .entries("pool")
                 .filter(contains_path)
                 .flat_map(|pool| self.roles(subject, &format!("/pool/{}", pool.get(field::ID))).into_keys())
             {
@@ -272,19 +272,19 @@ impl UserCfg {
             return [("Administrator".to_owned(), true)].into();
         }
         let groups: Vec<String> = self.groups_of(subject).into_iter().map(|group| format!("@{group}")).collect();
-        let own = vec![subject.to_owned()];
+        let own_subject = vec![subject.to_owned()];
         let levels = std::path::Path::new(path).ancestors().filter_map(|level| level.to_str());
-        let found = levels.flat_map(|level| [(level, &own), (level, &groups)]).map(|(level, names)| {
+        let roles_by_level = levels.flat_map(|level| [(level, &own_subject), (level, &groups)]).map(|(level, names)| {
             let applies = |line: &&Line| {
                 line.get(field::ACL_PATH) == level
                     && names.iter().any(|name| name == line.get(field::ACL_SUBJECT))
                     && (level == path || line.get(field::ACL_PROPAGATE) == "1")
             };
-            self.all("acl")
+            self.entries("acl")
                 .filter(applies)
                 .map(|line| (line.get(field::ACL_ROLE).to_owned(), line.get(field::ACL_PROPAGATE) == "1"))
                 .collect::<Grants>()
         });
-        found.into_iter().find(|roles| !roles.is_empty()).unwrap_or_default()
+        roles_by_level.into_iter().find(|roles| !roles.is_empty()).unwrap_or_default()
     }
 }

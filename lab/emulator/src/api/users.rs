@@ -29,16 +29,16 @@ const TEXT_FIELDS: [(usize, &str); 4] = [
 
 pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
     let (host, caller) = (request.host, &request.caller);
-    let may_see = || caller.require_any(host, "/access/groups", &["User.Modify", "Sys.Audit"]);
+    let require_read_access = || caller.require_any(host, "/access/groups", &["User.Modify", "Sys.Audit"]);
     match (request.method, rest) {
         (_, [user, "token", rest @ ..]) => tokens::call(request, user, rest.first().copied()),
         ("GET", []) => {
             let cfg = UserCfg::load(host);
-            let visible = cfg.all("user").filter(|line| may_see().is_ok() || line.get(field::ID) == caller.user);
+            let visible = cfg.entries("user").filter(|line| require_read_access().is_ok() || line.get(field::ID) == caller.user);
             Ok(Value::from_iter(visible.map(|line| list_entry(&cfg, line, is_set(&request.params, "full")))).into())
         }
         ("GET", [user]) => {
-            may_see()?;
+            require_read_access()?;
             let mut cfg = UserCfg::load(host);
             let line = cfg.existing("user", user)?.clone();
             let mut entry = fields(&line);
@@ -46,7 +46,7 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
             if !line.get(field::USER_COMMENT).is_empty() {
                 entry["email"] = line.get(field::USER_EMAIL).into();
             }
-            let tokens: serde_json::Map<_, _> = tokens::of_user(&cfg, user).collect();
+            let tokens: serde_json::Map<_, _> = tokens::user_tokens(&cfg, user).collect();
             entry["tokens"] = json!(Some(tokens).filter(|tokens| !tokens.is_empty()));
             entry["groups"] = cfg.groups_of(user).into();
             Ok(entry.into())
@@ -89,9 +89,9 @@ fn change(request: &Request<'_>, params: &Params) -> ApiResult {
             if let Some(unknown) = groups.iter().find(|group| cfg.find("group", group).is_none()) {
                 return Err(ApiError::die(format!("no such group '{unknown}'\n")));
             }
-            for group in cfg.all_mut("group") {
-                let is_kept = is_set(params, "append") && group.list(field::GROUP_USERS).contains(user);
-                group.set_listed(field::GROUP_USERS, user, is_kept || groups.contains(group.get(field::ID)));
+            for group in cfg.entries_mut("group") {
+                let stays_member = is_set(params, "append") && group.list(field::GROUP_USERS).contains(user);
+                group.set_membership(field::GROUP_USERS, user, stays_member || groups.contains(group.get(field::ID)));
             }
         }
         params.get("password").map(|password| set_password(host, user, password)).transpose()?;
@@ -101,10 +101,10 @@ fn change(request: &Request<'_>, params: &Params) -> ApiResult {
 
 /// Removes a user. Removing a user that does not exist is not an error.
 fn remove(request: &Request<'_>, cfg: &mut UserCfg, user: &str) -> ApiResult {
-    let names: Vec<String> = tokens::of_user(cfg, user).map(|(name, _)| name).collect();
+    let names: Vec<String> = tokens::user_tokens(cfg, user).map(|(name, _)| name).collect();
     names.iter().try_for_each(|name| tokens::remove(request.host, cfg, &format!("{user}!{name}")))?;
     cfg.remove("user", user, field::ACL_SUBJECT, user);
-    cfg.all_mut("group").for_each(|group| group.set_listed(field::GROUP_USERS, user, false));
+    cfg.entries_mut("group").for_each(|group| group.set_membership(field::GROUP_USERS, user, false));
     if realm_of(user) == "pve" {
         edit_lines(request.host, SHADOW_CFG, |line| !line.starts_with(&format!("{}:", name_without_realm(user))), None)?;
     }
@@ -138,8 +138,8 @@ fn realm_of(user: &str) -> &str {
 }
 
 fn user_id_error(text: &str) -> Option<String> {
-    let is_name = text.rsplit_once('@').is_some_and(|(name, realm)| !name.is_empty() && realm.len() > 1);
-    (!is_name || text.contains([' ', ':', '/', '\n']))
+    let is_valid = text.rsplit_once('@').is_some_and(|(name, realm)| !name.is_empty() && realm.len() > 1);
+    (!is_valid || text.contains([' ', ':', '/', '\n']))
         .then(|| format!("value '{text}' does not look like a valid user name"))
 }
 

@@ -13,7 +13,7 @@ use crate::tasks::Task;
 
 /// The task that a worker is to run. It is passed on standard input because it may contain a password.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Work {
+pub struct TaskRequest {
     pub kind: String,
     pub id: String,
     pub user: String,
@@ -21,23 +21,23 @@ pub struct Work {
 }
 
 /// Runs the task in the foreground or starts a worker for it, and returns its UPID.
-pub fn start(host: &Host, caller: &Caller, work: Work) -> Result<String, ApiError> {
+pub fn start(host: &Host, caller: &Caller, task_request: TaskRequest) -> Result<String, ApiError> {
     if caller.is_interactive {
-        return Ok(run(host, &work, true, None)?);
+        return Ok(run(host, &task_request, true, None)?);
     }
-    let failed = |error: std::io::Error| ApiError::die(format!("starting worker failed: {error}\n"));
-    let program = std::env::current_exe().map_err(failed)?;
+    let to_api_error = |error: std::io::Error| ApiError::die(format!("starting worker failed: {error}\n"));
+    let program = std::env::current_exe().map_err(to_api_error)?;
     let mut command = Command::new(program);
     command.arg("task-worker").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    let mut child = command.spawn().map_err(failed)?;
-    let text = serde_json::to_vec(&work).map_err(|error| failed(error.into()))?;
+    let mut child = command.spawn().map_err(to_api_error)?;
+    let text = serde_json::to_vec(&task_request).map_err(|error| to_api_error(error.into()))?;
     if let Some(mut pipe) = child.stdin.take() {
-        pipe.write_all(&text).map_err(failed)?;
+        pipe.write_all(&text).map_err(to_api_error)?;
     }
     let mut line = String::new();
     if let Some(pipe) = child.stdout.take() {
-        BufReader::new(pipe).read_line(&mut line).map_err(failed)?;
+        BufReader::new(pipe).read_line(&mut line).map_err(to_api_error)?;
     }
     // Reap the worker whenever it exits.
     std::thread::spawn(move || child.wait());
@@ -47,13 +47,13 @@ pub fn start(host: &Host, caller: &Caller, work: Work) -> Result<String, ApiErro
 /// The entry point of the `pve-lab task-worker` process.
 pub fn run_from_stdin(host: &Host) -> ExitCode {
     let mut text = Vec::new();
-    let work = std::io::stdin().read_to_end(&mut text).ok().and_then(|_| serde_json::from_slice(&text).ok());
-    let Some(work) = work else { return ExitCode::from(2) };
+    let task_request = std::io::stdin().read_to_end(&mut text).ok().and_then(|_| serde_json::from_slice(&text).ok());
+    let Some(task_request) = task_request else { return ExitCode::from(2) };
     let announce = |upid: &str| {
         println!("{upid}");
         let _ = std::io::stdout().flush();
     };
-    match run(host, &work, false, Some(&announce)) {
+    match run(host, &task_request, false, Some(&announce)) {
         Ok(_) => ExitCode::SUCCESS,
         Err(_) => ExitCode::from(1),
     }
@@ -61,23 +61,23 @@ pub fn run_from_stdin(host: &Host) -> ExitCode {
 
 fn run(
     host: &Host,
-    work: &Work,
+    task_request: &TaskRequest,
     is_interactive: bool,
     announce: Option<&dyn Fn(&str)>,
 ) -> std::io::Result<String> {
-    let task = Task::start(host, &work.kind, &work.id, &work.user, is_interactive)?;
+    let task = Task::start(host, &task_request.kind, &task_request.id, &task_request.user, is_interactive)?;
     let upid = task.upid.to_string();
     if let Some(announce) = announce {
         announce(&upid);
     }
-    let result = match work.kind.as_str() {
-        kind if kind.starts_with("ceph") => ceph::run(host, &task, kind, &work.params),
-        kind if kind.starts_with("qm") => qemu::run(host, &task, kind, &work.params),
+    let result = match task_request.kind.as_str() {
+        kind if kind.starts_with("ceph") => ceph::run(host, &task, kind, &task_request.params),
+        kind if kind.starts_with("qm") => qemu::run(host, &task, kind, &task_request.params),
         "srvreload" => network::reload(host, &task),
         kind => lock::with_local_lock(host, || {
             let outcome = match kind {
-                "clustercreate" => create::run(host, &task, &work.params),
-                "clusterjoin" => join::run(host, &task, &work.params),
+                "clustercreate" => create::run(host, &task, &task_request.params),
+                "clusterjoin" => join::run(host, &task, &task_request.params),
                 other => Err(format!("no such worker '{other}'")),
             };
             outcome.map_err(ApiError::die)

@@ -46,7 +46,7 @@ impl CephConf {
         self.sections.entry(section.to_owned()).or_default().insert(key.to_owned(), value.to_owned());
     }
 
-    pub fn has(&self, section: &str) -> bool {
+    pub fn has_section(&self, section: &str) -> bool {
         self.sections.contains_key(section)
     }
 
@@ -84,7 +84,7 @@ impl CephConf {
 fn rank(name: &str) -> usize {
     let order = ["global", "client", "client.", "mds", "mds.", "mon", "mon.", "osd", "osd.", "mgr", "mgr."];
     let kind = name.find('.').map_or(name, |dot| &name[..=dot]);
-    order.iter().position(|known| *known == kind).unwrap_or(order.len())
+    order.iter().position(|candidate| *candidate == kind).unwrap_or(order.len())
 }
 
 impl std::fmt::Display for CephConf {

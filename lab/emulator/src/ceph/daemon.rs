@@ -1,5 +1,6 @@
-//! What monitors, managers and metadata servers have in common: a directory, a unit and a key. Also runs programs
-//! within a task, and logs their standard output and standard error in the order in which they were written.
+//! The parts that monitors, managers and metadata servers share: a directory, a systemd unit and a key. This module
+//! also runs programs within a task, and logs their standard output and standard error in the order in which they were
+//! written.
 
 use std::fs;
 
@@ -71,9 +72,9 @@ impl Daemon<'_> {
 
 /// Runs a program and writes its output to the task log. If the program fails, so does the task.
 pub fn run_logged(host: &Host, task: &Task, argv: &[&str]) -> Result<(), ApiError> {
-    let merged: Vec<&str> =
+    let wrapped_argv: Vec<&str> =
         ["sh", "-c", "exec \"$@\" 2>&1", "run"].into_iter().chain(argv.iter().copied()).collect();
-    let output = host.run(&merged);
+    let output = host.run(&wrapped_argv);
     task.print(&output.stdout);
     if output.succeeded() {
         return Ok(());

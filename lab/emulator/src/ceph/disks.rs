@@ -1,12 +1,12 @@
-//! This node's disks as `GET /nodes/X/disks/list` reports them, and whether a disk counts as used according to lsblk.
-//! As on PVE, data without a signature that lsblk recognises does not count.
+//! Lists this node's disks for `GET /nodes/X/disks/list`, and determines from lsblk whether a disk is in use. As on
+//! PVE, a disk counts as unused if lsblk recognises no signature on it, even if it holds data.
 
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
 
 use serde_json::{Map, Value, json};
 
-use super::volumes::{self, Part};
+use super::volumes::{self, OsdComponent};
 use crate::api::{ApiResult, ApiError};
 use crate::host::Host;
 
@@ -23,13 +23,13 @@ pub struct Disk {
 const COLUMNS: &str = "PATH,SIZE,TYPE,FSTYPE,PTTYPE,MOUNTPOINTS,PARTTYPE";
 
 /// Lists all of the node's disks.
-pub fn all(host: &Host) -> Vec<Disk> {
+pub fn list_disks(host: &Host) -> Vec<Disk> {
     parse(&host.run(&["lsblk", "--json", "--bytes", "--output", COLUMNS]).stdout)
 }
 
-fn parse(listed: &str) -> Vec<Disk> {
-    let listed: Value = serde_json::from_str(listed).unwrap_or_default();
-    let devices = listed["blockdevices"].as_array().cloned().unwrap_or_default();
+fn parse(listing: &str) -> Vec<Disk> {
+    let listing: Value = serde_json::from_str(listing).unwrap_or_default();
+    let devices = listing["blockdevices"].as_array().cloned().unwrap_or_default();
     let is_disk = |device: &&Value| ["disk", "loop"].iter().any(|kind| device["type"] == *kind);
     let disk = |device: &Value| Disk {
         path: device["path"].as_str().unwrap_or_default().to_owned(),
@@ -57,32 +57,32 @@ fn usage(device: &Value) -> Option<String> {
 
 /// Returns the ID of the OSD whose data is on a disk.
 pub fn osd_on(host: &Host, path: &str) -> Option<String> {
-    parts_on(host, path).into_iter().find(|part| part.kind == "block").map(|part| part.id)
+    components_on(host, path).into_iter().find(|component| component.kind == "block").map(|component| component.id)
 }
 
 /// Returns the OSD components on a disk, whether they use the whole disk or logical volumes.
-fn parts_on(host: &Host, path: &str) -> Vec<Part> {
-    let mut found = Vec::new();
+fn components_on(host: &Host, path: &str) -> Vec<OsdComponent> {
+    let mut components = Vec::new();
     for directory in fs::read_dir(host.path("/var/lib/ceph/osd")).into_iter().flatten().flatten() {
         let id = directory.file_name().to_string_lossy().trim_start_matches("ceph-").to_owned();
         let is_on_disk = |name: &&str| {
             fs::canonicalize(directory.path().join(name)).is_ok_and(|target| target.as_os_str() == path)
         };
         let kinds = ["block", "block.db", "block.wal"].into_iter().filter(is_on_disk);
-        found.extend(kinds.map(|kind| Part { kind, id: id.clone(), is_encrypted: false }));
+        components.extend(kinds.map(|kind| OsdComponent { kind, id: id.clone(), is_encrypted: false }));
     }
-    found.extend(volumes::all(host).into_iter().filter(|(device, _)| device == path).map(|(_, part)| part));
-    found
+    components.extend(volumes::list_volumes(host).into_iter().filter(|(device, _)| device == path).map(|(_, component)| component));
+    components
 }
 
 /// `GET /nodes/X/disks/list`.
 pub fn list(host: &Host) -> ApiResult {
     let list: Vec<Value> =
-        all(host).into_iter().map(|disk| list_entry(&disk, &parts_on(host, &disk.path))).collect();
+        list_disks(host).into_iter().map(|disk| list_entry(&disk, &components_on(host, &disk.path))).collect();
     Ok(Value::from(list).into())
 }
 
-fn list_entry(disk: &Disk, parts: &[Part]) -> Value {
+fn list_entry(disk: &Disk, components: &[OsdComponent]) -> Value {
     let mut entry: Map<String, Value> = json!({
         "devpath": disk.path, "gpt": u8::from(disk.has_gpt), "health": "UNKNOWN", "model": "unknown", "rpm": -1,
         "osdid": -1, "osdid-list": null, "serial": "unknown", "size": disk.size, "type": "unknown",
@@ -95,15 +95,15 @@ fn list_entry(disk: &Disk, parts: &[Part]) -> Value {
         entry.insert("used".to_owned(), usage.as_str().into());
     }
     // Only a data device counts as an OSD (PVE/Diskmanage.pm, `get_disks`).
-    for (part, key) in [("block.db", "db"), ("block.wal", "wal")] {
-        let count = parts.iter().filter(|other| other.kind == part).count();
+    for (component, key) in [("block.db", "db"), ("block.wal", "wal")] {
+        let count = components.iter().filter(|other| other.kind == component).count();
         if count > 0 {
             entry.insert(key.to_owned(), count.into());
         }
     }
-    let data: Vec<&Part> = parts.iter().filter(|part| part.kind == "block").collect();
-    if let Some(last) = data.last() {
-        let ids: Vec<&str> = data.iter().map(|part| part.id.as_str()).collect();
+    let data_components: Vec<&OsdComponent> = components.iter().filter(|component| component.kind == "block").collect();
+    if let Some(last) = data_components.last() {
+        let ids: Vec<&str> = data_components.iter().map(|component| component.id.as_str()).collect();
         entry.insert("bluestore".to_owned(), 1.into());
         entry.insert("osdencrypted".to_owned(), u8::from(last.is_encrypted).into());
         entry.insert("osdid".to_owned(), last.id.as_str().into());
@@ -114,23 +114,23 @@ fn list_entry(disk: &Disk, parts: &[Part]) -> Value {
 
 /// Resolves symbolic links in `path`, and fails unless the result is a block device.
 pub fn block_device(path: &str) -> Result<String, ApiError> {
-    let real = fs::canonicalize(path).ok();
-    let is_block = real
+    let resolved = fs::canonicalize(path).ok();
+    let is_block = resolved
         .as_ref()
-        .and_then(|real| fs::metadata(real).ok())
+        .and_then(|resolved| fs::metadata(resolved).ok())
         .is_some_and(|meta| meta.file_type().is_block_device());
-    match real.filter(|_| is_block) {
-        Some(real) => Ok(real.to_string_lossy().into_owned()),
+    match resolved.filter(|_| is_block) {
+        Some(resolved) => Ok(resolved.to_string_lossy().into_owned()),
         None => Err(ApiError::errno("not a valid block device\n", 2)),
     }
 }
 
 /// Fails if a disk counts as used. A shared DB or WAL disk may already hold other volumes.
 pub fn check_unused(host: &Host, path: &str, is_shared: bool) -> Result<(), ApiError> {
-    match all(host).into_iter().find(|disk| disk.path == path) {
+    match list_disks(host).into_iter().find(|disk| disk.path == path) {
         None => Err(ApiError::die(format!("unable to get device info for '{path}'\n"))),
         Some(disk) if is_shared && disk.usage.as_deref() == Some("LVM") => Ok(()),
-        Some(disk) if disk.usage.is_some() || !parts_on(host, path).is_empty() => {
+        Some(disk) if disk.usage.is_some() || !components_on(host, path).is_empty() => {
             Err(ApiError::errno(format!("device '{path}' is already in use\n"), 2))
         }
         Some(_) => Ok(()),
@@ -143,28 +143,28 @@ mod tests {
 
     #[test]
     fn a_db_disk_is_not_listed_as_an_osd() {
-        let part = |kind, id: &str| Part { kind, id: id.to_owned(), is_encrypted: false };
-        let parts = [part("block.db", "4"), part("block.db", "5")];
-        let listed = list_entry(&Disk::default(), &parts);
+        let component = |kind, id: &str| OsdComponent { kind, id: id.to_owned(), is_encrypted: false };
+        let components = [component("block.db", "4"), component("block.db", "5")];
+        let db_entry = list_entry(&Disk::default(), &components);
         assert_eq!(
-            (&listed["db"], &listed["osdid"], &listed["osdid-list"]),
+            (&db_entry["db"], &db_entry["osdid"], &db_entry["osdid-list"]),
             (&json!(2), &json!(-1), &Value::Null)
         );
-        let both = list_entry(&Disk::default(), &[part("block", "4"), part("block", "5")]);
-        assert_eq!((&both["osdid-list"], &both["osdid"]), (&json!(["4", "5"]), &json!("5")));
+        let data_entry = list_entry(&Disk::default(), &[component("block", "4"), component("block", "5")]);
+        assert_eq!((&data_entry["osdid-list"], &data_entry["osdid"]), (&json!(["4", "5"]), &json!("5")));
     }
 
     #[test]
     fn only_signatures_that_lsblk_recognises_count_as_usage() {
-        let disk = |extra: &str| {
-            let listed =
+        let usage_with = |extra: &str| {
+            let listing =
                 format!(r#"{{"blockdevices":[{{"path":"/dev/loop1","size":8,"type":"loop"{extra}}}]}}"#);
-            parse(&listed)[0].usage.clone()
+            parse(&listing)[0].usage.clone()
         };
-        assert_eq!(disk(r#","fstype":null,"pttype":null,"mountpoints":[null]"#), None);
-        assert_eq!(disk(r#","fstype":"ext4","mountpoints":[null]"#).as_deref(), Some("ext4"));
-        assert_eq!(disk(r#","fstype":"ext4","mountpoints":["/x"]"#).as_deref(), Some("mounted"));
-        assert_eq!(disk(r#","fstype":"LVM2_member""#).as_deref(), Some("LVM"));
-        assert_eq!(disk(r#","pttype":"gpt""#).as_deref(), Some("partitions"));
+        assert_eq!(usage_with(r#","fstype":null,"pttype":null,"mountpoints":[null]"#), None);
+        assert_eq!(usage_with(r#","fstype":"ext4","mountpoints":[null]"#).as_deref(), Some("ext4"));
+        assert_eq!(usage_with(r#","fstype":"ext4","mountpoints":["/x"]"#).as_deref(), Some("mounted"));
+        assert_eq!(usage_with(r#","fstype":"LVM2_member""#).as_deref(), Some("LVM"));
+        assert_eq!(usage_with(r#","pttype":"gpt""#).as_deref(), Some("partitions"));
     }
 }

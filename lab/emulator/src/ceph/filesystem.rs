@@ -11,13 +11,13 @@ use crate::api::{ApiResult, ApiError, Params, Request, start_task, with_cluster_
 use crate::host::Host;
 use crate::tasks::Task;
 
-pub const CREATE_SERVER: [Param; 2] = [optional("name", Kind::Text), optional("hotstandby", Kind::Boolean)];
-pub const CREATE: [Param; 3] = [
+pub const CREATE_SERVER_SCHEMA: [Param; 2] = [optional("name", Kind::Text), optional("hotstandby", Kind::Boolean)];
+pub const CREATE_SCHEMA: [Param; 3] = [
     optional("name", Kind::Text),
     optional("pg_num", Kind::Range(8, 32_768)),
     optional("add-storage", Kind::Boolean),
 ];
-pub const DESTROY: [Param; 3] = [
+pub const DESTROY_SCHEMA: [Param; 3] = [
     optional("name", Kind::Text),
     optional("remove-storages", Kind::Boolean),
     optional("remove-pools", Kind::Boolean),
@@ -34,7 +34,7 @@ pub fn create_server(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     init::check_installed(host, "ceph-mds")?;
     init::check_initialised(host)?;
-    schema::verify(&CREATE_SERVER, &request.params)?;
+    schema::verify(&CREATE_SERVER_SCHEMA, &request.params)?;
     init::link_config(host)?;
     let mut params = request.params.clone();
     params.insert("name".to_owned(), id.to_owned());
@@ -45,7 +45,7 @@ pub fn run_create_server(host: &Host, task: &Task, params: &Params) -> Result<()
     let mds = daemon(&params["name"]);
     with_cluster_lock(host, init::LOCK, || {
         let mut conf = CephConf::load(host);
-        if conf.has(&mds.name()) {
+        if conf.has_section(&mds.name()) {
             return Err(ApiError::die(format!(
                 "MDS '{}' already referenced in ceph config, abort!\n",
                 mds.id
@@ -71,7 +71,7 @@ pub fn run_create_server(host: &Host, task: &Task, params: &Params) -> Result<()
 /// `DELETE /nodes/X/ceph/mds/<name>`.
 pub fn destroy_server(request: &Request<'_>, id: &str) -> ApiResult {
     init::check_initialised(request.host)?;
-    if !CephConf::load(request.host).has(&daemon(id).name()) {
+    if !CephConf::load(request.host).has_section(&daemon(id).name()) {
         return Err(ApiError::die(format!("no such MDS '{id}'\n")));
     }
     start_task(request, "cephdestroymds", &format!("mds.{id}"), [("name".to_owned(), id.to_owned())].into())
@@ -124,7 +124,7 @@ pub fn list_servers(host: &Host) -> ApiResult {
 /// `POST /nodes/X/ceph/fs/<name>`.
 pub fn create(request: &Request<'_>, name: &str) -> ApiResult {
     let host = request.host;
-    schema::verify(&CREATE, &request.params)?;
+    schema::verify(&CREATE_SCHEMA, &request.params)?;
     init::check_initialised(host)?;
     if servers(host)?.is_empty() {
         return Err(ApiError::die("no running Metadata Server (MDS) found!\n"));
@@ -143,15 +143,15 @@ fn is_set(params: &Params, name: &str) -> bool {
 
 pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    let groups: u32 = params.get("pg_num").and_then(|text| text.parse().ok()).unwrap_or(128);
+    let pg_count: u32 = params.get("pg_num").and_then(|text| text.parse().ok()).unwrap_or(128);
     let (data, metadata) = (format!("{name}_data"), format!("{name}_metadata"));
-    for (kind, pool, groups) in
-        [("data", &data, groups), ("metadata", &metadata, (groups / 4).max(MIN_METADATA_PGS))]
+    for (kind, pool, pg_count) in
+        [("data", &data, pg_count), ("metadata", &metadata, (pg_count / 4).max(MIN_METADATA_PGS))]
     {
         task.line(&format!("creating {kind} pool '{pool}'..."));
-        let groups = groups.to_string();
-        pool::create_with_defaults(host, task, pool, &groups)?;
-        let mut settings: Params = [("name".to_owned(), pool.clone()), ("pg_num".to_owned(), groups)].into();
+        let pg_count = pg_count.to_string();
+        pool::create_with_defaults(host, task, pool, &pg_count)?;
+        let mut settings: Params = [("name".to_owned(), pool.clone()), ("pg_num".to_owned(), pg_count)].into();
         if kind == "data" {
             settings.insert("application".to_owned(), "cephfs".to_owned());
         }
@@ -180,15 +180,15 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
 pub fn destroy(request: &Request<'_>, name: &str) -> ApiResult {
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
-    schema::verify(&DESTROY, &params)?;
+    schema::verify(&DESTROY_SCHEMA, &params)?;
     init::check_initialised(request.host)?;
     start_task(request, "cephfsdestroy", name, params)
 }
 
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let name = params["name"].as_str();
-    let all = daemon::mon_command(host, task, &json!({"prefix": "fs ls"}))?.json();
-    let Some(found) = all.as_array().and_then(|all| all.iter().find(|fs| fs["name"] == name)) else {
+    let filesystems = daemon::mon_command(host, task, &json!({"prefix": "fs ls"}))?.json();
+    let Some(filesystem) = filesystems.as_array().and_then(|filesystems| filesystems.iter().find(|fs| fs["name"] == name)) else {
         return Err(ApiError::die(format!("no such cephfs '{name}'\n")));
     };
     let is_active = |server: &Value| server["state"].as_str().is_some_and(|state| state == "up:active");
@@ -204,8 +204,8 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
         &json!({"prefix": "fs rm", "fs_name": name, "yes_i_really_mean_it": true}),
     )?;
     if is_set(params, "remove-pools") {
-        let data = found["data_pools"].as_array().cloned().unwrap_or_default();
-        for pool in data.iter().chain([&found["metadata_pool"]]).filter_map(Value::as_str) {
+        let data = filesystem["data_pools"].as_array().cloned().unwrap_or_default();
+        for pool in data.iter().chain([&filesystem["metadata_pool"]]).filter_map(Value::as_str) {
             task.line(&format!("removing pool '{pool}'"));
             let delete = json!({
                 "prefix": "osd pool delete", "pool": pool, "pool2": pool, "yes_i_really_really_mean_it": true,
@@ -219,8 +219,8 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
 /// `GET /nodes/X/ceph/fs`.
 pub fn list(host: &Host) -> ApiResult {
     init::check_initialised(host)?;
-    let all = rados::query(host, "fs ls")?;
-    let list = all.as_array().cloned().unwrap_or_default().into_iter().map(|fs| {
+    let filesystems = rados::query(host, "fs ls")?;
+    let list = filesystems.as_array().cloned().unwrap_or_default().into_iter().map(|fs| {
         json!({"name": fs["name"], "data_pool": fs["data_pools"][0], "metadata_pool": fs["metadata_pool"],
                "data_pools": fs["data_pools"]})
     });

@@ -12,7 +12,7 @@ use crate::api::schema::{self, Kind, Param, optional};
 use crate::api::{ApiResult, ApiError, Params, Request, with_cluster_lock};
 use crate::host::Host;
 
-pub const INIT: [Param; 6] = [
+pub const INIT_SCHEMA: [Param; 6] = [
     optional("network", Kind::Network),
     optional("cluster-network", Kind::Network),
     optional("size", Kind::Range(1, 7)),
@@ -68,7 +68,7 @@ pub fn link_config(host: &Host) -> std::io::Result<()> {
 /// running cluster.
 pub fn init(request: &Request<'_>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
-    schema::verify(&INIT, params)?;
+    schema::verify(&INIT_SCHEMA, params)?;
     if params.contains_key("cluster-network") && !params.contains_key("network") {
         let problem = "missing property - 'cluster-network' requires this property";
         return Err(ApiError::parameters([("network".to_owned(), problem.to_owned())].into()));
@@ -92,17 +92,17 @@ pub fn new_uuid(host: &Host) -> String {
 }
 
 fn configure(mut conf: CephConf, params: &Params, fsid: &str) -> CephConf {
-    let given = |name: &str| params.get(name).map(String::as_str);
-    if !conf.has("global") {
-        let uses_cephx = given("disable_cephx").and_then(schema::parse_boolean) != Some(true);
+    let param = |name: &str| params.get(name).map(String::as_str);
+    if !conf.has_section("global") {
+        let uses_cephx = param("disable_cephx").and_then(schema::parse_boolean) != Some(true);
         let auth = if uses_cephx { "cephx" } else { "none" };
         for (key, value) in [
             ("fsid", fsid),
             ("auth_cluster_required", auth),
             ("auth_service_required", auth),
             ("auth_client_required", auth),
-            ("osd_pool_default_size", given("size").unwrap_or("3")),
-            ("osd_pool_default_min_size", given("min_size").unwrap_or("2")),
+            ("osd_pool_default_size", param("size").unwrap_or("3")),
+            ("osd_pool_default_min_size", param("min_size").unwrap_or("2")),
             ("mon_allow_pool_delete", "true"),
         ] {
             conf.set("global", key, value);
@@ -111,13 +111,13 @@ fn configure(mut conf: CephConf, params: &Params, fsid: &str) -> CephConf {
             conf.set("client", "keyring", "/etc/pve/priv/$cluster.$name.keyring");
         }
     }
-    if let Some(bits) = given("pg_bits") {
+    if let Some(bits) = param("pg_bits") {
         conf.set("global", "osd_pg_bits", bits);
         conf.set("global", "osd_pgp_bits", bits);
     }
-    if let Some(network) = given("network") {
+    if let Some(network) = param("network") {
         conf.set("global", "public_network", network);
-        conf.set("global", "cluster_network", given("cluster-network").unwrap_or(network));
+        conf.set("global", "cluster_network", param("cluster-network").unwrap_or(network));
     }
     conf
 }
@@ -142,7 +142,7 @@ fn create_admin_keyring(host: &Host) -> Result<(), ApiError> {
 
 /// `pveceph purge`: removes Ceph from this node, unless pools or local daemons have to be removed first.
 pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
-    let has = |name: &str| params.get(name).and_then(|text| schema::parse_boolean(text)) == Some(true);
+    let is_enabled = |name: &str| params.get(name).and_then(|text| schema::parse_boolean(text)) == Some(true);
     let conf = CephConf::load(host);
     let local_name = host.nodename();
     let has_daemons = |kind: &str| {
@@ -182,11 +182,11 @@ pub fn purge(host: &Host, params: &Params) -> Result<(), ApiError> {
             fs::remove_dir_all(entry.path())?;
         }
     }
-    if has("logs") {
+    if is_enabled("logs") {
         println!("Removing Ceph logs");
         host.run(&["sh", "-c", "rm -rf /var/log/ceph/*"]);
     }
-    if has("crash") {
+    if is_enabled("crash") {
         println!("Removing Ceph crash logs");
         host.run(&["sh", "-c", "rm -rf /var/lib/ceph/crash/*"]);
     }
@@ -231,10 +231,10 @@ mod tests {
         let first = params(&[("network", "10.88.0.0/24"), ("cluster-network", "10.89.0.0/24")]);
         let first = configure(CephConf::default(), &first, "one");
         assert_eq!(first.get("global", "cluster_network"), Some("10.89.0.0/24"));
-        let again = configure(first.clone(), &params(&[("network", "10.89.0.0/24"), ("size", "2")]), "two");
-        assert_eq!(again.get("global", "fsid"), Some("one"));
-        assert_eq!(again.get("global", "osd_pool_default_size"), Some("3"));
-        assert_eq!(again.get("global", "public_network"), Some("10.89.0.0/24"));
+        let second = configure(first.clone(), &params(&[("network", "10.89.0.0/24"), ("size", "2")]), "two");
+        assert_eq!(second.get("global", "fsid"), Some("one"));
+        assert_eq!(second.get("global", "osd_pool_default_size"), Some("3"));
+        assert_eq!(second.get("global", "public_network"), Some("10.89.0.0/24"));
         assert_eq!(configure(first.clone(), &Params::new(), "two"), first);
     }
 }

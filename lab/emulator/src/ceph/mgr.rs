@@ -9,7 +9,7 @@ use crate::api::{ApiResult, ApiError, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
-pub const CREATE: [Param; 1] = [optional("id", Kind::Text)];
+pub const CREATE_SCHEMA: [Param; 1] = [optional("id", Kind::Text)];
 
 fn daemon(id: &str) -> Daemon<'_> {
     Daemon { kind: "mgr", id }
@@ -20,7 +20,7 @@ pub fn create(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     init::check_installed(host, "ceph-mgr")?;
     init::check_initialised(host)?;
-    schema::verify(&CREATE, &request.params)?;
+    schema::verify(&CREATE_SCHEMA, &request.params)?;
     init::link_config(host)?;
     start_task(request, "cephcreatemgr", &format!("mgr.{id}"), [("id".to_owned(), id.to_owned())].into())
 }

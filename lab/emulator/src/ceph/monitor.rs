@@ -13,9 +13,9 @@ use crate::api::{ApiResult, ApiError, Params, Request, start_task, with_cluster_
 use crate::host::Host;
 use crate::tasks::Task;
 
-pub const CREATE: [Param; 2] = [optional("monid", Kind::Text), optional("mon-address", Kind::Address)];
-/// Marks that a monitor was purged. PVE assumes that the monitor still exists until pvestatd has seen the next
-/// ceph.conf. The emulator assumes so for one attempt.
+pub const CREATE_SCHEMA: [Param; 2] = [optional("monid", Kind::Text), optional("mon-address", Kind::Address)];
+/// A marker file that records that a monitor was purged. PVE assumes that the monitor still exists until pvestatd has
+/// read the next ceph.conf. The emulator imitates this by failing the next attempt to create a monitor.
 pub(super) const PURGED_MARKER: &str = "/var/lib/pve-lab/shared/purged-monitor";
 const MONMAP_PATH: &str = "/tmp/monmap";
 /// The number of attempts to reach the first monitor. Each takes up to five seconds.
@@ -28,7 +28,7 @@ fn daemon(id: &str) -> Daemon<'_> {
 /// `POST /nodes/X/ceph/mon/<monid>`.
 pub fn create(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
-    schema::verify(&CREATE, &request.params)?;
+    schema::verify(&CREATE_SCHEMA, &request.params)?;
     init::check_initialised(host)?;
     init::link_config(host)?;
     let conf = CephConf::load(host);
@@ -80,10 +80,10 @@ fn public_address(host: &Host, conf: &CephConf) -> Result<String, ApiError> {
             host.nodename()
         ))),
         [address] => Ok(address.clone()),
-        several => Err(ApiError::die(format!(
+        addresses => Err(ApiError::die(format!(
             "Multiple IPs for ceph public network '{network}' detected on {}:\n{}\nuse 'mon-address' to specify one of them.\n",
             host.nodename(),
-            several.join("\n")
+            addresses.join("\n")
         ))),
     }
 }
@@ -91,11 +91,11 @@ fn public_address(host: &Host, conf: &CephConf) -> Result<String, ApiError> {
 fn is_in_network(address: IpAddr, network: &str) -> bool {
     let Some((base, length)) = network.split_once('/') else { return false };
     let (Ok(base), Ok(length)) = (base.parse::<IpAddr>(), length.parse::<u32>()) else { return false };
-    let same =
+    let same_prefix =
         |a: u128, b: u128, bits: u32| length <= bits && (length == 0 || (a ^ b) >> (bits - length) == 0);
     match (address, base) {
-        (IpAddr::V4(a), IpAddr::V4(b)) => same(u32::from(a).into(), u32::from(b).into(), 32),
-        (IpAddr::V6(a), IpAddr::V6(b)) => same(a.into(), b.into(), 128),
+        (IpAddr::V4(a), IpAddr::V4(b)) => same_prefix(u32::from(a).into(), u32::from(b).into(), 32),
+        (IpAddr::V6(a), IpAddr::V6(b)) => same_prefix(a.into(), b.into(), 128),
         _ => false,
     }
 }
@@ -118,23 +118,23 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         if !host.exists(MON_KEYRING) {
             create_keyring(host, task)?;
         }
-        let vector = match address.contains(':') {
+        let address_vector = match address.contains(':') {
             true => format!("[v2:[{address}]:3300,v1:[{address}]:6789]"),
             false => format!("[v2:{address}:3300,v1:{address}:6789]"),
         };
-        let mut map = vec!["monmaptool", "--addv", id, &vector, "--print", MONMAP_PATH];
+        let mut monmaptool_argv = vec!["monmaptool", "--addv", id, &address_vector, "--print", MONMAP_PATH];
         if is_first {
-            map.splice(1..1, ["--create", "--clobber"]);
+            monmaptool_argv.splice(1..1, ["--create", "--clobber"]);
         } else {
-            let fetched = host.run(&["ceph", "mon", "getmap", "-o", MONMAP_PATH]);
-            if !fetched.succeeded() {
+            let getmap_output = host.run(&["ceph", "mon", "getmap", "-o", MONMAP_PATH]);
+            if !getmap_output.succeeded() {
                 return Err(ApiError::die(format!(
                     "cannot get the monitor map: {}\n",
-                    fetched.stderr.trim()
+                    getmap_output.stderr.trim()
                 )));
             }
         }
-        daemon::run_logged(host, task, &map)?;
+        daemon::run_logged(host, task, &monmaptool_argv)?;
         mon.create_directory(host)?;
         daemon::run_logged(
             host,
@@ -234,9 +234,9 @@ pub fn destroy(request: &Request<'_>, id: &str) -> ApiResult {
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
     let mon = daemon(&params["monid"]);
     with_cluster_lock(host, init::LOCK, || {
-        let known = daemon::mon_command(host, task, &json!({"prefix": "mon dump"}))?.json();
-        let mons = known["mons"].as_array().cloned().unwrap_or_default();
-        let address = mons.iter().find(|known| known["name"] == mon.id).map(address_of).unwrap_or_default();
+        let monmap = daemon::mon_command(host, task, &json!({"prefix": "mon dump"}))?.json();
+        let mons = monmap["mons"].as_array().cloned().unwrap_or_default();
+        let address = mons.iter().find(|entry| entry["name"] == mon.id).map(address_of).unwrap_or_default();
         daemon::mon_command(host, task, &json!({"prefix": "mon remove", "name": mon.id}))?;
         daemon::run_logged(host, task, &["systemctl", "stop", &mon.unit()])?;
         daemon::run_logged(host, task, &["systemctl", "disable", &mon.unit()])?;
@@ -258,11 +258,11 @@ pub fn list(host: &Host) -> ApiResult {
             .map_err(|error| error.to_api_error())?;
     let [status, metadata] = responses.as_slice() else { return Err(ApiError::die("no response from the Ceph monitors\n")) };
     let (status, metadata) = (status.json(), metadata.json());
-    let all = metadata.as_array().cloned().unwrap_or_default();
+    let metadata_entries = metadata.as_array().cloned().unwrap_or_default();
     let quorum = status["quorum"].as_array().cloned().unwrap_or_default();
     let list = status["monmap"]["mons"].as_array().cloned().unwrap_or_default().into_iter().map(|mon| {
         let name = mon["name"].clone();
-        let info = all.iter().find(|info| info["name"] == name).cloned().unwrap_or_default();
+        let info = metadata_entries.iter().find(|info| info["name"] == name).cloned().unwrap_or_default();
         let in_quorum = quorum.contains(&mon["rank"]);
         let mut entry = json!({
             "addr": mon["addr"], "ceph_version": info["ceph_version"], "host": info.get("hostname").unwrap_or(&name),
@@ -283,11 +283,11 @@ mod tests {
 
     #[test]
     fn an_address_matches_only_its_own_network() {
-        let is_in = |address: &str, network| is_in_network(address.parse().unwrap(), network);
-        assert!(is_in("10.88.0.11", "10.88.0.0/24"));
-        assert!(!is_in("10.89.0.11", "10.88.0.0/24"));
-        assert!(is_in("fd00::11", "fd00::/64"));
-        assert!(!is_in("fd00::11", "10.88.0.0/24"));
+        let is_member = |address: &str, network| is_in_network(address.parse().unwrap(), network);
+        assert!(is_member("10.88.0.11", "10.88.0.0/24"));
+        assert!(!is_member("10.89.0.11", "10.88.0.0/24"));
+        assert!(is_member("fd00::11", "fd00::/64"));
+        assert!(!is_member("fd00::11", "10.88.0.0/24"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::api::{ApiResult, ApiError, Params, Request, start_task};
 use crate::host::Host;
 use crate::tasks::Task;
 
-pub const CREATE: [Param; 8] = [
+pub const CREATE_SCHEMA: [Param; 8] = [
     required("dev", Kind::Text),
     optional("db_dev", Kind::Text),
     optional("db_dev_size", Kind::Number(1)),
@@ -22,7 +22,7 @@ pub const CREATE: [Param; 8] = [
     optional("crush-device-class", Kind::Text),
     optional("osds-per-device", Kind::Integer(1)),
 ];
-pub const DESTROY: [Param; 1] = [optional("cleanup", Kind::Boolean)];
+pub const DESTROY_SCHEMA: [Param; 1] = [optional("cleanup", Kind::Boolean)];
 
 const NO_MAPPER: &str = "this node's kernel has no device-mapper";
 
@@ -34,22 +34,22 @@ fn daemon(id: &str) -> Daemon<'_> {
 pub fn create(request: &Request<'_>) -> ApiResult {
     let (host, params) = (request.host, &request.params);
     init::check_initialised(host)?;
-    schema::verify(&CREATE, params)?;
+    schema::verify(&CREATE_SCHEMA, params)?;
     init::link_config(host)?;
-    let given = |name: &str| params.get(name).map(String::as_str);
+    let param = |name: &str| params.get(name).map(String::as_str);
     for (size, device_param) in [("db_dev_size", "db_dev"), ("wal_dev_size", "wal_dev")] {
-        if given(size).is_some() && given(device_param).is_none() {
-            let missing = format!("missing property - '{size}' requires this property");
-            return Err(ApiError::parameters([(device_param.to_owned(), missing)].into()));
+        if param(size).is_some() && param(device_param).is_none() {
+            let message = format!("missing property - '{size}' requires this property");
+            return Err(ApiError::parameters([(device_param.to_owned(), message)].into()));
         }
     }
-    if given("osds-per-device").is_some() && (given("db_dev").is_some() || given("wal_dev").is_some()) {
+    if param("osds-per-device").is_some() && (param("db_dev").is_some() || param("wal_dev").is_some()) {
         let problem = "cannot use 'osds-per-device' parameter with 'db_dev' or 'wal_dev'".to_owned();
         return Err(ApiError::parameters([("osds-per-device".to_owned(), problem)].into()));
     }
     let mut task_params = Params::new();
     for name in ["dev", "db_dev", "wal_dev"] {
-        if let Some(path) = given(name) {
+        if let Some(path) = param(name) {
             task_params.insert(name.to_owned(), disks::block_device(path)?);
         }
     }
@@ -62,15 +62,15 @@ pub fn create(request: &Request<'_>) -> ApiResult {
     }
     if has_volumes {
         for name in ["db_dev_size", "wal_dev_size", "encrypted", "osds-per-device"] {
-            task_params.extend(given(name).map(|value| (name.to_owned(), value.to_owned())));
+            task_params.extend(param(name).map(|value| (name.to_owned(), value.to_owned())));
         }
-    } else if given("encrypted").and_then(parse_boolean) == Some(true) {
+    } else if param("encrypted").and_then(parse_boolean) == Some(true) {
         return Err(ApiError::die(format!("cannot encrypt '{}': {NO_MAPPER}\n", task_params["dev"])));
     }
-    if !has_volumes && given("osds-per-device").is_some_and(|count| count != "1") {
+    if !has_volumes && param("osds-per-device").is_some_and(|count| count != "1") {
         return Err(ApiError::die(format!("cannot split '{}' between several OSDs: {NO_MAPPER}\n", task_params["dev"])));
     }
-    if let Some(class) = given("crush-device-class") {
+    if let Some(class) = param("crush-device-class") {
         task_params.insert("class".to_owned(), class.to_owned());
     }
     let name = task_params["dev"].rsplit('/').next().unwrap_or_default().to_owned();
@@ -91,15 +91,15 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         }
     }
     daemon::wipe(host, task, device)?;
-    let mut prepare = vec!["ceph-volume", "raw", "prepare", "--bluestore", "--no-tmpfs", "--data", device];
+    let mut prepare_argv = vec!["ceph-volume", "raw", "prepare", "--bluestore", "--no-tmpfs", "--data", device];
     for (name, option) in
         [("db_dev", "--block.db"), ("wal_dev", "--block.wal"), ("class", "--crush-device-class")]
     {
         if let Some(value) = params.get(name) {
-            prepare.extend([option, value]);
+            prepare_argv.extend([option, value]);
         }
     }
-    if let Err(error) = daemon::run_logged(host, task, &prepare) {
+    if let Err(error) = daemon::run_logged(host, task, &prepare_argv) {
         // With LVM, the OSD's directory is a tmpfs that disappears after a failed attempt, so remove it here too.
         disks::osd_on(host, device).map_or(Ok(()), |id| daemon(&id).remove_directory(host))?;
         return Err(error);
@@ -119,7 +119,7 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
 pub fn destroy(request: &Request<'_>, id: &str) -> ApiResult {
     let host = request.host;
     init::check_initialised(host)?;
-    schema::verify(&DESTROY, &request.params)?;
+    schema::verify(&DESTROY_SCHEMA, &request.params)?;
     let state = state(host, id)?;
     if state["in"] == 1 {
         return Err(ApiError::die("osd is in use (in == 1)\n"));
@@ -134,10 +134,10 @@ pub fn destroy(request: &Request<'_>, id: &str) -> ApiResult {
 
 fn state(host: &Host, id: &str) -> Result<Value, ApiError> {
     let map = rados::query(host, "osd dump")?;
-    let all = map["osds"].as_array().cloned().unwrap_or_default();
-    let found =
-        all.into_iter().find(|osd| osd["osd"].as_u64().is_some_and(|number| number.to_string() == id));
-    found.ok_or_else(|| ApiError::die(format!("no such OSD '{id}'\n")))
+    let osds = map["osds"].as_array().cloned().unwrap_or_default();
+    let matching_osd =
+        osds.into_iter().find(|osd| osd["osd"].as_u64().is_some_and(|number| number.to_string() == id));
+    matching_osd.ok_or_else(|| ApiError::die(format!("no such OSD '{id}'\n")))
 }
 
 pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError> {
@@ -181,9 +181,9 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
             let output = format!("of={device}");
             host.run(&["dd", "if=/dev/zero", &output, "bs=1M", "count=10", "conv=fsync"]);
             task.line(&format!("--> Zapping successful for: {device}"));
-            let removed = host.run(&["pvremove", device]);
-            if !removed.succeeded() {
-                let status = removed.status;
+            let pvremove_output = host.run(&["pvremove", device]);
+            if !pvremove_output.succeeded() {
+                let status = pvremove_output.status;
                 task.line(&format!("command '/sbin/pvremove {device}' failed: exit code {status}"));
             }
             daemon::run_or_warn(host, task, &["udevadm", "trigger", device]);
@@ -238,7 +238,7 @@ struct Facts {
     latency: Value,
 }
 
-fn branch(node: &Value, all: &[Value], host_name: &str, facts: &dyn Fn(&Value) -> Facts) -> Value {
+fn branch(node: &Value, tree_nodes: &[Value], host_name: &str, facts: &dyn Fn(&Value) -> Facts) -> Value {
     let id = &node["id"];
     if node["type"] == "osd" {
         return leaf(node, host_name, &facts(id));
@@ -247,8 +247,8 @@ fn branch(node: &Value, all: &[Value], host_name: &str, facts: &dyn Fn(&Value) -
     let children = node["children"].as_array().cloned().unwrap_or_default();
     let children: Vec<Value> = children
         .iter()
-        .filter_map(|child| all.iter().find(|node| node["id"] == *child))
-        .map(|child| branch(child, all, name, facts))
+        .filter_map(|child| tree_nodes.iter().find(|node| node["id"] == *child))
+        .map(|child| branch(child, tree_nodes, name, facts))
         .collect();
     let mut map = json!({
         "id": id.to_string(), "leaf": 0, "name": name, "pgs": 0, "reweight": -1, "type": node["type"],

@@ -11,16 +11,16 @@ use crate::corosync;
 use crate::host::Host;
 use crate::tasks::Task;
 
-const MODES: &[&str] = &["on", "off", "warn"];
+const AUTOSCALE_MODES: &[&str] = &["on", "off", "warn"];
 const APPLICATIONS: &[&str] = &["rbd", "cephfs", "rgw"];
 
-pub const CREATE: [Param; 13] = [
+pub const CREATE_SCHEMA: [Param; 13] = [
     required("name", Kind::Text),
     optional("size", Kind::Range(1, 7)),
     optional("min_size", Kind::Range(1, 7)),
     optional("pg_num", Kind::Range(1, 32_768)),
     optional("pg_num_min", Kind::Range(0, 32_768)),
-    optional("pg_autoscale_mode", Kind::OneOf(MODES)),
+    optional("pg_autoscale_mode", Kind::OneOf(AUTOSCALE_MODES)),
     optional("application", Kind::OneOf(APPLICATIONS)),
     optional("crush_rule", Kind::Text),
     optional("target_size", Kind::Text),
@@ -29,20 +29,20 @@ pub const CREATE: [Param; 13] = [
     optional("erasure-coding", Kind::Text),
     optional("node", Kind::Text),
 ];
-pub const SET: [Param; 11] = [
+pub const SET_SCHEMA: [Param; 11] = [
     required("name", Kind::Text),
     optional("size", Kind::Range(1, 7)),
     optional("min_size", Kind::Range(1, 7)),
     optional("pg_num", Kind::Range(1, 32_768)),
     optional("pg_num_min", Kind::Range(0, 32_768)),
-    optional("pg_autoscale_mode", Kind::OneOf(MODES)),
+    optional("pg_autoscale_mode", Kind::OneOf(AUTOSCALE_MODES)),
     optional("application", Kind::OneOf(APPLICATIONS)),
     optional("crush_rule", Kind::Text),
     optional("target_size", Kind::Text),
     optional("target_size_ratio", Kind::Number(0)),
     optional("node", Kind::Text),
 ];
-pub const DESTROY: [Param; 4] = [
+pub const DESTROY_SCHEMA: [Param; 4] = [
     required("name", Kind::Text),
     optional("force", Kind::Boolean),
     optional("remove_storages", Kind::Boolean),
@@ -65,7 +65,7 @@ const SETTINGS: [&str; 9] = [
 /// `POST /nodes/X/ceph/pool`.
 pub fn create(request: &Request<'_>) -> ApiResult {
     let host = request.host;
-    schema::verify(&CREATE, &request.params)?;
+    schema::verify(&CREATE_SCHEMA, &request.params)?;
     init::check_initialised(host)?;
     if !corosync::has_quorum(host) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
@@ -110,12 +110,12 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
 }
 
 /// Creates a pool with the default size. It is not an error if the pool already exists.
-pub fn create_with_defaults(host: &Host, task: &Task, name: &str, groups: &str) -> Result<(), ApiError> {
-    let groups: u64 = groups.parse().unwrap_or(128);
+pub fn create_with_defaults(host: &Host, task: &Task, name: &str, pg_count: &str) -> Result<(), ApiError> {
+    let pg_count: u64 = pg_count.parse().unwrap_or(128);
     daemon::mon_command(
         host,
         task,
-        &json!({"prefix": "osd pool create", "pool": name, "pg_num": groups}),
+        &json!({"prefix": "osd pool create", "pool": name, "pg_num": pg_count}),
     )
     .map(drop)
 }
@@ -161,7 +161,7 @@ fn has_value(current: &Value, desired: &str) -> bool {
 pub fn set(request: &Request<'_>, name: &str) -> ApiResult {
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
-    schema::verify(&SET, &params)?;
+    schema::verify(&SET_SCHEMA, &params)?;
     init::check_initialised(request.host)?;
     start_task(request, "cephsetpool", name, params)
 }
@@ -170,11 +170,11 @@ pub fn set(request: &Request<'_>, name: &str) -> ApiResult {
 pub fn destroy(request: &Request<'_>, name: &str) -> ApiResult {
     let mut params = request.params.clone();
     params.insert("name".to_owned(), name.to_owned());
-    schema::verify(&DESTROY, &params)?;
+    schema::verify(&DESTROY_SCHEMA, &params)?;
     init::check_initialised(request.host)?;
     if !is_set(&params, "force") {
-        let used = storage::of_pool(request.host, name).into_iter().find(|_| has_images(request.host, name));
-        if let Some(storage) = used {
+        let using_storage = storage::storages_using_pool(request.host, name).into_iter().find(|_| has_images(request.host, name));
+        if let Some(storage) = using_storage {
             return Err(ApiError::die(format!("ceph pool '{name}' still in use by storage '{storage}'\n")));
         }
     }
@@ -189,7 +189,7 @@ pub fn run_destroy(host: &Host, task: &Task, params: &Params) -> Result<(), ApiE
     let name = params["name"].as_str();
     daemon::mon_command(host, task, &json!({"prefix": "osd pool get", "pool": name, "var": "size"}))?;
     if is_set(params, "remove_storages") {
-        for storage in storage::of_pool(host, name) {
+        for storage in storage::storages_using_pool(host, name) {
             storage::remove(host, &storage)?;
         }
     }

@@ -94,8 +94,8 @@ pub fn metadata(host: &Host) -> ApiResult {
 }
 
 fn by_name(daemons: &Value) -> Map<String, Value> {
-    let all = daemons.as_array().cloned().unwrap_or_default().into_iter();
-    all.map(|mut daemon| {
+    let entries = daemons.as_array().cloned().unwrap_or_default().into_iter();
+    entries.map(|mut daemon| {
         let text = |key: &str| daemon[key].as_str().unwrap_or_default().to_owned();
         let key = format!("{}@{}", text("name"), text("hostname"));
         daemon["direxists"] = json!(1);

@@ -53,9 +53,9 @@ pub fn storages(host: &Host) -> Vec<Storage> {
         name: name_of(&section).to_owned(),
         settings: section[1..].iter().map(|line| line.trim().to_owned()).collect(),
     };
-    let mut all: Vec<Storage> = sections(&text).into_iter().map(storage).collect();
-    all.sort_by(|a, b| a.name.cmp(&b.name));
-    all
+    let mut entries: Vec<Storage> = sections(&text).into_iter().map(storage).collect();
+    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    entries
 }
 
 /// Fails if a storage with this name already exists.
@@ -94,7 +94,7 @@ pub fn add(host: &Host, header: &str, settings: &[&str]) -> Result<(), ApiError>
 pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
     with_cluster_lock(host, "file-storage_cfg", || {
         let text = host.read_text(PATH).unwrap_or_default();
-        host.write(PATH, without(&text, name).as_bytes(), 0o640)?;
+        host.write(PATH, without_entry(&text, name).as_bytes(), 0o640)?;
         for extension in ["keyring", "secret"] {
             host.remove(&format!("{KEY_DIRECTORY}/{name}.{extension}"))?;
         }
@@ -106,23 +106,23 @@ pub fn remove(host: &Host, name: &str) -> Result<(), ApiError> {
 pub fn set(host: &Host, name: &str, settings: &[String]) -> Result<(), ApiError> {
     with_cluster_lock(host, "file-storage_cfg", || {
         let text = host.read_text(PATH).unwrap_or_default();
-        let (mut all, lines) =
+        let (mut entries, lines) =
             (sections(&text), Vec::from_iter(settings.iter().map(|line| format!("\t{line}"))));
-        for section in all.iter_mut().filter(|section| name_of(section) == name) {
+        for section in entries.iter_mut().filter(|section| name_of(section) == name) {
             section.splice(1.., lines.iter().map(String::as_str));
         }
-        let text: String = all.iter().map(|section| format!("{}\n\n", section.join("\n"))).collect();
+        let text: String = entries.iter().map(|section| format!("{}\n\n", section.join("\n"))).collect();
         Ok(host.write(PATH, text.as_bytes(), 0o640)?)
     })
 }
 
-fn without(text: &str, name: &str) -> String {
-    let kept = sections(text).into_iter().filter(|section| name_of(section) != name);
-    kept.map(|section| format!("{}\n\n", section.join("\n"))).collect()
+fn without_entry(text: &str, name: &str) -> String {
+    let remaining = sections(text).into_iter().filter(|section| name_of(section) != name);
+    remaining.map(|section| format!("{}\n\n", section.join("\n"))).collect()
 }
 
 /// Returns the names of the storages that use a pool.
-pub fn of_pool(host: &Host, pool: &str) -> Vec<String> {
+pub fn storages_using_pool(host: &Host, pool: &str) -> Vec<String> {
     let text = host.read_text(PATH).unwrap_or_default();
     let pool_line = format!("pool {pool}");
     let uses_pool = |section: &&Vec<&str>| section.iter().any(|line| line.trim() == pool_line);
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn removing_an_entry_removes_all_its_lines() {
         let text = "dir: local\n\tpath /var/lib/vz\n\nrbd: one\n\tpool one\n\nrbd: two\n\tpool two\n\n";
-        assert_eq!(without(text, "one"), "dir: local\n\tpath /var/lib/vz\n\nrbd: two\n\tpool two\n\n");
-        assert_eq!(without(text, "three"), text);
+        assert_eq!(without_entry(text, "one"), "dir: local\n\tpath /var/lib/vz\n\nrbd: two\n\tpool two\n\n");
+        assert_eq!(without_entry(text, "three"), text);
     }
 }

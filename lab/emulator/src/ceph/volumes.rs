@@ -12,7 +12,7 @@ use crate::tasks::Task;
 
 /// A component of an OSD on a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct OsdComponent {
     /// The name of its link in the OSD's directory: `block`, `block.db` or `block.wal`.
     pub kind: &'static str,
     /// The OSD's ID.
@@ -20,14 +20,14 @@ pub struct Part {
     pub is_encrypted: bool,
 }
 
-/// Returns whether this node's kernel supports logical volumes. `/dev/mapper/control` is no evidence, because the LVM
-/// tools create it if it is missing.
+/// Returns whether this node's kernel supports logical volumes. The existence of `/dev/mapper/control` does not show
+/// this, because the LVM tools create that file if it is missing.
 pub fn are_supported(host: &Host) -> bool {
     host.read_text("/proc/misc").is_ok_and(|drivers| drivers.contains("device-mapper"))
 }
 
 /// Lists the OSD volumes, each with the disk that holds it.
-pub fn all(host: &Host) -> Vec<(String, Part)> {
+pub fn list_volumes(host: &Host) -> Vec<(String, OsdComponent)> {
     if !are_supported(host) {
         return Vec::new();
     }
@@ -38,7 +38,7 @@ pub fn all(host: &Host) -> Vec<(String, Part)> {
 
 /// Parses a line of `lvs` output, such as
 /// `/dev/vdb(0);osd-block-0b27…;ceph.encrypted=1,ceph.osd_id=0,ceph.type=block`.
-fn parse(line: &str) -> Option<(String, Part)> {
+fn parse(line: &str) -> Option<(String, OsdComponent)> {
     let mut fields = line.trim().split(';');
     let (device, name, tags) = (fields.next()?, fields.next()?, fields.next().unwrap_or_default());
     let tag = |key: &str| tags.split(',').find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='));
@@ -47,12 +47,12 @@ fn parse(line: &str) -> Option<(String, Part)> {
         "wal" => "block.wal",
         _ => "block",
     };
-    let part = Part {
+    let component = OsdComponent {
         kind,
         id: tag("ceph.osd_id").unwrap_or_default().to_owned(),
         is_encrypted: tag("ceph.encrypted") == Some("1"),
     };
-    Some((device.split('(').next()?.to_owned(), part))
+    Some((device.split('(').next()?.to_owned(), component))
 }
 
 /// Creates OSDs on a disk: either a single OSD with any DB and WAL volumes, or several OSDs that share the disk.
@@ -60,7 +60,7 @@ pub fn create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiError>
     let (device, count) = (params["dev"].as_str(), params.get("osds-per-device"));
     let verb = if count.is_some() { "batch" } else { "create" };
     let mut command: Vec<String> = ["ceph-volume", "lvm", verb].map(str::to_owned).to_vec();
-    let mut add = |words: &[&str]| command.extend(words.iter().map(|word| (*word).to_owned()));
+    let mut add = |arguments: &[&str]| command.extend(arguments.iter().map(|argument| (*argument).to_owned()));
     if let Some(class) = params.get("class") {
         add(&["--crush-device-class", class]);
     }
@@ -118,13 +118,13 @@ fn create_volume(host: &Host, task: &Task, device: &str, role: &str, size: &str)
 /// Removes an OSD's volumes. With `should_wipe`, also removes the LVM structures that existed on the disks only for
 /// those volumes.
 pub fn destroy(host: &Host, task: &Task, id: &str, should_wipe: bool) {
-    let listed = host.run(&["ceph-volume", "lvm", "list", "--format", "json"]).stdout;
-    let listed: Value = serde_json::from_str(&listed).unwrap_or_default();
-    let parts = listed[id].as_array().cloned().unwrap_or_default();
+    let listing = host.run(&["ceph-volume", "lvm", "list", "--format", "json"]).stdout;
+    let listing: Value = serde_json::from_str(&listing).unwrap_or_default();
+    let components = listing[id].as_array().cloned().unwrap_or_default();
     let zap = ["ceph-volume", "lvm", "zap", "--osd-id", id];
     let zap: Vec<&str> = zap.into_iter().chain(should_wipe.then_some("--destroy")).collect();
     daemon::run_or_warn(host, task, &zap);
-    let devices = parts.iter().flat_map(|part| part["devices"].as_array().cloned().unwrap_or_default());
+    let devices = components.iter().flat_map(|component| component["devices"].as_array().cloned().unwrap_or_default());
     for device in devices.filter(|_| should_wipe) {
         let device = device.as_str().unwrap_or_default();
         daemon::run_or_warn(host, task, &["/sbin/pvremove", device]);
@@ -139,9 +139,9 @@ mod tests {
     #[test]
     fn an_lvs_line_yields_the_disk_and_the_osd() {
         let line = "  /dev/vdb(0);osd-block-0b27;ceph.block_device=/dev/x,ceph.encrypted=1,ceph.osd_id=12,ceph.type=block";
-        let (device, part) = parse(line).unwrap();
-        assert_eq!((device.as_str(), part.kind, part.id.as_str()), ("/dev/vdb", "block", "12"));
-        assert!(part.is_encrypted);
+        let (device, component) = parse(line).unwrap();
+        assert_eq!((device.as_str(), component.kind, component.id.as_str()), ("/dev/vdb", "block", "12"));
+        assert!(component.is_encrypted);
         assert_eq!(parse("/dev/vdc(25);osd-db-77;").unwrap().1.kind, "block.db");
         assert!(parse("/dev/vdc(25);root;").is_none());
     }

@@ -15,8 +15,8 @@ use crate::migration::{self, Options};
 
 pub fn run(host: &Host, program: &str, args: &[String]) -> Status {
     host.delays.sleep(Step::ToolStart);
-    if let Some(exit) = pmxcfs_failure(host) {
-        return exit;
+    if let Some(exit_code) = pmxcfs_failure(host) {
+        return exit_code;
     }
     let is_container = program == "pct";
     let arguments: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -48,14 +48,14 @@ pub fn lxc_stop(host: &Host, args: &[String]) -> Status {
 /// Runs a subcommand on a guest and returns the text to print.
 fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) -> Result<String, ApiError> {
     // An option is true unless it is followed by 0.
-    let has = |option: &str| {
+    let has_flag = |option: &str| {
         let index = arguments
             .iter()
             .position(|argument| [option, &format!("{option}=1")].contains(&argument.trim_start_matches('-')));
         index.is_some_and(|index| arguments.get(index + 1) != Some(&"0"))
     };
     match (verb, arguments) {
-        ("status", _) if has("verbose") => Ok(verbose_status(host, guest)),
+        ("status", _) if has_flag("verbose") => Ok(verbose_status(host, guest)),
         ("status", _) => Ok(format!("status: {}\n", guests::qemu_state(host, guest.id))),
         ("config", _) => {
             let current_lines = guest
@@ -71,12 +71,12 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
         }
         ("migrate", _) => {
             let target = arguments.iter().find(|argument| !argument.starts_with('-')).copied().unwrap_or_default();
-            migration::check(host, guest, target, has("online") || guest.is_container && has("restart"))?;
+            migration::check(host, guest, target, has_flag("online") || guest.is_container && has_flag("restart"))?;
             migration::request(
                 host,
                 guest,
                 target,
-                Options { with_local_disks: has("with-local-disks"), force: has("force") },
+                Options { with_local_disks: has_flag("with-local-disks"), force: has_flag("force") },
                 &print,
             )
             .map(|()| String::new())
@@ -85,13 +85,13 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
         ("set", [_, features]) => set_features(host, guest, features).map(|()| String::new()),
         ("set", _) => Err(ApiError::die("no options specified\n")),
         _ => {
-            let after = arguments
+            let timeout_args = arguments
                 .iter()
                 .flat_map(|argument| argument.split('='))
                 .skip_while(|argument| argument.trim_start_matches('-') != "timeout");
             let mut params: Params =
-                after.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
-            params.extend(has("skiplock").then(|| ("skiplock".to_owned(), "1".to_owned())));
+                timeout_args.skip(1).take(1).map(|seconds| ("timeout".to_owned(), seconds.to_owned())).collect();
+            params.extend(has_flag("skiplock").then(|| ("skiplock".to_owned(), "1".to_owned())));
             guests::change_power_state(host, guest, verb, &params)
         }
     }
@@ -127,11 +127,11 @@ fn indented(object: &Value, tabs: &str) -> String {
 
 /// Lists the guests. Only a full listing queries QEMU for its own state.
 fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
-    let all = guests::of_node(host, is_container);
-    if all.is_empty() {
+    let node_guests = guests::of_node(host, is_container);
+    if node_guests.is_empty() {
         return 0;
     }
-    if is_container && all.iter().any(|guest| guests::is_starting(host, guest.id)) {
+    if is_container && node_guests.iter().any(|guest| guests::is_starting(host, guest.id)) {
         // A single unresponsive container makes the whole listing fail (PVE/LXC/Command.pm).
         eprintln!("short read on command socket (16 != 0)");
         return 255;
@@ -144,7 +144,7 @@ fn list(host: &Host, is_container: bool, is_full: bool) -> Status {
             "      VMID NAME                 STATUS     MEM(MB)    BOOTDISK(GB) PID       "
         }
     );
-    for guest in all {
+    for guest in node_guests {
         let (id, status) = (guest.id, if guests::is_running(host, guest.id) { "running" } else { "stopped" });
         if is_container {
             let (lock, name) =

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::options::{self, Command};
 use super::output::{self, Column, print, print_error};
 use super::{Status, pmxcfs_failure};
-use crate::api::high_availability::{CHANGE, RESOURCE, RULE};
+use crate::api::high_availability::{UPDATE_PARAMS, RESOURCE_SCHEMA, RULE_SCHEMA};
 use crate::api::schema::{Kind, Param, optional, required};
 use crate::api::{self, ApiError, Caller, Params};
 use crate::delays::Step;
@@ -13,9 +13,9 @@ use crate::host::Host;
 use crate::{corosync, ha};
 
 const HELP: &str = include_str!("help_ha_manager.txt");
-const SID: [Param; 2] = [required("sid", Kind::Text), optional("purge", Kind::Boolean)];
-const NAME: [Param; 1] = [required("rule", Kind::Text)];
-const GROUP: [Param; 6] = [
+const REMOVE_SCHEMA: [Param; 2] = [required("sid", Kind::Text), optional("purge", Kind::Boolean)];
+const RULE_NAME_SCHEMA: [Param; 1] = [required("rule", Kind::Text)];
+const GROUP_SCHEMA: [Param; 6] = [
     required("group", Kind::Text),
     required("nodes", Kind::Text),
     optional("comment", Kind::Text),
@@ -23,20 +23,20 @@ const GROUP: [Param; 6] = [
     optional("restricted", Kind::Boolean),
     optional("type", Kind::Text),
 ];
-const LIST: [Param; 3] =
+const RULE_LIST_SCHEMA: [Param; 3] =
     [optional("resource", Kind::Text), optional("type", Kind::Text), optional("output-format", Kind::Text)];
-const TARGET: [Param; 2] = [required("sid", Kind::Text), required("node", Kind::Text)];
+const MIGRATE_SCHEMA: [Param; 2] = [required("sid", Kind::Text), required("node", Kind::Text)];
 
 pub fn run(host: &Host, args: &[String]) -> Status {
     host.delays.sleep(Step::HaManagerStart);
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    if let ["help", rest @ ..] = words.as_slice() {
+    let argv: Vec<&str> = args.iter().map(String::as_str).collect();
+    if let ["help", rest @ ..] = argv.as_slice() {
         return help(rest);
     }
-    if let Some(exit) = pmxcfs_failure(host) {
-        return exit;
+    if let Some(exit_code) = pmxcfs_failure(host) {
+        return exit_code;
     }
-    match run_subcommand(host, &words) {
+    match run_subcommand(host, &argv) {
         Ok(text) => {
             print(&text);
             0
@@ -64,9 +64,9 @@ impl From<ApiError> for CommandError {
 }
 
 /// Runs a subcommand and returns the text to print.
-fn run_subcommand(host: &Host, words: &[&str]) -> Result<String, CommandError> {
+fn run_subcommand(host: &Host, argv: &[&str]) -> Result<String, CommandError> {
     let parse = |rest: &[&str], positional: &'static [&'static str], schema: Vec<Param>| {
-        let args: Vec<String> = rest.iter().map(|word| (*word).to_owned()).collect();
+        let args: Vec<String> = rest.iter().map(|arg| (*arg).to_owned()).collect();
         let schema: &'static [Param] = schema.leak();
         let command = Command { positional, schema, usage: "ha-manager <COMMAND> [ARGS] [OPTIONS]" };
         options::parse(&command, &args).map_err(CommandError::Usage)
@@ -76,7 +76,7 @@ fn run_subcommand(host: &Host, words: &[&str]) -> Result<String, CommandError> {
         api::call(&api::Request { host, method, path: &path, params, caller: Caller::shell() })
     };
     let send_command = |line: String| ha::queue_command(host, &line);
-    match words {
+    match argv {
         ["status", rest @ ..] => {
             let verbose = parse(rest, &[], vec![optional("verbose", Kind::Boolean)])?.contains_key("verbose");
             let full_state = match verbose {
@@ -91,33 +91,33 @@ fn run_subcommand(host: &Host, words: &[&str]) -> Result<String, CommandError> {
             let params = parse(rest, &[], vec![optional("type", Kind::Text)])?;
             return Ok(config(&call("GET", "resources".into(), params)?.data));
         }
-        ["add", rest @ ..] => call("POST", "resources".into(), parse(rest, &["sid"], RESOURCE.to_vec())?)?,
+        ["add", rest @ ..] => call("POST", "resources".into(), parse(rest, &["sid"], RESOURCE_SCHEMA.to_vec())?)?,
         ["set", rest @ ..] => {
-            let mut params = parse(rest, &["sid"], [&RESOURCE[..], &CHANGE[..]].concat())?;
+            let mut params = parse(rest, &["sid"], [&RESOURCE_SCHEMA[..], &UPDATE_PARAMS[..]].concat())?;
             let sid = params.remove("sid").unwrap_or_default();
             call("PUT", format!("resources/{sid}"), params)?
         }
         ["remove", rest @ ..] => {
-            let mut params = parse(rest, &["sid"], SID.to_vec())?;
+            let mut params = parse(rest, &["sid"], REMOVE_SCHEMA.to_vec())?;
             let sid = params.remove("sid").unwrap_or_default();
             call("DELETE", format!("resources/{sid}"), params)?
         }
         ["groupconfig", ..] => call("GET", "groups".into(), Params::new())?,
-        ["groupadd", rest @ ..] => call("POST", "groups".into(), parse(rest, &["group"], GROUP.to_vec())?)?,
+        ["groupadd", rest @ ..] => call("POST", "groups".into(), parse(rest, &["group"], GROUP_SCHEMA.to_vec())?)?,
         ["rules", "add", rest @ ..] => {
-            call("POST", "rules".into(), parse(rest, &["type", "rule"], RULE.to_vec())?)?
+            call("POST", "rules".into(), parse(rest, &["type", "rule"], RULE_SCHEMA.to_vec())?)?
         }
         ["rules", "set", rest @ ..] => {
-            let mut params = parse(rest, &["type", "rule"], [&RULE[..], &CHANGE[..1]].concat())?;
+            let mut params = parse(rest, &["type", "rule"], [&RULE_SCHEMA[..], &UPDATE_PARAMS[..1]].concat())?;
             let name = params.remove("rule").unwrap_or_default();
             call("PUT", format!("rules/{name}"), params)?
         }
         ["rules", "remove", rest @ ..] => {
-            let name = parse(rest, &["rule"], NAME.to_vec())?["rule"].clone();
+            let name = parse(rest, &["rule"], RULE_NAME_SCHEMA.to_vec())?["rule"].clone();
             call("DELETE", format!("rules/{name}"), Params::new())?
         }
         ["rules", verb @ ("list" | "config"), rest @ ..] => {
-            let mut params = parse(rest, &[], LIST.to_vec())?;
+            let mut params = parse(rest, &[], RULE_LIST_SCHEMA.to_vec())?;
             params.remove("output-format");
             return Ok(rules(&call("GET", "rules".into(), params)?.data, *verb == "config"));
         }
@@ -138,12 +138,12 @@ fn run_subcommand(host: &Host, words: &[&str]) -> Result<String, CommandError> {
         ["crm-command", "arm-ha"] => call("POST", "status/arm-ha".into(), Params::new())?,
         ["crm-command", verb @ ("migrate" | "relocate"), rest @ ..]
         | [verb @ ("migrate" | "relocate"), rest @ ..] => {
-            let params = parse(rest, &["sid", "node"], TARGET.to_vec())?;
+            let params = parse(rest, &["sid", "node"], MIGRATE_SCHEMA.to_vec())?;
             send_command(format!("{verb} {} {}", params["sid"], params["node"]))?;
             return Ok(String::new());
         }
         _ => {
-            return Err(CommandError::Usage(format!("ERROR: unknown command 'ha-manager {}'\n", words.join(" "))));
+            return Err(CommandError::Usage(format!("ERROR: unknown command 'ha-manager {}'\n", argv.join(" "))));
         }
     };
     Ok(String::new())
@@ -191,9 +191,9 @@ fn rules(rules: &Value, is_full: bool) -> String {
     output::table(&columns, &rows)
 }
 
-/// Prints the help for all commands, or for those that start with `words`.
-fn help(words: &[&str]) -> Status {
-    let heading = format!("USAGE: ha-manager {}", words.join(" "));
+/// Prints the help for all commands, or for those that start with `argv`.
+fn help(argv: &[&str]) -> Status {
+    let heading = format!("USAGE: ha-manager {}", argv.join(" "));
     let mut is_matching = false;
     let mut text = String::new();
     for line in HELP.split_inclusive('\n') {

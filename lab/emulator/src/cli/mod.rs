@@ -39,8 +39,8 @@ const INTERNAL_PROGRAMS: [&str; 8] = [
 pub fn run(name: &str, args: &[String]) -> ExitCode {
     let host = Host::real();
     if !INTERNAL_PROGRAMS.contains(&name) {
-        if let Some(what) = modelled::unmodelled_in_command(name, args) {
-            return ExitCode::from(output::print_error(&modelled::refusal(&host, &what), ""));
+        if let Some(feature) = modelled::unmodelled_in_command(name, args) {
+            return ExitCode::from(output::print_error(&modelled::refusal(&host, &feature), ""));
         }
         if let Some(status) = shorthand::run(&host, name, args) {
             return ExitCode::from(status);
@@ -104,7 +104,7 @@ fn assemble_ticket(host: &Host, args: &[String]) -> ExitCode {
 /// Checks that pmxcfs responds, as PVE's tools do first. Returns `None` if it does. Otherwise, prints PVE's error and
 /// returns the exit code.
 fn pmxcfs_failure(host: &Host) -> Option<Status> {
-    let (reason, exit) = match host.read("/etc/pve/.version") {
+    let (reason, exit_code) = match host.read("/etc/pve/.version") {
         Ok(_) => return None,
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => ("Unknown error -1", 255),
         Err(_) => ("Connection refused", 111),
@@ -113,5 +113,5 @@ fn pmxcfs_failure(host: &Host) -> Option<Status> {
         eprintln!("ipcc_send_rec[{attempt}] failed: {reason}");
     }
     eprintln!("Unable to load access control list: {reason}");
-    Some(exit)
+    Some(exit_code)
 }

@@ -13,28 +13,28 @@ pub struct Command {
 /// Parses the arguments. On failure, returns the text to print on standard error.
 pub fn parse(command: &Command, args: &[String]) -> Result<Params, String> {
     let mut params = Params::new();
-    let mut words = Vec::new();
+    let mut positional_args = Vec::new();
     let mut rest = args.iter();
     let mut errors = String::new();
     while let Some(arg) = rest.next() {
         if arg == "--" {
-            words.extend(rest.by_ref());
+            positional_args.extend(rest.by_ref());
             break;
         }
-        let Some(option) = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')).filter(|o| !o.is_empty())
+        let Some(option) = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')).filter(|stripped| !stripped.is_empty())
         else {
-            words.push(arg);
+            positional_args.push(arg);
             continue;
         };
         let (name, inline) = match option.split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
             None => (option, None),
         };
-        let known = command.schema.iter().find(|param| {
+        let definition = command.schema.iter().find(|param| {
             !command.positional.contains(&param.name)
                 && (param.name == name || (matches!(param.kind, Kind::Links) && link_number(name).is_some()))
         });
-        let Some(param) = known else {
+        let Some(param) = definition else {
             errors.push_str(&format!("Unknown option: {name}\n"));
             continue;
         };
@@ -57,14 +57,14 @@ pub fn parse(command: &Command, args: &[String]) -> Result<Params, String> {
     if !errors.is_empty() {
         return Err(format!("{errors}400 unable to parse option\n{}\n", command.usage));
     }
-    if words.len() > command.positional.len() {
+    if positional_args.len() > command.positional.len() {
         return Err(format!("400 too many arguments\n{}\n", command.usage));
     }
-    if words.len() < command.positional.len() {
+    if positional_args.len() < command.positional.len() {
         return Err(format!("400 not enough arguments\n{}\n", command.usage));
     }
-    for (name, word) in command.positional.iter().zip(words) {
-        params.insert((*name).to_owned(), word.clone());
+    for (name, positional_arg) in command.positional.iter().zip(positional_args) {
+        params.insert((*name).to_owned(), positional_arg.clone());
     }
     Ok(params)
 }

@@ -18,7 +18,7 @@ pub fn print(text: &str) {
 /// Prints an error as PVE's tools do, and returns the exit code.
 pub fn print_error(error: &ApiError, usage: &str) -> u8 {
     eprint!("{}", error_text(error, usage));
-    error.exit
+    error.exit_code
 }
 
 pub fn error_text(error: &ApiError, usage: &str) -> String {

@@ -9,7 +9,7 @@ use crate::api::Terminal;
 use crate::tasks::Task;
 
 /// Shows the prompt and reads a password. On failure, returns PVE's error message.
-pub fn password(task: &Task, question: &str) -> Result<String, String> {
+pub fn password(task: &Task, prompt: &str) -> Result<String, String> {
     let stdin = io::stdin();
     if !stdin.is_terminal() {
         let mut line = String::new();
@@ -25,29 +25,29 @@ pub fn password(task: &Task, question: &str) -> Result<String, String> {
     // Configure the terminal before showing the prompt, so that input typed as soon as the prompt appears is neither
     // lost nor echoed.
     tcsetattr(&stdin, SetArg::TCSAFLUSH, &raw).map_err(to_message)?;
-    task.print(question);
-    let read = read_masked(task);
+    task.print(prompt);
+    let result = read_masked(task);
     tcsetattr(&stdin, SetArg::TCSADRAIN, &original).map_err(to_message)?;
-    if read.is_ok() {
+    if result.is_ok() {
         // Real PVE prints its own carriage return, and the terminal then adds another.
         task.print("\r\n");
     }
-    read
+    result
 }
 
 fn read_masked(task: &Task) -> Result<String, String> {
-    let mut typed = Vec::new();
+    let mut entered = Vec::new();
     for byte in io::stdin().lock().bytes().map_while(Result::ok) {
         match byte {
-            b'\n' | b'\r' => return String::from_utf8(typed).map_err(|error| error.to_string()),
+            b'\n' | b'\r' => return String::from_utf8(entered).map_err(|error| error.to_string()),
             3 => return Err("password input aborted".to_owned()),
             8 | 127 => {
-                if typed.pop().is_some() {
+                if entered.pop().is_some() {
                     task.print("\u{8} \u{8}");
                 }
             }
             other => {
-                typed.push(other);
+                entered.push(other);
                 task.print("*");
             }
         }
@@ -59,7 +59,7 @@ fn read_masked(task: &Task) -> Result<String, String> {
 pub struct Stdin;
 
 impl Terminal for Stdin {
-    fn ask(&self, _: &str) -> Option<String> {
+    fn prompt(&self, _: &str) -> Option<String> {
         let mut line = String::new();
         let count = io::stdin().lock().read_line(&mut line).ok()?;
         (count > 0).then_some(line)

@@ -17,7 +17,7 @@ const FAILED: Status = 255;
 
 /// One subcommand in PVE's command table: its method, its path and the parameter that completes the path, and whether
 /// its exit code reflects the task's result.
-struct Call {
+struct Subcommand {
     method: &'static str,
     path: &'static str,
     /// The parameter that is appended to the path, and its default value.
@@ -40,118 +40,118 @@ const fn command(
     Command { positional, schema, usage }
 }
 
-const NAME: [Param; 2] = [required("id", Kind::Text), optional("cleanup", Kind::Boolean)];
-const FORMAT: [Param; 2] = [required("name", Kind::Text), optional("output-format", Kind::Text)];
+const DESTROY_SCHEMA: [Param; 2] = [required("id", Kind::Text), optional("cleanup", Kind::Boolean)];
+const OUTPUT_FORMAT_SCHEMA: [Param; 2] = [required("name", Kind::Text), optional("output-format", Kind::Text)];
 
-const CALLS: &[(&str, &str, Call)] = &[
+const SUBCOMMANDS: &[(&str, &str, Subcommand)] = &[
     (
         "mon",
         "create",
-        Call {
+        Subcommand {
             method: "POST",
             path: "mon",
             name: Some(("monid", DefaultName::LocalNode)),
             reports_task_failure: true,
-            command: command(&[], &monitor::CREATE, "pveceph mon create  [OPTIONS]"),
+            command: command(&[], &monitor::CREATE_SCHEMA, "pveceph mon create  [OPTIONS]"),
         },
     ),
     ("mon", "destroy", destroy("mon", "pveceph mon destroy <monid>")),
     (
         "mgr",
         "create",
-        Call {
+        Subcommand {
             method: "POST",
             path: "mgr",
             name: Some(("id", DefaultName::LocalNode)),
             reports_task_failure: true,
-            command: command(&[], &mgr::CREATE, "pveceph mgr create  [OPTIONS]"),
+            command: command(&[], &mgr::CREATE_SCHEMA, "pveceph mgr create  [OPTIONS]"),
         },
     ),
     ("mgr", "destroy", destroy("mgr", "pveceph mgr destroy <id>")),
     (
         "mds",
         "create",
-        Call {
+        Subcommand {
             method: "POST",
             path: "mds",
             name: Some(("name", DefaultName::LocalNode)),
             reports_task_failure: true,
-            command: command(&[], &filesystem::CREATE_SERVER, "pveceph mds create  [OPTIONS]"),
+            command: command(&[], &filesystem::CREATE_SERVER_SCHEMA, "pveceph mds create  [OPTIONS]"),
         },
     ),
     ("mds", "destroy", destroy("mds", "pveceph mds destroy <name>")),
     (
         "osd",
         "create",
-        Call {
+        Subcommand {
             method: "POST",
             path: "osd",
             name: None,
             reports_task_failure: true,
-            command: command(&["dev"], &osd::CREATE, "pveceph osd create <dev> [OPTIONS]"),
+            command: command(&["dev"], &osd::CREATE_SCHEMA, "pveceph osd create <dev> [OPTIONS]"),
         },
     ),
     ("osd", "destroy", destroy("osd", "pveceph osd destroy <osdid> [OPTIONS]")),
     (
         "pool",
         "create",
-        Call {
+        Subcommand {
             method: "POST",
             path: "pool",
             name: None,
             reports_task_failure: false,
-            command: command(&["name"], &pool::CREATE, "pveceph pool create <name> [OPTIONS]"),
+            command: command(&["name"], &pool::CREATE_SCHEMA, "pveceph pool create <name> [OPTIONS]"),
         },
     ),
     (
         "pool",
         "set",
-        Call {
+        Subcommand {
             method: "PUT",
             path: "pool",
             name: Some(("name", DefaultName::LocalNode)),
             reports_task_failure: false,
-            command: command(&["name"], &pool::SET, "pveceph pool set <name> [OPTIONS]"),
+            command: command(&["name"], &pool::SET_SCHEMA, "pveceph pool set <name> [OPTIONS]"),
         },
     ),
     (
         "pool",
         "destroy",
-        Call {
+        Subcommand {
             method: "DELETE",
             path: "pool",
             name: Some(("name", DefaultName::LocalNode)),
             reports_task_failure: false,
-            command: command(&["name"], &pool::DESTROY, "pveceph pool destroy <name> [OPTIONS]"),
+            command: command(&["name"], &pool::DESTROY_SCHEMA, "pveceph pool destroy <name> [OPTIONS]"),
         },
     ),
     (
         "fs",
         "create",
-        Call {
+        Subcommand {
             method: "POST",
             path: "fs",
             name: Some(("name", DefaultName::Fixed("cephfs"))),
             reports_task_failure: false,
-            command: command(&[], &filesystem::CREATE, "pveceph fs create  [OPTIONS]"),
+            command: command(&[], &filesystem::CREATE_SCHEMA, "pveceph fs create  [OPTIONS]"),
         },
     ),
     (
         "fs",
         "destroy",
-        Call {
+        Subcommand {
             method: "DELETE",
             path: "fs",
             name: Some(("name", DefaultName::LocalNode)),
             reports_task_failure: false,
-            command: command(&["name"], &filesystem::DESTROY, "pveceph fs destroy <name> [OPTIONS]"),
+            command: command(&["name"], &filesystem::DESTROY_SCHEMA, "pveceph fs destroy <name> [OPTIONS]"),
         },
     ),
 ];
 
-const fn destroy(path: &'static str, usage: &'static str) -> Call {
-    let command = command(&["id"], &NAME, usage);
-    Call { method: "DELETE", path, name: Some(("id", DefaultName::LocalNode)), reports_task_failure: true, command }
+const fn destroy(path: &'static str, usage: &'static str) -> Subcommand {
+    let command = command(&["id"], &DESTROY_SCHEMA, usage);
+    Subcommand { method: "DELETE", path, name: Some(("id", DefaultName::LocalNode)), reports_task_failure: true, command }
 }
 
 /// Legacy single-word command names, with their two-word equivalents.
@@ -170,20 +170,20 @@ const LEGACY_NAMES: [(&str, [&str; 2]); 9] = [
 /// Runs `pveceph <command> …`.
 pub fn run(host: &Host, args: &[String]) -> Status {
     host.delays.sleep(Step::PvecephStart);
-    if let Some(exit) = pmxcfs_failure(host) {
-        return exit;
+    if let Some(exit_code) = pmxcfs_failure(host) {
+        return exit_code;
     }
-    let legacy = args.first().and_then(|word| LEGACY_NAMES.iter().find(|(name, _)| name == word));
+    let legacy = args.first().and_then(|arg| LEGACY_NAMES.iter().find(|(name, _)| name == arg));
     let args: Vec<String> = match legacy {
-        Some((_, words)) => {
-            words.iter().map(|word| (*word).to_owned()).chain(args[1..].iter().cloned()).collect()
+        Some((_, argv)) => {
+            argv.iter().map(|arg| (*arg).to_owned()).chain(args[1..].iter().cloned()).collect()
         }
         None => args.to_vec(),
     };
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    match words.as_slice() {
+    let argv: Vec<&str> = args.iter().map(String::as_str).collect();
+    match argv.as_slice() {
         ["init", ..] => {
-            with_parsed_args(&command(&[], &init::INIT, "pveceph init  [OPTIONS]"), &args[1..], |params, usage| {
+            with_parsed_args(&command(&[], &init::INIT_SCHEMA, "pveceph init  [OPTIONS]"), &args[1..], |params, usage| {
                 call(host, "POST", "ceph/init", params, usage, false)
             })
         }
@@ -201,18 +201,18 @@ pub fn run(host: &Host, args: &[String]) -> Status {
                 exit_status(init::purge(host, &params))
             })
         }
-        ["pool", "ls", ..] => with_parsed_args(&command(&[], &FORMAT, "pveceph pool ls"), &args[2..], |params, usage| {
+        ["pool", "ls", ..] => with_parsed_args(&command(&[], &OUTPUT_FORMAT_SCHEMA, "pveceph pool ls"), &args[2..], |params, usage| {
             show(host, "ceph/pool", &params, usage, pool_table)
         }),
         ["pool", "get", ..] => {
-            with_parsed_args(&command(&["name"], &FORMAT, "pveceph pool get <name>"), &args[2..], |params, usage| {
+            with_parsed_args(&command(&["name"], &OUTPUT_FORMAT_SCHEMA, "pveceph pool get <name>"), &args[2..], |params, usage| {
                 let path = format!("ceph/pool/{}/status", params["name"]);
                 show(host, &path, &params, usage, |data| pvesh::render(data, "text", ""))
             })
         }
-        [subject, verb, ..] => match CALLS.iter().find(|(a, b, _)| a == subject && b == verb) {
-            Some((_, _, found)) => {
-                with_parsed_args(&found.command, &args[2..], |params, usage| run_call(host, found, params, usage))
+        [subject, verb, ..] => match SUBCOMMANDS.iter().find(|(entry_subject, entry_verb, _)| entry_subject == subject && entry_verb == verb) {
+            Some((_, _, subcommand)) => {
+                with_parsed_args(&subcommand.command, &args[2..], |params, usage| run_subcommand(host, subcommand, params, usage))
             }
             None => unknown_command(&args),
         },
@@ -246,18 +246,18 @@ fn with_parsed_args(command: &Command, args: &[String], work: impl FnOnce(Params
     }
 }
 
-fn run_call(host: &Host, found: &Call, mut params: Params, usage: &str) -> Status {
-    let path = match found.name {
-        None => format!("ceph/{}", found.path),
+fn run_subcommand(host: &Host, subcommand: &Subcommand, mut params: Params, usage: &str) -> Status {
+    let path = match subcommand.name {
+        None => format!("ceph/{}", subcommand.path),
         Some((parameter, default_name)) => {
             let default_name = || match default_name {
                 DefaultName::LocalNode => host.nodename(),
                 DefaultName::Fixed(name) => name.to_owned(),
             };
-            format!("ceph/{}/{}", found.path, params.remove(parameter).unwrap_or_else(default_name))
+            format!("ceph/{}/{}", subcommand.path, params.remove(parameter).unwrap_or_else(default_name))
         }
     };
-    call(host, found.method, &path, params, usage, found.reports_task_failure)
+    call(host, subcommand.method, &path, params, usage, subcommand.reports_task_failure)
 }
 
 fn request<'a>(host: &'a Host, method: &'a str, path: &'a str, params: Params) -> api::Request<'a> {
@@ -278,13 +278,13 @@ fn call(host: &Host, method: &str, path: &str, params: Params, usage: &str, repo
     }
 }
 
-fn show(host: &Host, path: &str, params: &Params, usage: &str, text: impl Fn(&Value) -> String) -> Status {
+fn show(host: &Host, path: &str, params: &Params, usage: &str, render_text: impl Fn(&Value) -> String) -> Status {
     let path = format!("/nodes/{}/{path}", host.nodename());
     match api::call(&request(host, "GET", &path, Params::new())) {
         Ok(reply) => {
             let format = params.get("output-format").map_or("text", String::as_str);
             output::print(&match format {
-                "text" => text(&reply.data),
+                "text" => render_text(&reply.data),
                 other => pvesh::render(&reply.data, other, ""),
             });
             0
@@ -338,8 +338,8 @@ fn format_number(number: f64) -> String {
     let digits = format!("{number:.14e}");
     let (digits, exponent) = digits.split_once('e').unwrap_or((&digits, "0"));
     match exponent.parse::<i32>() {
-        Ok(small) if small < -4 => {
-            format!("{}e-{:02}", digits.trim_end_matches('0').trim_end_matches('.'), -small)
+        Ok(power) if power < -4 => {
+            format!("{}e-{:02}", digits.trim_end_matches('0').trim_end_matches('.'), -power)
         }
         _ => format!("{digits}e{exponent}").parse::<f64>().unwrap_or(number).to_string(),
     }

@@ -15,7 +15,7 @@ const OPTIONS: [Param; 3] = [
 ];
 const PACKAGES: [&str; 7] =
     ["ceph", "ceph-common", "ceph-fuse", "ceph-mds", "ceph-volume", "gdisk", "nvme-cli"];
-const FILE: &str = "/etc/apt/sources.list.d/ceph.sources";
+const SOURCES_FILE: &str = "/etc/apt/sources.list.d/ceph.sources";
 
 pub fn run(host: &Host, args: &[String]) -> Status {
     let command = Command { positional: &[], schema: &OPTIONS, usage: "pveceph install  [OPTIONS]" };
@@ -40,8 +40,8 @@ pub fn run(host: &Host, args: &[String]) -> Status {
         eprintln!(
             "\nHINT: The {hint}.\nProxmox recommends using the enterprise repository with a valid subscription."
         );
-        if let Err(error) = host.write(FILE, source(repository, version).as_bytes(), 0o644) {
-            eprintln!("can't write '{FILE}' - {error}");
+        if let Err(error) = host.write(SOURCES_FILE, source(repository, version).as_bytes(), 0o644) {
+            eprintln!("can't write '{SOURCES_FILE}' - {error}");
             return 255;
         }
     }
@@ -54,19 +54,19 @@ pub fn run(host: &Host, args: &[String]) -> Status {
         return 25;
     }
     println!("update available package list");
-    let updated = host.run(&["apt-get", "update", "-q"]);
-    eprint!("{}", updated.stderr);
+    let update_output = host.run(&["apt-get", "update", "-q"]);
+    eprint!("{}", update_output.stderr);
     println!("start installation");
     let argv: Vec<&str> =
         ["apt-get", "--no-install-recommends", "-o", "Dpkg::Options::=--force-confnew", "install", "--"]
             .into_iter()
             .chain(PACKAGES)
             .collect();
-    let installed = host.system.run_interactive(&argv);
-    print!("{}", installed.stdout);
-    eprint!("{}", installed.stderr);
-    if !installed.succeeded() {
-        eprintln!("apt failed during ceph installation ({})", installed.status << 8);
+    let install_output = host.system.run_interactive(&argv);
+    print!("{}", install_output.stdout);
+    eprint!("{}", install_output.stderr);
+    if !install_output.succeeded() {
+        eprintln!("apt failed during ceph installation ({})", install_output.status << 8);
         return 25;
     }
     println!("\ninstalled Ceph {version} successfully!");

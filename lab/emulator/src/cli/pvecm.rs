@@ -54,7 +54,7 @@ const UPDATECERTS: Command = Command {
     ],
     usage: "pvecm updatecerts  [OPTIONS]",
 };
-const PLAIN: Command = Command { positional: &[], schema: &[], usage: "pvecm <COMMAND>" };
+const NO_ARGUMENTS: Command = Command { positional: &[], schema: &[], usage: "pvecm <COMMAND>" };
 
 pub fn run(host: &Host, args: &[String]) -> Status {
     host.delays.sleep(Step::PvecmStart);
@@ -63,8 +63,8 @@ pub fn run(host: &Host, args: &[String]) -> Status {
         "help" => help(rest),
         "updatecerts" => with_parsed_args(&UPDATECERTS, rest, |params| update_certificates(host, params)),
         _ => {
-            if let Some(exit) = pmxcfs_failure(host) {
-                return exit;
+            if let Some(exit_code) = pmxcfs_failure(host) {
+                return exit_code;
             }
             cluster_command(host, name, rest)
         }
@@ -109,8 +109,8 @@ fn cluster_command(host: &Host, name: &str, rest: &[String]) -> Status {
             );
             2
         }
-        "status" => with_parsed_args(&PLAIN, rest, |_| status(host)),
-        "nodes" => with_parsed_args(&PLAIN, rest, |_| nodes(host)),
+        "status" => with_parsed_args(&NO_ARGUMENTS, rest, |_| status(host)),
+        "nodes" => with_parsed_args(&NO_ARGUMENTS, rest, |_| nodes(host)),
         "expected" => with_parsed_args(&EXPECTED, rest, |params| {
             if !corosync::has_quorum(host)
                 && let Err(error) = host.write(NO_QUORUM_MARKER, b"", 0o644)
@@ -132,8 +132,8 @@ const NO_QUORUM_MARKER: &str = "/run/pve-lab-no-quorum";
 /// Returns whether a recent lack of quorum is still cached. PVE derives quorum from the mode of /etc/pve/local, which
 /// the kernel caches briefly.
 fn is_quorum_loss_cached(host: &Host) -> bool {
-    let written = std::fs::metadata(host.path(NO_QUORUM_MARKER)).and_then(|file| file.modified());
-    written.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < host.delays.duration(Step::CachedMode)))
+    let modified = std::fs::metadata(host.path(NO_QUORUM_MARKER)).and_then(|file| file.modified());
+    modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < host.delays.duration(Step::CachedMode)))
 }
 
 /// Calls the API tree and prints the call's progress output, but not its result.
@@ -141,7 +141,7 @@ fn api_call(host: &Host, method: &str, path: &str, params: Params, usage: &str) 
     let request = api::Request { host, method, path, params, caller: Caller::shell() };
     match api::call(&request) {
         Ok(reply) => {
-            print(&reply.printed);
+            print(&reply.stdout);
             0
         }
         Err(error) => print_error(&error, usage),
@@ -188,8 +188,8 @@ fn status(host: &Host) -> Status {
 /// case.
 fn nodes(host: &Host) -> Status {
     let output = corosync::quorumtool(host, &["-l"]);
-    let exit = forward_output(&output);
-    if output.stdout.is_empty() { exit } else { 0 }
+    let exit_code = forward_output(&output);
+    if output.stdout.is_empty() { exit_code } else { 0 }
 }
 
 fn update_certificates(host: &Host, params: &Params) -> Status {
@@ -231,12 +231,12 @@ fn help(args: &[String]) -> Status {
         print(HELP);
         return 0;
     }
-    let start = format!("USAGE: pvecm {} ", requested.join(" "));
+    let prefix = format!("USAGE: pvecm {} ", requested.join(" "));
     let sections = HELP
         .split("\nUSAGE: ")
         .map(|section| format!("USAGE: {}\n", section.trim_start_matches("USAGE: ").trim_end_matches('\n')));
     for section in sections {
-        if section.starts_with(&start) {
+        if section.starts_with(&prefix) {
             print(&format!("{section}\n\n"));
             return 0;
         }

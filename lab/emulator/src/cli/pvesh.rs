@@ -13,8 +13,8 @@ use crate::modelled;
 /// Runs `pvesh <get|create|set|delete|ls> <path> [--option value …]`.
 pub fn run(host: &Host, args: &[String]) -> Status {
     host.delays.sleep(Step::PveshStart);
-    if let Some(exit) = pmxcfs_failure(host) {
-        return exit;
+    if let Some(exit_code) = pmxcfs_failure(host) {
+        return exit_code;
     }
     let [verb, path, rest @ ..] = args else {
         eprintln!("ERROR: no command specified");
@@ -33,7 +33,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
         return 255;
     };
     let is_local = params.remove("noproxy").is_some();
-    if let Some(node) = api::other_node(host, path).filter(|_| !is_local) {
+    if let Some(node) = api::remote_node(host, path).filter(|_| !is_local) {
         return forward_to_node(host, &node, args);
     }
     let format = match take_format(host, &mut params) {
@@ -43,7 +43,7 @@ pub fn run(host: &Host, args: &[String]) -> Status {
     let request = api::Request { host, method, path, params, caller: Caller::shell() };
     match api::call(&request) {
         Ok(reply) => {
-            output::print(&reply.printed);
+            output::print(&reply.stdout);
             if method == "GET" || !reply.data.is_null() {
                 output::print(&render(&reply.data, &format, path));
             }
@@ -137,8 +137,8 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Returns the columns that the API's return schema defines for a path: first those that the schema sorts first, then
-/// the rest by name.
+/// Returns the columns that the API's return schema defines for a path. The columns that the schema gives priority to
+/// come first, followed by the rest in alphabetical order.
 fn columns(path: &str) -> Option<&'static [(&'static str, bool)]> {
     match path.trim_matches('/') {
         "cluster/config/nodes" => Some(&[("node", false)]),
@@ -161,8 +161,8 @@ fn columns(path: &str) -> Option<&'static [(&'static str, bool)]> {
 
 fn rows(list: &[Value], path: &str) -> String {
     let columns: Vec<Column> = match columns(path) {
-        Some(known) => {
-            known.iter().map(|&(name, is_right_aligned)| Column { name: name.to_owned(), is_right_aligned }).collect()
+        Some(schema_columns) => {
+            schema_columns.iter().map(|&(name, is_right_aligned)| Column { name: name.to_owned(), is_right_aligned }).collect()
         }
         None => {
             let mut names: Vec<String> =

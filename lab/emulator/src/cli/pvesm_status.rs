@@ -11,8 +11,8 @@ type Capacity = Option<[u64; 3]>;
 
 pub fn run(host: &Host) -> super::Status {
     host.delays.sleep(crate::delays::Step::ToolStart);
-    if let Some(exit) = super::pmxcfs_failure(host) {
-        return exit;
+    if let Some(exit_code) = super::pmxcfs_failure(host) {
+        return exit_code;
     }
     let storages = ceph::storages(host);
     let width = storages.iter().map(|storage| storage.name.len()).max().unwrap_or(0) + 1;
@@ -57,17 +57,17 @@ fn percent(used: u64, total: u64) -> f64 {
 }
 
 fn directory_capacity(host: &Host, path: &str) -> Capacity {
-    let printed = host.run(&["df", "--block-size=1", "--output=size,used,avail", path]).stdout;
+    let df_output = host.run(&["df", "--block-size=1", "--output=size,used,avail", path]).stdout;
     let numbers: Vec<u64> =
-        printed.lines().nth(1)?.split_whitespace().filter_map(|value| value.parse().ok()).collect();
+        df_output.lines().nth(1)?.split_whitespace().filter_map(|value| value.parse().ok()).collect();
     numbers.try_into().ok()
 }
 
 fn pool_capacity(host: &Host, pool: &str) -> Capacity {
-    let printed: Value =
+    let df_output: Value =
         serde_json::from_str(&host.run(&["timeout", "10", "ceph", "df", "-f", "json"]).stdout).ok()?;
-    let found = printed["pools"].as_array()?.iter().find(|entry| entry["name"] == pool)?;
-    let (stored, free) = (found["stats"]["stored"].as_u64()?, found["stats"]["max_avail"].as_u64()?);
+    let pool_entry = df_output["pools"].as_array()?.iter().find(|entry| entry["name"] == pool)?;
+    let (stored, free) = (pool_entry["stats"]["stored"].as_u64()?, pool_entry["stats"]["max_avail"].as_u64()?);
     Some([stored + free, stored, free])
 }
 

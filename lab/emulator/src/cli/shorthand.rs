@@ -47,20 +47,20 @@ const OPTION_ALIASES: [(&str, &str); 4] =
 
 /// Runs the command if it is one of `COMMANDS`, and returns `None` otherwise.
 pub fn run(host: &Host, program: &str, args: &[String]) -> Option<Status> {
-    let line: Vec<String> = [program.to_owned()].into_iter().chain(args.iter().cloned()).collect();
+    let argv: Vec<String> = [program.to_owned()].into_iter().chain(args.iter().cloned()).collect();
     let is_match = |usage: &str| {
-        let words = usage.split(' ').take_while(|word| !word.starts_with('<'));
-        words.enumerate().all(|(index, word)| line.get(index).is_some_and(|given| given == word))
+        let keywords = usage.split(' ').take_while(|keyword| !keyword.starts_with('<'));
+        keywords.enumerate().all(|(index, keyword)| argv.get(index).is_some_and(|actual| actual == keyword))
     };
     let (usage, method, path) = COMMANDS.iter().find(|(usage, ..)| is_match(usage))?;
     host.delays.sleep(Step::ToolStart);
-    Some(pmxcfs_failure(host).unwrap_or_else(|| call(host, usage, method, path, &line)))
+    Some(pmxcfs_failure(host).unwrap_or_else(|| call(host, usage, method, path, &argv)))
 }
 
-fn call(host: &Host, usage: &str, method: &str, path: &str, line: &[String]) -> Status {
-    let count = line.iter().take_while(|word| !word.starts_with('-')).count();
+fn call(host: &Host, usage: &str, method: &str, path: &str, argv: &[String]) -> Status {
+    let count = argv.iter().take_while(|arg| !arg.starts_with('-')).count();
     let arity = count.cmp(&usage.split(' ').count());
-    let Some(mut params) = pvesh::options(&line[count..]).filter(|_| arity.is_eq()) else {
+    let Some(mut params) = pvesh::options(&argv[count..]).filter(|_| arity.is_eq()) else {
         eprintln!(
             "400 {} arguments\n{usage} [OPTIONS]",
             if arity.is_lt() { "not enough" } else { "too many" }
@@ -72,10 +72,10 @@ fn call(host: &Host, usage: &str, method: &str, path: &str, line: &[String]) -> 
     }
     params.extend((usage == ACL_DELETE).then(|| ("delete".to_owned(), "1".to_owned())));
     let mut path = path.to_owned();
-    for (name, word) in usage.split(' ').zip(line).filter(|(name, _)| name.starts_with('<')) {
+    for (name, arg) in usage.split(' ').zip(argv).filter(|(name, _)| name.starts_with('<')) {
         match path.contains(name) {
-            true => path = path.replace(name, word),
-            false => drop(params.insert(name.trim_matches(['<', '>']).to_owned(), word.clone())),
+            true => path = path.replace(name, arg),
+            false => drop(params.insert(name.trim_matches(['<', '>']).to_owned(), arg.clone())),
         }
     }
     let result = pvesh::take_format(host, &mut params).and_then(|format| {
@@ -84,7 +84,7 @@ fn call(host: &Host, usage: &str, method: &str, path: &str, line: &[String]) -> 
     });
     match result {
         Ok((reply, format)) => {
-            output::print(&reply.printed);
+            output::print(&reply.stdout);
             if usage.starts_with("pveum") && !reply.data.is_null() {
                 output::print(&pvesh::render(&reply.data, &format, ""));
             }

@@ -119,7 +119,7 @@ fn check(host: &Host, rule: &Section, all: &[Section]) -> Result<(), ApiError> {
         return Ok(());
     }
     let message = format!("Rule '{}' is invalid.\nresources: {}\n", rule.id, found.join(", "));
-    Err(ApiError { status: Some(400), message, exit: 255, ..ApiError::default() })
+    Err(ApiError { status: Some(400), message, exit_code: 255, ..ApiError::default() })
 }
 
 pub fn add(host: &Host, params: &Params) -> Result<(), ApiError> {

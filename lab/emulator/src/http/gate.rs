@@ -26,7 +26,7 @@ pub fn handle(host: &Host, request: &Request) -> Response {
             return Response { status: 401, reason: reason.to_owned(), ..Response::default() };
         }
     };
-    if let Some(node) = api::other_node(host, &path) {
+    if let Some(node) = api::remote_node(host, &path) {
         return proxy::forward(host, &node, request);
     }
     let call = api::Request { host, method: &request.method, path: &path, params: request.params(), caller };
