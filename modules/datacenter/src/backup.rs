@@ -13,7 +13,7 @@ use tools::pvesh::{self, Change};
 use super::Setting;
 
 /// The file that defines all scheduled jobs of the cluster.
-pub const JOBS: &str = "/etc/pve/jobs.cfg";
+pub const JOBS_FILE: &str = "/etc/pve/jobs.cfg";
 /// The ID of the managed job. Without a fixed ID, each run would add another job.
 const JOB_ID: &str = "sddc-nightly";
 /// The retention of a new job if none is specified and the storage does not control retention itself.
@@ -28,30 +28,30 @@ pub struct Job {
     /// The schedule, as a Proxmox VE calendar event.
     pub schedule: String,
     /// The retention, as returned by [`normalise_retention`]. If `None`, an existing job keeps its current retention.
-    pub keep: Option<String>,
+    pub retention: Option<String>,
 }
 
-/// Validates a retention such as `keep-daily=7,keep-weekly=4` and sorts it into the order in which Proxmox VE stores
-/// it. The `keep-` prefix is optional in the input.
+/// Validates a retention setting such as `keep-daily=7,keep-weekly=4` and sorts its entries into the order in which
+/// Proxmox VE stores them. The `keep-` prefix is optional in the input.
 pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
-    let invalid =
+    let error_message =
         || format!("{input:?} is not a valid backup retention: use the form {DEFAULT_RETENTION} or keep-all=1");
     let mut counts = BTreeMap::new();
-    for part in input.split(',') {
-        let (period, count) = part.split_once('=').with_context(invalid)?;
+    for entry in input.split(',') {
+        let (period, count) = entry.split_once('=').with_context(error_message)?;
         let period = period.trim().trim_start_matches("keep-");
         let count: u32 =
-            count.trim().parse().ok().filter(|_| PERIODS.contains(&period)).with_context(invalid)?;
-        ensure!(counts.insert(period, count).is_none(), invalid());
+            count.trim().parse().ok().filter(|_| PERIODS.contains(&period)).with_context(error_message)?;
+        ensure!(counts.insert(period, count).is_none(), error_message());
     }
     counts.retain(|_, count| *count > 0);
-    ensure!(counts.get("all").map_or(!counts.is_empty(), |all| *all == 1 && counts.len() == 1), invalid());
+    ensure!(counts.get("all").map_or(!counts.is_empty(), |keep_all| *keep_all == 1 && counts.len() == 1), error_message());
     Ok(Vec::from_iter(counts.iter().map(|(period, count)| format!("keep-{period}={count}"))).join(","))
 }
 
 /// Reads all backup jobs of the cluster.
 pub(super) fn jobs(node: &Node) -> anyhow::Result<Vec<Section>> {
-    let sections = ha_config::parse(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default());
+    let sections = ha_config::parse(&node.pmxcfs().read_bytes(JOBS_FILE)?.unwrap_or_default());
     Ok(sections.into_iter().filter(|section| section.kind == "vzdump").collect())
 }
 
@@ -66,9 +66,9 @@ pub(super) struct Backup {
 
 /// Lists the backups on a storage, as seen from the node `node_name`.
 pub(super) fn list_backups(node: &Node, node_name: &str, storage: &str) -> anyhow::Result<Vec<Backup>> {
-    let listed =
+    let result =
         pvesh::get(node, &format!("/nodes/{node_name}/storage/{storage}/content"), &["--content", "backup"]);
-    listed.with_context(|| format!("{node_name} cannot read storage {storage}"))
+    result.with_context(|| format!("{node_name} cannot read storage {storage}"))
 }
 
 /// The current state of the managed job.
@@ -106,10 +106,10 @@ impl Config {
             Setting::Present(job) if self.settings() != self.desired_settings(job) => job,
             _ => return None,
         };
-        let line = format!("back up all guests to {} at {}", job.storage, job.schedule);
+        let description = format!("back up all guests to {} at {}", job.storage, job.schedule);
         let change = match self.job {
-            Some(_) => Change::new(line, "set", path),
-            None => Change::new(line, "create", "/cluster/backup")
+            Some(_) => Change::new(description, "set", path),
+            None => Change::new(description, "create", "/cluster/backup")
                 .with("id", JOB_ID)
                 .with("mode", "snapshot")
                 .with("compress", "zstd")
@@ -121,15 +121,15 @@ impl Config {
     }
 
     pub(super) fn diff(&self, desired: &Setting<Job>) -> (String, String) {
-        let text = |all: BTreeMap<&str, String>| {
-            all.iter().map(|(key, value)| format!("backup {key}: {value}\n")).collect()
+        let render = |settings: BTreeMap<&str, String>| {
+            settings.iter().map(|(key, value)| format!("backup {key}: {value}\n")).collect()
         };
         let after = match desired {
             Setting::Unchanged => self.settings(),
             Setting::Absent => BTreeMap::new(),
             Setting::Present(job) => self.desired_settings(job),
         };
-        (text(self.settings()), text(after))
+        (render(self.settings()), render(after))
     }
 
     fn value(&self, key: &str) -> Option<&str> {
@@ -145,9 +145,9 @@ impl Config {
     fn desired_settings(&self, job: &Job) -> BTreeMap<&'static str, String> {
         let default_retention = (!storages::controls_retention(&self.storages, &job.storage)).then_some(DEFAULT_RETENTION);
         let retention = if self.job.is_some() { self.value("prune-backups") } else { default_retention };
-        let retention = job.keep.as_deref().or(retention).map(|retention| ("prune-backups", retention));
-        let all = [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
-        all.into_iter().chain(retention).map(|(key, value)| (key, value.to_owned())).collect()
+        let retention = job.retention.as_deref().or(retention).map(|retention| ("prune-backups", retention));
+        let settings = [("all", "1"), ("enabled", "1"), ("schedule", &job.schedule), ("storage", &job.storage)];
+        settings.into_iter().chain(retention).map(|(key, value)| (key, value.to_owned())).collect()
     }
 }
 

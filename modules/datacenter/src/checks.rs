@@ -1,5 +1,5 @@
 //! Checks whether the desired settings would work on this node. Proxmox VE accepts a network that no node is connected
-//! to and a storage that does not exist, and only fails when they are used.
+//! to, or a storage that does not exist, and fails only when the setting is used.
 
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
@@ -19,14 +19,14 @@ use super::{Config, DesiredSettings, backup};
 const TIMEOUT: Duration = Duration::from_secs(5);
 const NOT_REQUESTED: &str = "not requested";
 
-/// The input of the checks.
+/// The input to the checks.
 pub struct Subject<'a> {
     /// This node.
     pub node: &'a Node,
     /// The name of this node.
-    pub name: &'a str,
+    pub own_name: &'a str,
     /// The facts of the other members.
-    pub others: &'a [NodeFacts],
+    pub other_members: &'a [NodeFacts],
     /// The current settings.
     pub current: &'a Config,
     /// The desired settings.
@@ -39,8 +39,8 @@ type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 pub const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "migration-network",
-        "The node has exactly one address in the migration network, and can reach the other nodes there over \
-         SSH.",
+        "The node has exactly one address in the migration network, and can reach the other nodes over SSH on that \
+         network.",
         "Give each node one address in that network, and allow TCP port 22 on it.",
         migration_network,
     ),
@@ -70,36 +70,36 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::mandatory(
         "backup-kept",
-        "The node can read a storage that is new to the job. If that storage already has backups, another \
-         job or its own retention settings, a retention is specified, because the job prunes all other \
-         backups.",
+        "When the job starts using a new storage, the node can read that storage. A retention must be specified if \
+         the storage already has backups, another job or its own retention settings, because the job prunes all \
+         backups outside its retention.",
         "Set `pve_backup_keep`. Use `keep-all=1` to keep every backup.",
-        backup_kept,
+        existing_backups_preserved,
     ),
 ];
 
-fn migration_network(&Subject { node, name, others, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn migration_network(&Subject { node, own_name, other_members, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(network) = desired.migration.value() else { return Finding::skipped(NOT_REQUESTED) };
     let addresses = network::possible_addresses(node, TIMEOUT)?;
     match addresses_within(network, &addresses)[..] {
         [_] => {}
         [] => {
             return Finding::failed(
-                format!("{name} has no address in {network}"),
+                format!("{own_name} has no address in {network}"),
                 "assign it an address in that network, or choose another network",
             );
         }
-        ref several => {
-            let text = format!("{name} has several addresses in {network}: {}", several.join(", "));
-            return Finding::failed(text, "Proxmox VE requires exactly one: specify a smaller network");
+        ref matching => {
+            let message = format!("{own_name} has several addresses in {network}: {}", matching.join(", "));
+            return Finding::failed(message, "Proxmox VE requires exactly one address in that network: specify a smaller network");
         }
     }
     let mut problems = Vec::new();
-    for other in others {
-        if let [address] = addresses_within(network, &other.addresses)[..]
+    for member in other_members {
+        if let [address] = addresses_within(network, &member.addresses)[..]
             && let Err(error) = node.connect(SocketAddr::new(address.parse()?, 22), TIMEOUT)
         {
-            problems.push(format!("{name} cannot reach the SSH port of {} at {address}: {error}", other.node));
+            problems.push(format!("{own_name} cannot reach the SSH port of {} at {address}: {error}", member.node));
         }
     }
     Finding::failed_if_any(
@@ -111,14 +111,14 @@ fn migration_network(&Subject { node, name, others, desired, .. }: &Subject<'_>)
 /// Returns the distinct addresses within `network`. Proxmox VE also ignores duplicates (PVE/Network.pm,
 /// `get_local_ip_from_cidr`).
 fn addresses_within<'a>(network: &Network, addresses: &'a [Address]) -> Vec<&'a str> {
-    let mut found: Vec<&str> =
-        addresses.iter().map(|one| one.address.as_str()).filter(|one| network.contains(one)).collect();
-    found.sort_unstable();
-    found.dedup();
-    found
+    let mut matching: Vec<&str> =
+        addresses.iter().map(|entry| entry.address.as_str()).filter(|entry| network.contains(entry)).collect();
+    matching.sort_unstable();
+    matching.dedup();
+    matching
 }
 
-fn mail_server(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn mail_server(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(route) = desired.mail.value() else { return Finding::skipped(NOT_REQUESTED) };
     let (server, port) = (&route.server, route.port);
     let addresses = match server.parse::<std::net::IpAddr>() {
@@ -132,8 +132,8 @@ fn mail_server(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Re
             Err(error) => reason = error.to_string(),
         }
     }
-    let text = format!("{name} cannot reach the mail server {server} on port {port}: {reason}");
-    Finding::failed(text, "set pve_monitoring_smarthost to a server that every node can reach")
+    let message = format!("{own_name} cannot reach the mail server {server} on port {port}: {reason}");
+    Finding::failed(message, "set pve_monitoring_smarthost to a server that every node can reach")
 }
 
 fn backup_schedule(&Subject { node, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -148,61 +148,61 @@ fn backup_schedule(&Subject { node, desired, .. }: &Subject<'_>) -> anyhow::Resu
     }
 }
 
-fn backup_storage(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn backup_storage(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
-    let (list, id) = (storage_list(node)?, job.storage.as_str());
-    let usable = storages::used_by(&list, name).into_iter().map(|(id, _)| id);
-    let usable: Vec<String> = usable.filter(|id| storages::accepts_content(&list, id, "backup")).collect();
-    let text = match id {
-        _ if usable.iter().any(|one| one == id) => return Finding::passed(""),
-        _ if !storages::is_defined(&list, id) => format!("storage {id:?} does not exist"),
-        _ if !storages::accepts_content(&list, id, "backup") => format!("storage {id} does not allow backups"),
-        _ => format!("storage {id} is not enabled on {name}"),
+    let (storage_config, id) = (storage_list(node)?, job.storage.as_str());
+    let usable = storages::used_by(&storage_config, own_name).into_iter().map(|(id, _)| id);
+    let usable: Vec<String> = usable.filter(|id| storages::accepts_content(&storage_config, id, "backup")).collect();
+    let message = match id {
+        _ if usable.iter().any(|usable_id| usable_id == id) => return Finding::passed(""),
+        _ if !storages::is_defined(&storage_config, id) => format!("storage {id:?} does not exist"),
+        _ if !storages::accepts_content(&storage_config, id, "backup") => format!("storage {id} does not allow backups"),
+        _ => format!("storage {id} is not enabled on {own_name}"),
     };
-    let others =
+    let alternatives =
         if usable.is_empty() { String::new() } else { format!(", or choose one of: {}", usable.join(", ")) };
-    Finding::failed(text, format!("configure it for backups on all nodes{others}"))
+    Finding::failed(message, format!("configure it for backups on all nodes{alternatives}"))
 }
 
-fn backup_shared(&Subject { node, name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+fn backup_shared(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
-    if storages::used_by(&storage_list(node)?, name).contains(&(job.storage.clone(), false)) {
-        let text = format!(
+    if storages::used_by(&storage_list(node)?, own_name).contains(&(job.storage.clone(), false)) {
+        let message = format!(
             "storage {} is not shared, so if a node is lost, the backups of its guests may be lost too",
             job.storage
         );
-        return Finding::failed(text, "use NFS, SMB or a Proxmox Backup Server if possible");
+        return Finding::failed(message, "use NFS, SMB or a Proxmox Backup Server if possible");
     }
     Finding::passed("")
 }
 
-fn backup_kept(
-    subject @ &Subject { node, name, current, desired, .. }: &Subject<'_>,
+fn existing_backups_preserved(
+    subject @ &Subject { node, own_name, current, desired, .. }: &Subject<'_>,
 ) -> anyhow::Result<Finding> {
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     if current.backup.uses(&job.storage) || backup_storage(subject)?.is_unmet() {
-        return Finding::skipped("the job does not start using a new storage");
+        return Finding::skipped("the job is not switching to a new storage");
     }
-    let (id, has_backups) = (&job.storage, !backup::list_backups(node, name, &job.storage)?.is_empty());
-    if job.keep.is_some() {
+    let (id, has_backups) = (&job.storage, !backup::list_backups(node, own_name, &job.storage)?.is_empty());
+    if job.retention.is_some() {
         return Finding::passed("");
     }
     // Proxmox VE prunes per guest, regardless of which job created a backup, and a job's retention takes precedence
     // over the storage's.
-    let other = backup::jobs(node)?.into_iter().find(|other| other.value("storage").unwrap_or("local") == id);
+    let other_job = backup::jobs(node)?.into_iter().find(|other_job| other_job.value("storage").unwrap_or("local") == id);
     let has_own_retention = current.backup.has_retention(job);
-    let reason = match (other, storages::retention(&storage_list(node)?, id)) {
-        (Some(other), kept) if has_own_retention || kept.is_some() => {
-            format!("is also used by backup job {}", other.id)
+    let reason = match (other_job, storages::retention(&storage_list(node)?, id)) {
+        (Some(other_job), storage_retention) if has_own_retention || storage_retention.is_some() => {
+            format!("is also used by backup job {}", other_job.id)
         }
         _ if !has_own_retention => return Finding::passed("the storage controls the retention"),
         _ if has_backups => "already contains backups".to_owned(),
-        (_, Some(kept)) => format!("has the retention {kept}"),
+        (_, Some(storage_retention)) => format!("has the retention {storage_retention}"),
         _ => return Finding::passed(""),
     };
-    let text = format!("storage {id} {reason}, and this job would delete older backups");
+    let message = format!("storage {id} {reason}, and this job would delete older backups");
     Finding::failed(
-        text,
+        message,
         "specify a retention, for example pve_backup_keep=keep-daily=7,keep-weekly=4, or keep-all=1 to keep every \
          backup",
     )

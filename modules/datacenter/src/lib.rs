@@ -77,8 +77,8 @@ impl Config {
     pub fn diff(&self, desired: &DesiredSettings) -> [(String, (String, String)); 3] {
         [
             ("/etc/pve/datacenter.cfg".to_owned(), self.migration.diff(&desired.migration)),
-            (format!("{}, {}", mail::NOTIFICATIONS, mail::PASSWORDS), self.mail.diff(&desired.mail)),
-            (backup::JOBS.to_owned(), self.backup.diff(&desired.backup)),
+            (format!("{}, {}", mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE), self.mail.diff(&desired.mail)),
+            (backup::JOBS_FILE.to_owned(), self.backup.diff(&desired.backup)),
         ]
     }
 }

@@ -13,11 +13,11 @@ use tools::pvesh::{self, Change};
 use super::Setting;
 
 /// The file that defines the notification targets and matchers.
-pub const NOTIFICATIONS: &str = "/etc/pve/notifications.cfg";
+pub const NOTIFICATIONS_FILE: &str = "/etc/pve/notifications.cfg";
 /// The file that holds the passwords of the targets, which the API never returns.
-pub const PASSWORDS: &str = "/etc/pve/priv/notifications.cfg";
+pub const PASSWORDS_FILE: &str = "/etc/pve/priv/notifications.cfg";
 /// The file that holds a digest of the settings with which this node last sent a test message successfully.
-const TESTED_DIGEST: &str = "/var/lib/sddc-pve/mail-tested";
+const TESTED_DIGEST_FILE: &str = "/var/lib/sddc-pve/mail-tested";
 /// The name of the managed target. It must differ from the matcher's name, because targets and matchers share a
 /// namespace.
 const TARGET: &str = "sddc-mail";
@@ -64,16 +64,16 @@ impl Route {
 
     /// Returns the settings as they appear in the target's section of the configuration file.
     fn settings(&self) -> Vec<(&'static str, String)> {
-        let mut all = vec![
+        let mut settings = vec![
             ("from-address", self.sender.clone()),
             ("mode", self.mode.clone()),
             ("port", self.port.to_string()),
             ("server", self.server.clone()),
         ];
-        all.extend(self.to.iter().map(|address| ("mailto", address.clone())));
-        all.extend(self.login.clone().map(|login| ("username", login)));
-        all.sort();
-        all
+        settings.extend(self.to.iter().map(|address| ("mailto", address.clone())));
+        settings.extend(self.login.clone().map(|login| ("username", login)));
+        settings.sort();
+        settings
     }
 }
 
@@ -91,11 +91,11 @@ impl Config {
             let sections = ha_config::parse_with_lists(&node.pmxcfs().read_bytes(path)?.unwrap_or_default());
             anyhow::Ok(sections.into_iter().find(|section| section.kind == kind && section.id == id))
         };
-        let private = find(PASSWORDS, "smtp", TARGET)?;
+        let password_section = find(PASSWORDS_FILE, "smtp", TARGET)?;
         Ok(Self {
-            target: find(NOTIFICATIONS, "smtp", TARGET)?,
-            matcher: find(NOTIFICATIONS, "matcher", MATCHER)?,
-            password: private
+            target: find(NOTIFICATIONS_FILE, "smtp", TARGET)?,
+            matcher: find(NOTIFICATIONS_FILE, "matcher", MATCHER)?,
+            password: password_section
                 .and_then(|mut section| section.values.remove("password"))
                 .map(SecretString::from),
         })
@@ -104,7 +104,7 @@ impl Config {
     pub(super) fn plan(&self, desired: &Setting<Route>) -> Vec<Change> {
         match desired {
             Setting::Unchanged => Vec::new(),
-            Setting::Present(route) => self.target(route).into_iter().chain(self.matcher()).collect(),
+            Setting::Present(route) => self.plan_target(route).into_iter().chain(self.plan_matcher()).collect(),
             // The matcher is removed first, because a target that is in use cannot be removed.
             Setting::Absent => {
                 let managed = [(&self.matcher, "matcher", MATCHERS), (&self.target, "target", ENDPOINTS)];
@@ -122,43 +122,43 @@ impl Config {
     }
 
     pub(super) fn diff(&self, desired: &Setting<Route>) -> (String, String) {
-        let text = |all: Vec<(&str, String)>| {
-            all.iter().map(|(key, value)| format!("mail {key}: {value}\n")).collect()
+        let render = |settings: Vec<(&str, String)>| {
+            settings.iter().map(|(key, value)| format!("mail {key}: {value}\n")).collect()
         };
         let after = match desired {
             Setting::Unchanged => self.settings(),
             Setting::Absent => Vec::new(),
             Setting::Present(route) => route.settings(),
         };
-        (text(self.settings()), text(after))
+        (render(self.settings()), render(after))
     }
 
-    /// Returns the current values of the settings that a [`Route`] controls. They include `disable`, because a disabled
-    /// target passes its test but drops all other messages.
+    /// Returns the current values of the settings that a [`Route`] controls. `disable` is included because a disabled
+    /// target still delivers the test message but drops all others.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let Some(target) = &self.target else { return Vec::new() };
         let values_of = |key: &'static str| {
             target.value(key).unwrap_or_default().lines().map(move |value| (key, value.to_owned()))
         };
-        let mut all: Vec<_> = ["from-address", "mailto", "mode", "port", "server", "username"]
+        let mut settings: Vec<_> = ["from-address", "mailto", "mode", "port", "server", "username"]
             .into_iter()
             .flat_map(values_of)
             .collect();
-        all.extend(values_of("disable").filter(|_| is_disabled(target)));
-        all.sort();
-        all
+        settings.extend(values_of("disable").filter(|_| is_disabled(target)));
+        settings.sort();
+        settings
     }
 
-    fn target(&self, route: &Route) -> Option<Change> {
+    fn plan_target(&self, route: &Route) -> Option<Change> {
         let [current_password, desired_password] =
-            [&self.password, &route.password].map(|one| one.as_ref().map(ExposeSecret::expose_secret));
+            [&self.password, &route.password].map(|secret| secret.as_ref().map(ExposeSecret::expose_secret));
         if self.settings() == route.settings() && current_password == desired_password {
             return None;
         }
-        let line = format!("send Proxmox VE notifications to {} via {}", route.to.join(", "), route.server);
+        let description = format!("send Proxmox VE notifications to {} via {}", route.to.join(", "), route.server);
         let mut change = match self.target {
-            None => Change::new(line, "create", ENDPOINTS).with("name", TARGET),
-            Some(_) => Change::new(line, "set", format!("{ENDPOINTS}/{TARGET}")).with("delete", "disable"),
+            None => Change::new(description, "create", ENDPOINTS).with("name", TARGET),
+            Some(_) => Change::new(description, "set", format!("{ENDPOINTS}/{TARGET}")).with("delete", "disable"),
         };
         if self.target.is_some() && route.login.is_none() {
             change = change.with("delete", "username").with("delete", "password");
@@ -173,16 +173,16 @@ impl Config {
     }
 
     /// Plans the creation or update of the matcher. Conditions and targets added by an administrator are preserved.
-    fn matcher(&self) -> Option<Change> {
-        let line = format!("route notifications to the target {TARGET}");
+    fn plan_matcher(&self) -> Option<Change> {
+        let description = format!("route notifications to the target {TARGET}");
         let Some(matcher) = &self.matcher else {
-            return Some(Change::new(line, "create", MATCHERS).with("name", MATCHER).with("target", TARGET));
+            return Some(Change::new(description, "create", MATCHERS).with("name", MATCHER).with("target", TARGET));
         };
         let targets = || matcher.value("target").unwrap_or_default().lines();
         if !is_disabled(matcher) && targets().any(|target| target == TARGET) {
             return None;
         }
-        let change = Change::new(line, "set", format!("{MATCHERS}/{MATCHER}")).with("delete", "disable");
+        let change = Change::new(description, "set", format!("{MATCHERS}/{MATCHER}")).with("delete", "disable");
         let targets = targets().filter(|target| *target != TARGET).chain([TARGET]);
         Some(targets.fold(change, |change, target| change.with("target", target)))
     }
@@ -200,8 +200,8 @@ pub fn test_once(node: &Node) -> anyhow::Result<bool> {
     ensure!(config.target.is_some(), "cannot send a test message: the notification target {TARGET} does not exist");
     let password = config.password.as_ref().map_or("", ExposeSecret::expose_secret);
     let settings = zeroize::Zeroizing::new(format!("{:?}{password}", config.settings()));
-    let tested = digest(settings.as_bytes());
-    if node.read(TESTED_DIGEST)?.is_some_and(|text| text == tested) {
+    let settings_digest = digest(settings.as_bytes());
+    if node.read(TESTED_DIGEST_FILE)?.is_some_and(|stored| stored == settings_digest) {
         return Ok(false);
     }
     let output =
@@ -213,6 +213,6 @@ pub fn test_once(node: &Node) -> anyhow::Result<bool> {
         pvesh::reason(&output)
     );
     node.create_private_dir(host::paths::STATE_DIR)?;
-    node.write(TESTED_DIGEST, tested.as_bytes(), FileMode::Private).context("the test message was sent, but this could not be recorded")?;
+    node.write(TESTED_DIGEST_FILE, settings_digest.as_bytes(), FileMode::Private).context("the test message was sent, but this could not be recorded")?;
     Ok(true)
 }

@@ -30,8 +30,8 @@ impl Config {
             |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default().trim();
         let kind = if line("migration_unsecure:") == "1" { "insecure" } else { "secure" };
         let mut config = Self { kind: kind.to_owned(), network: None };
-        for part in line("migration:").split(',').filter(|part| !part.is_empty()) {
-            match part.split_once('=').unwrap_or(("type", part)) {
+        for property in line("migration:").split(',').filter(|property| !property.is_empty()) {
+            match property.split_once('=').unwrap_or(("type", property)) {
                 ("network", network) => config.network = Some(network.to_owned()),
                 ("type", kind) => kind.clone_into(&mut config.kind),
                 _ => {}
@@ -41,9 +41,9 @@ impl Config {
     }
 
     pub(super) fn plan(&self, desired: &Setting<Network>) -> Option<Change> {
-        let (line, value) = match desired {
+        let (description, value) = match desired {
             Setting::Present(network)
-                if self.network.as_ref().and_then(|own| own.parse().ok()) != Some(*network) =>
+                if self.network.as_ref().and_then(|current| current.parse().ok()) != Some(*network) =>
             {
                 (format!("migrate guests over {network}"), format!("type={},network={network}", self.kind))
             }
@@ -52,18 +52,18 @@ impl Config {
             }
             _ => return None,
         };
-        Some(Change::new(line, "set", "/cluster/options").with("migration", value))
+        Some(Change::new(description, "set", "/cluster/options").with("migration", value))
     }
 
     pub(super) fn diff(&self, desired: &Setting<Network>) -> (String, String) {
-        let text = |network: Option<String>| {
-            network.map(|one| format!("migration network: {one}\n")).unwrap_or_default()
+        let render = |network: Option<String>| {
+            network.map(|value| format!("migration network: {value}\n")).unwrap_or_default()
         };
         let after = if self.plan(desired).is_some() {
             desired.value().map(Network::to_string)
         } else {
             self.network.clone()
         };
-        (text(self.network.clone()), text(after))
+        (render(self.network.clone()), render(after))
     }
 }

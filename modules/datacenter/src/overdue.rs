@@ -17,7 +17,7 @@ use tools::{calendar, tasks};
 use super::backup::{self, Backup};
 use crate::access;
 
-/// The seconds allowed for a due job to start. The scheduler polls once a minute.
+/// The grace period, in seconds, for a due job to start. The scheduler polls once a minute.
 const START_GRACE_SECS: u64 = 120;
 
 /// The description of the check that [`check_guests`] performs.
@@ -54,15 +54,15 @@ pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Fin
 /// Returns the enabled jobs that cover guests on this node, each with those guests (PVE/VZDump.pm,
 /// `get_included_guests`).
 fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Section, Vec<u32>)>> {
-    let mut found = Vec::new();
+    let mut covering_jobs = Vec::new();
     for job in backup::jobs(node)? {
-        let is_here = job.value("node").is_none_or(|name| name == facts.node);
-        if job.value("enabled") == Some("0") || !is_here || job.value("storage").is_none() {
+        let runs_on_this_node = job.value("node").is_none_or(|name| name == facts.node);
+        if job.value("enabled") == Some("0") || !runs_on_this_node || job.value("storage").is_none() {
             continue;
         }
         let pool = match job.value("pool") {
             Some(pool) => {
-                let users = node.read_bytes(access::USERS)?.unwrap_or_default();
+                let users = node.read_bytes(access::USERS_FILE)?.unwrap_or_default();
                 Some(
                     UserConfig::parse(&String::from_utf8_lossy(&users))
                         .pools
@@ -82,31 +82,31 @@ fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Secti
         };
         let guests: Vec<u32> = facts.guests.iter().map(|guest| guest.vmid).filter(is_covered).collect();
         if !guests.is_empty() {
-            found.push((job, guests));
+            covering_jobs.push((job, guests));
         }
     }
-    Ok(found)
+    Ok(covering_jobs)
 }
 
 /// Describes the guests for which the job has missed a backup. Returns `None` if there are none.
 fn describe_missed_backups(node: &Node, facts: &NodeFacts, job: &Section, guests: &[u32]) -> anyhow::Result<Option<String>> {
     let [storage, schedule] = ["storage", "schedule"].map(|key| job.value(key).unwrap_or_default());
     let mut backups = backup::list_backups(node, &facts.node, storage)?;
-    let mut late = overdue_guests(node, schedule, guests, &backups)?;
+    let mut overdue_by_guest = overdue_guests(node, schedule, guests, &backups)?;
     // If the storage is not shared, the backups of a migrated guest remain on the node where it ran before.
-    let list = storage_list(node)?;
-    for other in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
-        let has_local_storage = storages::used_by(&list, other).contains(&(storage.to_owned(), false));
-        if !late.is_empty() && has_local_storage {
-            backups.extend(backup::list_backups(node, other, storage)?);
-            late = overdue_guests(node, schedule, guests, &backups)?;
+    let storage_config = storage_list(node)?;
+    for other_node in facts.pmxcfs.online.iter().filter(|name| **name != facts.node) {
+        let has_local_storage = storages::used_by(&storage_config, other_node).contains(&(storage.to_owned(), false));
+        if !overdue_by_guest.is_empty() && has_local_storage {
+            backups.extend(backup::list_backups(node, other_node, storage)?);
+            overdue_by_guest = overdue_guests(node, schedule, guests, &backups)?;
         }
     }
-    let describe = |(vmid, last): (&u32, &Option<u64>)| match last {
-        Some(last) => format!("{vmid} (last {})", dates::format_utc(*last)),
-        None => format!("{vmid} (none yet)"),
+    let describe = |(vmid, last_backup): (&u32, &Option<u64>)| match last_backup {
+        Some(last_backup) => format!("{vmid} (last backup {})", dates::format_utc(*last_backup)),
+        None => format!("{vmid} (no backup yet)"),
     };
-    let descriptions: Vec<String> = late.iter().map(describe).collect();
+    let descriptions: Vec<String> = overdue_by_guest.iter().map(describe).collect();
     Ok((!descriptions.is_empty()).then(|| {
         format!(
             "guests without a recent backup on {storage} (job {}, at {schedule}): {}",
@@ -126,12 +126,12 @@ fn overdue_guests(
     let newest = |vmid: u32| {
         backups.iter().filter(|backup| backup.vmid == Some(vmid)).filter_map(|backup| backup.ctime).max()
     };
-    let mut late: BTreeMap<u32, Option<u64>> = guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
+    let mut last_backups: BTreeMap<u32, Option<u64>> = guests.iter().map(|vmid| (*vmid, newest(*vmid))).collect();
     let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
     let is_running = tasks::running(node)?.iter().any(tasks::Task::is_backup);
-    let backup_times: Vec<u64> = late.values().flatten().copied().collect();
-    let due: BTreeMap<_, _> =
+    let backup_times: Vec<u64> = last_backups.values().flatten().copied().collect();
+    let due_times: BTreeMap<_, _> =
         backup_times.iter().zip(calendar::nth_event_after(node, schedule, 1 + u8::from(is_running), &backup_times)?).collect();
-    late.retain(|_, last| last.is_none_or(|last| due[&last].is_some_and(|due| due + START_GRACE_SECS <= now)));
-    Ok(late)
+    last_backups.retain(|_, last_backup| last_backup.is_none_or(|last_backup| due_times[&last_backup].is_some_and(|due_time| due_time + START_GRACE_SECS <= now)));
+    Ok(last_backups)
 }

@@ -1,5 +1,5 @@
-//! Applies the planned changes. Each change is self-contained and only counts as done once the configuration shows it,
-//! so the next run can resume an interrupted one.
+//! Applies the planned changes. Each change is self-contained and counts as done only once it appears in the
+//! configuration, so the next run can resume after an interruption.
 
 use anyhow::{bail, ensure};
 use host::{Cmd, Deadline, Node, Output};
@@ -22,7 +22,7 @@ pub fn apply(node: &Node, desired: &DesiredConfig, deadline: Deadline) -> anyhow
     }
     // Rejected rules are retried once, because a rule may only become valid after another rule has changed.
     for (step, first_output) in rejected {
-        ensure!(step.command.iter().any(|word| word == "rules"), "{}", failure_message(step, &first_output));
+        ensure!(step.command.iter().any(|arg| arg == "rules"), "{}", failure_message(step, &first_output));
         let output = run_step(node, step, deadline)?;
         ensure!(!is_pending(node, desired, step)?, "{}", failure_message(step, &output));
     }
@@ -30,26 +30,26 @@ pub fn apply(node: &Node, desired: &DesiredConfig, deadline: Deadline) -> anyhow
     if let Some(step) = pending.first() {
         bail!(
             "the HA configuration is being changed concurrently, and the step to {} is still pending: run this again",
-            step.line
+            step.description
         );
     }
     Ok(planned)
 }
 
 fn run_step(node: &Node, step: &Step, deadline: Deadline) -> anyhow::Result<Output> {
-    ensure!(!deadline.is_expired(node), "no time was left to {}: run this again to continue", step.line);
+    ensure!(!deadline.is_expired(node), "timed out before the step to {}: run this again to continue", step.description);
     // Without a UTF-8 locale, the command would misread non-ASCII characters in a comment (PVE/JSONSchema.pm,
     // `get_options`).
-    let words = std::iter::once("LC_ALL=C.UTF-8").chain(step.command.iter().map(String::as_str));
-    Ok(node.run(&Cmd::new("env", words, HA_MANAGER_TIMEOUT))?)
+    let args = std::iter::once("LC_ALL=C.UTF-8").chain(step.command.iter().map(String::as_str));
+    Ok(node.run(&Cmd::new("env", args, HA_MANAGER_TIMEOUT))?)
 }
 
 /// Returns whether a fresh plan still contains this step.
 fn is_pending(node: &Node, desired: &DesiredConfig, step: &Step) -> anyhow::Result<bool> {
-    Ok(plan(&Config::read(node)?, desired).steps.iter().any(|pending| pending.line == step.line))
+    Ok(plan(&Config::read(node)?, desired).steps.iter().any(|pending| pending.description == step.description))
 }
 
 fn failure_message(step: &Step, output: &Output) -> String {
     let text = if output.stderr.trim().is_empty() { &output.stdout } else { &output.stderr };
-    format!("Proxmox VE failed to {}: {}", step.line, text.trim().replace('\n', " | "))
+    format!("Proxmox VE failed to {}: {}", step.description, text.trim().replace('\n', " | "))
 }

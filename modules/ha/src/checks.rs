@@ -20,7 +20,7 @@ use tools::services;
 
 use super::eligibility::{HostedGuest, NodeCapabilities};
 use super::rules::{self, Cluster};
-use super::{Config, RULES};
+use super::{Config, RULES_FILE};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 type MembersCheckFn = fn(&[&str]) -> anyhow::Result<Finding>;
@@ -83,15 +83,15 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "ha-mail",
-        "The mail program responds. The HA manager waits for it while fencing a node, and recovers no guests \
-         in the meantime.",
+        "The mail program responds. The HA manager waits for the mail program while fencing a node, and recovers no \
+         guests in the meantime.",
         "Install postfix, or check whether `/var/spool/postfix` is full.",
         mail,
     ),
 ];
 
-/// The check that no member was skipped, which matters because each node checks its own services, links and mail
-/// program. Its subject is the list of members that were not checked.
+/// The check that no member was skipped. This matters because each node checks its own services, links and mail
+/// program. The input to the check is the list of members that were not checked.
 pub const CLUSTER_CHECKS: &[Check<MembersCheckFn>] = &[Check::error(
     "ha-nodes",
     "Every member was checked, according to O(nodes).",
@@ -104,7 +104,7 @@ const MAIL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The units required for fencing and for recovering guests on other nodes.
 const UNITS: [&str; 3] = ["watchdog-mux", "pve-ha-lrm", "pve-ha-crm"];
 
-/// The input of the checks.
+/// The input to the checks.
 pub struct Subject<'a> {
     /// This member.
     pub node: &'a Node,
@@ -132,7 +132,7 @@ fn nodes(unchecked: &[&str]) -> anyhow::Result<Finding> {
 
 fn rules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
-        &rules::problems(subject.config, &cluster_of(subject)?),
+        &rules::problems(subject.config, &nodes_and_guests(subject)?),
         "correct pve_ha_resources and pve_ha_rules. To remove entries that were created elsewhere, use \"ha-manager \
          remove vm:100\" or \"ha-manager rules remove NAME\"",
     )
@@ -141,24 +141,24 @@ fn rules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
     let nodes = conf.nodes();
-    let (own, device) = (votequorum::votes(&nodes), conf.qdevice_votes());
-    let text = format!("{} votes: {own} from {} nodes, {device} from a quorum device", own + device, nodes.len());
-    match own + device {
-        3.. if nodes.len() > 1 => Finding::passed(text),
-        _ => Finding::failed(text, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)"),
+    let (node_votes, device_votes) = (votequorum::votes(&nodes), conf.qdevice_votes());
+    let message = format!("{} votes: {node_votes} from {} nodes, {device_votes} from a quorum device", node_votes + device_votes, nodes.len());
+    match node_votes + device_votes {
+        3.. if nodes.len() > 1 => Finding::passed(message),
+        _ => Finding::failed(message, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)"),
     }
 }
 
 fn links(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["links"])?;
-    let name = |id: u32| {
+    let node_name = |id: u32| {
         subject.cluster.nodes.iter().find(|node| node.nodeid == id).map_or("?", |node| node.name.as_str())
     };
     let (mut disconnected, mut affected_nodes) = (Vec::new(), BTreeSet::new());
     for link in &subject.facts.links {
         let peers = || link.peers.iter().filter(|peer| !peer.connected);
-        affected_nodes.extend(peers().map(|peer| name(peer.nodeid).to_owned()));
-        disconnected.extend(peers().map(|peer| format!("link {} to {}", link.number, name(peer.nodeid))));
+        affected_nodes.extend(peers().map(|peer| node_name(peer.nodeid).to_owned()));
+        disconnected.extend(peers().map(|peer| format!("link {} to {}", link.number, node_name(peer.nodeid))));
     }
     if subject.facts.links.is_empty() {
         return Finding::failed("corosync reports no links", "see \"journalctl -u corosync\"");
@@ -211,7 +211,7 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     for (name, unit) in &units {
         match (unit.is_installed(), unit.is_active(), unit.is_enabled()) {
             (false, ..) => problems.push(format!("{name} is not installed")),
-            (_, false, _) => problems.push(format!("{name} is {}", unit.active)),
+            (_, false, _) => problems.push(format!("{name} is not running (state: {})", unit.active)),
             (.., false) => problems.push(format!("{name} does not start at boot")),
             _ => {}
         }
@@ -223,10 +223,10 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-fn cluster_of(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
+fn nodes_and_guests(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
     let mut guests = BTreeMap::new();
-    for (node, here) in observe::all_guests(subject.node)? {
-        guests.extend(here.iter().map(|guest| (Kind::from_vmlist(&guest.kind).sid(guest.vmid), node.clone())));
+    for (node, node_guests) in observe::all_guests(subject.node)? {
+        guests.extend(node_guests.iter().map(|guest| (Kind::from_vmlist(&guest.kind).sid(guest.vmid), node.clone())));
     }
     Ok(Cluster { nodes: subject.cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
 }
@@ -236,29 +236,29 @@ struct RecoverableResource<'a> {
     resource: &'a Section,
     vmid: u32,
     kind: Kind,
-    home: String,
+    current_node: String,
     config: GuestConfig,
-    /// The other nodes on which the rules allow it to run.
+    /// The other nodes on which the rules allow the resource to run.
     targets: Vec<String>,
 }
 
 fn recoverable_resources<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<RecoverableResource<'a>>> {
-    let known = cluster_of(subject)?;
+    let cluster = nodes_and_guests(subject)?;
     let placement = subject.config.placement();
     let (rules, mut resources) = (RuleIndex::new(&placement), Vec::new());
     for resource in subject.config.resources.iter().filter(|resource| resource.is_recovered()) {
         let sid = resource.sid();
         // A guest that does not exist is reported by the `ha-rules` check.
-        let Some(home) = known.guests.get(&sid) else { continue };
+        let Some(current_node) = cluster.guests.get(&sid) else { continue };
         let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
         let vmid = resource.id.parse()?;
-        let config = guests::config(subject.node, home, kind, vmid)?;
-        let targets = known.nodes.iter().filter(|node| *node != home && rules.may_run(&sid, node));
+        let config = guests::config(subject.node, current_node, kind, vmid)?;
+        let targets = cluster.nodes.iter().filter(|node| *node != current_node && rules.may_run(&sid, node));
         resources.push(RecoverableResource {
             resource,
             vmid,
             kind,
-            home: home.clone(),
+            current_node: current_node.clone(),
             config,
             targets: targets.cloned().collect(),
         });
@@ -269,31 +269,31 @@ fn recoverable_resources<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<Rec
 fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let capabilities = NodeCapabilities::read(subject.node, subject.capacities.clone())?;
     let (mut problems, mut unknown_options) = (Vec::new(), Vec::new());
-    let all = recoverable_resources(subject)?;
-    for one in &all {
-        let guest = HostedGuest { vmid: one.vmid, kind: one.kind, config: &one.config, home: &one.home };
-        let mut lacking: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
-        for node in &one.targets {
-            lacking.entry(capabilities.missing_for_recovery(guest, node)).or_default().push(node);
+    let candidates = recoverable_resources(subject)?;
+    for candidate in &candidates {
+        let guest = HostedGuest { vmid: candidate.vmid, kind: candidate.kind, config: &candidate.config, current_node: &candidate.current_node };
+        let mut nodes_by_missing: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
+        for node in &candidate.targets {
+            nodes_by_missing.entry(capabilities.missing_for_recovery(guest, node)).or_default().push(node);
         }
-        if !one.config.unknown_keys.is_empty() && !one.targets.is_empty() {
-            unknown_options.push(format!("{} has {}", one.resource.sid(), one.config.unknown_keys.join(", ")));
+        if !candidate.config.unknown_keys.is_empty() && !candidate.targets.is_empty() {
+            unknown_options.push(format!("{} has {}", candidate.resource.sid(), candidate.config.unknown_keys.join(", ")));
         }
-        for (missing, nodes) in lacking.iter().filter(|(missing, _)| !missing.is_empty()) {
-            let (sid, nodes) = (one.resource.sid(), nodes.join(", "));
+        for (missing, nodes) in nodes_by_missing.iter().filter(|(missing, _)| !missing.is_empty()) {
+            let (sid, nodes) = (candidate.resource.sid(), nodes.join(", "));
             problems.push(format!("{sid} cannot start on {nodes} without {}", missing.join(", ")));
         }
     }
     if problems.is_empty() && unknown_options.is_empty() {
-        return Finding::passed(format!("{} resources", all.len()));
+        return Finding::passed(format!("{} resources", candidates.len()));
     }
     if problems.is_empty() {
-        let text = format!("{}, which this version of the collection does not recognise", unknown_options.join("; "));
-        return Finding::warned(text, "verify that the affected guests can start on the other nodes");
+        let message = format!("{}, which this version of the collection does not recognise", unknown_options.join("; "));
+        return Finding::warned(message, "verify that the affected guests can start on the other nodes");
     }
     let hint = format!(
         "move disks and images to shared storage, eject images, provide the devices, bridges and snippets on each \
-         node, repair replication, or keep the guest off these nodes with a strict rule ({RULES})"
+         node, repair replication, or keep the guest off these nodes with a strict rule ({RULES_FILE})"
     );
     Finding::failed(problems.join("; "), hint)
 }
@@ -304,24 +304,24 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if memory.is_empty() {
         return Finding::skipped("the available memory of the nodes is unknown");
     }
-    let mut all = recoverable_resources(subject)?;
-    all.retain(|one| one.resource.state() == "started");
+    let mut candidates = recoverable_resources(subject)?;
+    candidates.retain(|candidate| candidate.resource.state() == "started");
     // Place the largest guests first, because they fit on the fewest nodes.
-    all.sort_by_key(|one| std::cmp::Reverse(one.config.memory));
-    let homes: BTreeSet<&String> = all.iter().map(|one| &one.home).collect();
+    candidates.sort_by_key(|candidate| std::cmp::Reverse(candidate.config.memory));
+    let source_nodes: BTreeSet<&String> = candidates.iter().map(|candidate| &candidate.current_node).collect();
     let mut problems = Vec::new();
-    for home in homes {
+    for current_node in source_nodes {
         let mut available = memory.clone();
         let mut unplaced = Vec::new();
-        for one in all.iter().filter(|one| one.home == *home && !one.targets.is_empty()) {
-            let targets = one.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
-            match targets.max().filter(|(capacity, _)| *capacity >= one.config.memory) {
-                Some((capacity, node)) => drop(available.insert(node.clone(), capacity - one.config.memory)),
-                None => unplaced.push(format!("{} ({} MiB)", one.resource.sid(), one.config.memory)),
+        for candidate in candidates.iter().filter(|candidate| candidate.current_node == *current_node && !candidate.targets.is_empty()) {
+            let targets = candidate.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
+            match targets.max().filter(|(capacity, _)| *capacity >= candidate.config.memory) {
+                Some((capacity, node)) => drop(available.insert(node.clone(), capacity - candidate.config.memory)),
+                None => unplaced.push(format!("{} ({} MiB)", candidate.resource.sid(), candidate.config.memory)),
             }
         }
         if !unplaced.is_empty() {
-            problems.push(format!("if {home} fails, there is not enough memory for {}", unplaced.join(", ")));
+            problems.push(format!("if {current_node} fails, there is not enough memory for {}", unplaced.join(", ")));
         }
     }
     if problems.is_empty() {
@@ -429,7 +429,7 @@ mod tests {
             (
                 "ha-services",
                 |fake| fake.machine().units.get_mut("pve-ha-crm.service").unwrap().active = "failed".into(),
-                "pve-ha-crm is failed",
+                "pve-ha-crm is not running (state: failed)",
             ),
             (
                 "ha-services",
@@ -464,12 +464,12 @@ mod tests {
             ),
             ("ha-votes", |fake| fake.write("/etc/pve/corosync.conf", conf(2)), "2 votes"),
         ];
-        for (id, inject_fault, text) in cases {
+        for (id, inject_fault, expected) in cases {
             let fake = member();
             inject_fault(&fake);
             let unmet = unmet(&fake, "");
-            let found = unmet.iter().find(|(found, _)| found == id);
-            assert!(found.is_some_and(|(_, finding)| finding.contains(text)), "{id}: {unmet:?}");
+            let failed_check = unmet.iter().find(|(check_id, _)| check_id == id);
+            assert!(failed_check.is_some_and(|(_, finding)| finding.contains(expected)), "{id}: {unmet:?}");
         }
     }
 
@@ -478,9 +478,9 @@ mod tests {
         let fake = member();
         fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: local:100/a.qcow2\n");
         assert_eq!(unmet(&fake, "node-affinity: home\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"), []);
-        let avoids =
+        let negative_rule =
             "node-affinity: away\n\taffinity negative\n\tnodes pve2,pve3\n\tresources vm:100\n\tstrict 1\n";
-        assert_eq!(unmet(&fake, avoids), []);
+        assert_eq!(unmet(&fake, negative_rule), []);
         assert_eq!(unmet(&fake, "node-affinity: home\n\tnodes pve1\n\tresources vm:100\n").len(), 1);
     }
 }

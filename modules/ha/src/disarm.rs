@@ -2,8 +2,8 @@
 //! node.
 //!
 //! HA is rearmed when the work has finished, when the time limit expires, at the next boot, or on request. The node
-//! schedules this before it disarms anything, and a marker file in /etc/pve tells every member that this collection
-//! disarmed HA.
+//! schedules the rearming before it disarms anything, and a marker file in /etc/pve tells every member that this
+//! collection disarmed HA.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use super::{Config, HA_MANAGER_TIMEOUT};
 /// The `pve` subcommand that rearms HA.
 pub const COMMAND: &str = "__arm-ha";
 /// The unit and timer that rearm HA. The unit is restarted on failure, because the cluster may not have quorum yet.
-pub const ARM: Deferred = Deferred {
+pub const REARM_UNIT: Deferred = Deferred {
     unit: "sddc-pve-arm-ha",
     command: COMMAND,
     service_description: "Arm high availability again",
@@ -30,13 +30,13 @@ pub const ARM: Deferred = Deferred {
     unit_lines: "After=pve-cluster.service corosync.service\n",
     service_lines: "Type=exec\nRestartSec=10\n",
 };
-const COMMANDS: &str = "/etc/pve/ha/crm_commands";
+const COMMAND_QUEUE_FILE: &str = "/etc/pve/ha/crm_commands";
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between status polls. The manager and then the nodes each update their state every ten seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for arming HA, which usually takes less than 20 s.
 const ARM_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long to wait for quorum. A node that lacks it for longer is unlikely to regain it soon.
+/// How long to wait for quorum. A node that is without quorum for longer is unlikely to regain it soon.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first version of pve-ha-manager that can be disarmed.
 const MIN_VERSION: [u32; 3] = [5, 1, 3];
@@ -69,13 +69,13 @@ fn is_in_use(node: &Node, manager: &ManagerStatus) -> anyhow::Result<bool> {
 
 /// Returns the nodes whose watchdog is active.
 fn nodes_with_watchdog(node: &Node, manager: &ManagerStatus) -> anyhow::Result<Vec<String>> {
-    let mut holding = Vec::new();
+    let mut armed_nodes = Vec::new();
     for name in node.pmxcfs().list("/etc/pve/nodes")? {
         if lrm::is_armed(node, &name, manager)? {
-            holding.push(name);
+            armed_nodes.push(name);
         }
     }
-    Ok(holding)
+    Ok(armed_nodes)
 }
 
 /// Disarms HA for at most `lifetime` seconds. If disarming fails, HA is rearmed.
@@ -100,14 +100,14 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
         if !has_marker {
             return Ok(Disarmed::NotNeeded);
         }
-        return ARM.schedule(node, expires, lifetime).map(|()| Disarmed::ByCollection);
+        return REARM_UNIT.schedule(node, expires, lifetime).map(|()| Disarmed::ByCollection);
     }
     ensure_supported(node)?;
-    let result = ARM.schedule(node, expires, lifetime).and_then(|()| mark_and_disarm(node, expires, deadline));
+    let result = REARM_UNIT.schedule(node, expires, lifetime).and_then(|()| mark_and_disarm(node, expires, deadline));
     let Err(error) = result else { return Ok(Disarmed::ByCollection) };
     Err(match arm(node, Deadline::after(node, ARM_TIMEOUT)) {
-        Ok(_) => error.context("HA could not be disarmed and is armed as before"),
-        Err(arming) => error.context(format!("HA could not be disarmed, and {arming:#}")),
+        Ok(_) => error.context("HA could not be disarmed and remains armed"),
+        Err(rearm_error) => error.context(format!("HA could not be disarmed, and {rearm_error:#}")),
     })
 }
 
@@ -122,18 +122,18 @@ fn ensure_supported(node: &Node) -> anyhow::Result<()> {
 }
 
 fn supports_disarming(version: &str) -> bool {
-    let numbers: Vec<u32> = version.split(['.', '-', '~', '+']).map_while(|word| word.parse().ok()).collect();
+    let numbers: Vec<u32> = version.split(['.', '-', '~', '+']).map_while(|component| component.parse().ok()).collect();
     numbers.as_slice() >= MIN_VERSION.as_slice()
 }
 
 fn mark_and_disarm(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
     node.create_private_dir("/etc/pve/priv/sddc-pve")?;
     let mut members = disarmed_members(node)?;
-    members.extend(online(node)?);
+    members.extend(online_members(node)?);
     let marker = format!("{}\n{}\n", format_utc(expires), Vec::from_iter(members).join(" "));
     node.write(HA_DISARMED, marker.as_bytes(), FileMode::Private)?;
     if !ManagerStatus::read(node)?.is_disarmed() {
-        command(node, &["disarm-ha", "freeze"])?;
+        crm_command(node, &["disarm-ha", "freeze"])?;
     }
     wait_until_disarmed(node, deadline)
 }
@@ -144,7 +144,7 @@ fn disarmed_members(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(marker.lines().skip(1).flat_map(str::split_whitespace).map(str::to_owned).collect())
 }
 
-fn online(node: &Node) -> anyhow::Result<Vec<String>> {
+fn online_members(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(tools::pmxcfs::members(node)?.online())
 }
 
@@ -154,19 +154,19 @@ fn online(node: &Node) -> anyhow::Result<Vec<String>> {
 /// that as proof of fencing, and start the guests a second time (PVE/HA/NodeStatus.pm, `fence_node`). pve-ha-manager
 /// 5.2.0 does not recover frozen resources, but its manual states that it does, so this code does not rely on that
 /// behaviour.
-fn unfenced_members(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result<Vec<String>> {
+fn unfenced_members(node: &Node, members_while_disarmed: &BTreeSet<String>) -> anyhow::Result<Vec<String>> {
     if !ManagerStatus::read(node)?.is_disarmed() {
         return Ok(Vec::new());
     }
-    let (conf, online) = (observe::shared_conf(node)?.unwrap_or_default(), online(node)?);
+    let (conf, online) = (observe::shared_conf(node)?.unwrap_or_default(), online_members(node)?);
     let (resources, guests) = (Config::read(node)?.resources, observe::all_guests(node)?);
     let has_resource = |name: &String| {
-        let mut own = guests.get(name).into_iter().flatten().map(|guest| guest.vmid.to_string());
-        own.any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recovered()))
+        let mut guest_ids = guests.get(name).into_iter().flatten().map(|guest| guest.vmid.to_string());
+        guest_ids.any(|vmid| resources.iter().any(|resource| resource.id == vmid && resource.is_recovered()))
     };
     let is_unfenced =
         |name: &String| conf.node(name).is_some() && !online.contains(name) && has_resource(name);
-    Ok(unwatched.iter().filter(|name| is_unfenced(name)).cloned().collect())
+    Ok(members_while_disarmed.iter().filter(|name| is_unfenced(name)).cloned().collect())
 }
 
 /// Waits until the manager reports that HA is disarmed and all watchdogs are released. A node may keep its watchdog
@@ -174,17 +174,17 @@ fn unfenced_members(node: &Node, unwatched: &BTreeSet<String>) -> anyhow::Result
 fn wait_until_disarmed(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, "all HA watchdogs to be released", POLL_INTERVAL, || {
         let manager = ManagerStatus::read(node)?;
-        let holding = nodes_with_watchdog(node, &manager)?;
-        Ok(match (manager.is_fully_disarmed(), holding.is_empty()) {
+        let armed_nodes = nodes_with_watchdog(node, &manager)?;
+        Ok(match (manager.is_fully_disarmed(), armed_nodes.is_empty()) {
             (true, true) => Progress::Done(()),
-            (false, true) => Progress::Pending("the HA manager has not confirmed it yet".to_owned()),
-            (_, false) => Progress::Pending(format!("still active on {}", holding.join(", "))),
+            (false, true) => Progress::Pending("the HA manager has not confirmed the release yet".to_owned()),
+            (_, false) => Progress::Pending(format!("still active on {}", armed_nodes.join(", "))),
         })
     })
 }
 
-fn command(node: &Node, words: &[&str]) -> anyhow::Result<()> {
-    let args = std::iter::once("crm-command").chain(words.iter().copied());
+fn crm_command(node: &Node, subcommand: &[&str]) -> anyhow::Result<()> {
+    let args = std::iter::once("crm-command").chain(subcommand.iter().copied());
     node.run_ok(&Cmd::new("ha-manager", args, HA_MANAGER_TIMEOUT)).map(drop)
 }
 
@@ -195,45 +195,45 @@ fn has_quorum(node: &Node) -> anyhow::Result<bool> {
 }
 
 /// Returns whether rearming is pending, either because this node has scheduled it or because the marker file exists.
-pub fn is_due(node: &Node) -> bool {
-    ARM.is_scheduled(node) || node.exists(HA_DISARMED)
+pub fn is_rearm_pending(node: &Node) -> bool {
+    REARM_UNIT.is_scheduled(node) || node.exists(HA_DISARMED)
 }
 
 /// Rearms HA if this collection disarmed it, and returns whether there was anything to do. After a failure, the node
 /// that scheduled the rearming keeps retrying.
 pub fn arm(node: &Node, deadline: Deadline) -> anyhow::Result<bool> {
-    if !is_due(node) {
+    if !is_rearm_pending(node) {
         return Ok(false);
     }
-    let is_scheduled = ARM.is_scheduled(node);
+    let is_scheduled = REARM_UNIT.is_scheduled(node);
     if is_scheduled {
-        ARM.stop(node)?;
+        REARM_UNIT.stop(node)?;
     }
     undo_disarm(node, deadline).map(|()| true).map_err(|error| {
-        let is_retrying = is_scheduled && ARM.start(node).is_ok();
+        let is_retrying = is_scheduled && REARM_UNIT.start(node).is_ok();
         // The message does not suggest a command to arm HA manually, because the cause may be an offline member whose
         // guests would then run twice.
-        let next = if is_retrying { "this node retries every 10 s" } else { "run this again" };
-        anyhow::anyhow!("HA has not been rearmed yet: {error:#}; {next}")
+        let next_step = if is_retrying { "this node retries every 10 s" } else { "run this again" };
+        anyhow::anyhow!("HA has not been rearmed yet: {error:#}; {next_step}")
     })
 }
 
 fn undo_disarm(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    let what = "quorum, which is required to arm HA";
-    deadline.within(node, QUORUM_TIMEOUT).wait(node, what, POLL_INTERVAL, || {
+    let description = "quorum, which is required to arm HA";
+    deadline.within(node, QUORUM_TIMEOUT).wait(node, description, POLL_INTERVAL, || {
         Ok(if has_quorum(node)? { Progress::Done(()) } else { Progress::Pending("no quorum".to_owned()) })
     })?;
     if node.pmxcfs().exists(HA_DISARMED)? {
         rearm(node, &disarmed_members(node)?, deadline)?;
         node.remove(HA_DISARMED)?;
     }
-    ARM.clear(node)
+    REARM_UNIT.clear(node)
 }
 
-/// Arms HA. `unwatched` lists the members that may have run guests while HA was disarmed. Fails if one of them is
-/// offline and has HA resources.
-pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> anyhow::Result<()> {
-    let unfenced = unfenced_members(node, unwatched)?.join(", ");
+/// Arms HA. `members_while_disarmed` lists the members that may have run guests while HA was disarmed. Fails if one of
+/// them is offline and has HA resources.
+pub fn rearm(node: &Node, members_while_disarmed: &BTreeSet<String>, deadline: Deadline) -> anyhow::Result<()> {
+    let unfenced = unfenced_members(node, members_while_disarmed)?.join(", ");
     if !unfenced.is_empty() {
         bail!(
             "{unfenced} went offline without an active watchdog and may still be running guests: {}",
@@ -242,9 +242,9 @@ pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> a
     }
     // Send the command even if HA appears to be armed, because the manager may be about to process a queued disarm
     // command.
-    command(node, &["arm-ha"])?;
+    crm_command(node, &["arm-ha"])?;
     deadline.wait(node, "HA to be armed", POLL_INTERVAL, || {
-        let is_queued = node.pmxcfs().read(COMMANDS)?.is_some_and(|text| text.contains("arm-ha"));
+        let is_queued = node.pmxcfs().read(COMMAND_QUEUE_FILE)?.is_some_and(|text| text.contains("arm-ha"));
         Ok(match (is_queued, ManagerStatus::read(node)?.is_disarmed()) {
             (false, false) => Progress::Done(()),
             (true, _) => Progress::Pending("no HA manager has picked up the command".to_owned()),
@@ -256,10 +256,10 @@ pub fn rearm(node: &Node, unwatched: &BTreeSet<String>, deadline: Deadline) -> a
 /// Returns the remedy for an offline node whose resources the manager does not recover, because HA is disarmed or the
 /// resources are frozen.
 pub fn offline_remedy(manager: &ManagerStatus) -> String {
-    let arm = "run \"ha-manager crm-command arm-ha\"";
+    let arm_hint = "run \"ha-manager crm-command arm-ha\"";
     let steps = match (manager.is_disarmed(), manager.is_frozen()) {
-        (true, true) => format!("{arm}; then {UNFREEZE_HINT}"),
-        (true, false) => arm.to_owned(),
+        (true, true) => format!("{arm_hint}; then {UNFREEZE_HINT}"),
+        (true, false) => arm_hint.to_owned(),
         (false, _) => UNFREEZE_HINT.to_owned(),
     };
     format!("bring the node back online. Alternatively, and only if it is powered off, {steps}")
@@ -268,10 +268,10 @@ pub fn offline_remedy(manager: &ManagerStatus) -> String {
 /// Describes the frozen resources of the given offline nodes. Returns `None` if they have none.
 pub fn describe_frozen(manager: &ManagerStatus, offline: &[String]) -> Option<String> {
     let by_node = offline.iter().map(|name| (manager.frozen_on(name).join(", "), name));
-    let found = by_node.filter(|(resources, _)| !resources.is_empty());
-    let found = Vec::from_iter(found.map(|(resources, name)| format!("{resources} on {name}")));
-    (!found.is_empty())
-        .then(|| format!("frozen HA resources on offline nodes are not recovered: {}", found.join("; ")))
+    let frozen = by_node.filter(|(resources, _)| !resources.is_empty());
+    let frozen = Vec::from_iter(frozen.map(|(resources, name)| format!("{resources} on {name}")));
+    (!frozen.is_empty())
+        .then(|| format!("frozen HA resources on offline nodes are not recovered: {}", frozen.join("; ")))
 }
 
 /// Returns a warning, including the remedy, about resources that are still frozen after arming. Returns `None` without
@@ -280,7 +280,7 @@ pub fn frozen_warning(node: &Node) -> anyhow::Result<Option<String>> {
     if !observe::is_pmxcfs_quorate(node)? {
         return Ok(None);
     }
-    let (manager, online) = (ManagerStatus::read(node)?, online(node)?);
+    let (manager, online) = (ManagerStatus::read(node)?, online_members(node)?);
     let mut offline = node.pmxcfs().list("/etc/pve/nodes")?;
     offline.extend(
         observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name),
@@ -294,7 +294,7 @@ pub fn frozen_warning(node: &Node) -> anyhow::Result<Option<String>> {
 /// only [`rearm`] arms HA again.
 pub fn disarm_and_ignore_resources(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     if !ManagerStatus::read(node)?.is_disarmed() {
-        command(node, &["disarm-ha", "ignore"])?;
+        crm_command(node, &["disarm-ha", "ignore"])?;
     }
     wait_until_disarmed(node, deadline)
 }
@@ -317,7 +317,7 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
         result: "succeeded".to_owned(),
         ..Entry::default()
     };
-    // This runs unattended, so a failure to write the audit log has no caller to be reported to.
+    // Errors are ignored, because this runs unattended and there is no caller to report them to.
     let _ = audit::append(node, entry);
     // Errors are ignored, because a failure would restart the unit although there is nothing left to arm.
     let frozen = frozen_warning(node).ok().flatten().map(|warning| format!("; {warning}"));

@@ -35,7 +35,7 @@ pub struct HostedGuest<'a> {
     /// The guest's configuration.
     pub config: &'a GuestConfig,
     /// The node on which the guest is located.
-    pub home: &'a str,
+    pub current_node: &'a str,
 }
 
 /// Extracts the capacity of each node from the facts in a module's arguments. Nodes without facts are omitted.
@@ -57,17 +57,17 @@ impl NodeCapabilities {
     /// Returns what `node` lacks to accept the guest in a migration that also copies its local disks.
     pub fn missing_for_migration(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
         let config = guest.config;
-        // A storage that is also missing on the guest's own node prevents migration to any node, so it is not reported
-        // here.
-        let used = config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.home).is_some());
+        // A storage that is missing on the guest's current node as well prevents migration to any node, so it is not
+        // reported here.
+        let used = config.used_storages().into_iter().filter(|id| self.is_shared(id, guest.current_node).is_some());
         let mut missing: Vec<String> = used.filter_map(|id| self.missing_storage(id, node)).collect();
         let devices = config.devices.iter().filter(|device| {
-            (self.mappings.for_device(device).is_some() || self.has_device(device, guest.home))
+            (self.mappings.for_device(device).is_some() || self.has_device(device, guest.current_node))
                 && !self.has_device(device, node)
         });
         missing.extend(devices.cloned());
-        missing.extend(self.missing_cpu_features(guest, guest.home, node));
-        missing.extend(self.missing_in_both_cases(guest, node));
+        missing.extend(self.missing_cpu_features(guest, guest.current_node, node));
+        missing.extend(self.missing_common_requirements(guest, node));
         missing
     }
 
@@ -78,9 +78,9 @@ impl NodeCapabilities {
         let mut missing: Vec<String> =
             config.volumes.iter().filter_map(|volume| self.missing_volume(guest, volume, node)).collect();
         let devices = config.devices.iter().filter(|device| !self.has_device(device, node));
-        missing.extend(devices.map(|device| format!("{device} (local to {})", guest.home)));
+        missing.extend(devices.map(|device| format!("{device} (local to {})", guest.current_node)));
         missing.extend(self.missing_snippets(guest, node));
-        missing.extend(self.missing_in_both_cases(guest, node));
+        missing.extend(self.missing_common_requirements(guest, node));
         missing
     }
 
@@ -107,13 +107,13 @@ impl NodeCapabilities {
     /// Describes the problem with the job that replicates the guest to `node`, if there is one.
     pub fn replication_problem(&self, guest: HostedGuest<'_>, node: &str) -> Option<String> {
         let job = replication::job_to(&self.jobs, guest.vmid, node)?;
-        let problem = self.capacities.get(guest.home)?.stale_replicas.get(&job.id)?;
+        let problem = self.capacities.get(guest.current_node)?.stale_replicas.get(&job.id)?;
         Some(format!("replication job {} {problem}", job.id))
     }
 
     /// Returns whether a storage is shared, or `None` if it is not enabled on `node`.
     pub fn is_shared(&self, id: &str, node: &str) -> Option<bool> {
-        storages::used_by(&self.storages, node).into_iter().find(|(own, _)| own == id).map(|(_, is_shared)| is_shared)
+        storages::used_by(&self.storages, node).into_iter().find(|(storage_id, _)| storage_id == id).map(|(_, is_shared)| is_shared)
     }
 
     /// Returns whether `node` has the device under the same mapping name or path.
@@ -125,14 +125,14 @@ impl NodeCapabilities {
         }
     }
 
-    fn missing_in_both_cases(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
+    fn missing_common_requirements(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
         let (config, unreported) = (guest.config, NodeCapacity::default());
         let capacity = self.capacities.get(node).unwrap_or(&unreported);
-        let has = |bridge: &&String| capacity.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
-        let mut missing: Vec<String> = config.bridges.iter().filter(|bridge| !has(bridge)).cloned().collect();
+        let has_bridge = |bridge: &&String| capacity.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
+        let mut missing: Vec<String> = config.bridges.iter().filter(|bridge| !has_bridge(bridge)).cloned().collect();
         missing.extend(config.hook_script.iter().filter(|script| !self.has_snippet(script, node)).cloned());
         missing.extend(
-            capacity.processor.as_ref().and_then(|own| processor::missing_for_cpu_type(&config.cpu_type, own)),
+            capacity.processor.as_ref().and_then(|node_cpu| processor::missing_for_cpu_type(&config.cpu_type, node_cpu)),
         );
         // Proxmox VE does not start a VM with more CPUs than the node has (PVE/QemuServer.pm, `config_to_command`).
         let cpus = capacity.cpus.filter(|cpus| guest.kind == Kind::Qemu && *cpus < config.cpus);
@@ -164,18 +164,18 @@ impl NodeCapabilities {
 
     fn has_snippet(&self, volume: &str, node: &str) -> bool {
         let storage = volume.split(':').next().unwrap_or_default();
-        let own = self.capacities.get(node).and_then(|capacity| capacity.snippets.as_ref());
+        let local_snippets = self.capacities.get(node).and_then(|capacity| capacity.snippets.as_ref());
         self.missing_storage(storage, node).is_none()
             && (self.is_shared(storage, node) == Some(true)
-                || own.is_none_or(|files| files.iter().any(|file| file == volume)))
+                || local_snippets.is_none_or(|files| files.iter().any(|file| file == volume)))
     }
 
     /// Returns the first subordinate ID range that the guest needs and the node lacks. A container does not start
     /// without it (newuidmap(1)).
     fn missing_id_range(&self, guest: HostedGuest<'_>, capacity: &NodeCapacity) -> Option<String> {
-        let (own, other) = (self.capacities.get(guest.home)?.id_ranges.as_ref()?, capacity.id_ranges.as_ref()?);
+        let (source_ranges, target_ranges) = (self.capacities.get(guest.current_node)?.id_ranges.as_ref()?, capacity.id_ranges.as_ref()?);
         let missing =
-            guest.config.id_maps.iter().find(|map| is_within(map, own) && !is_within(map, other))?;
+            guest.config.id_maps.iter().find(|map| is_within(map, source_ranges) && !is_within(map, target_ranges))?;
         let file = if missing.kind == 'g' { "/etc/subgid" } else { "/etc/subuid" };
         Some(format!("root:{}:{} in {file}", missing.first_id, missing.count))
     }
@@ -190,10 +190,10 @@ fn is_within(map: &IdMap, ranges: &[String]) -> bool {
             Some(first..first.saturating_add(count.parse().ok()?))
         })
     };
-    let (mut next, end) = (map.first_id, map.first_id.saturating_add(map.count));
-    while next < end {
-        let Some(range) = ranges().find(|range| range.contains(&next)) else { return false };
-        next = range.end;
+    let (mut next_id, end) = (map.first_id, map.first_id.saturating_add(map.count));
+    while next_id < end {
+        let Some(range) = ranges().find(|range| range.contains(&next_id)) else { return false };
+        next_id = range.end;
     }
     true
 }
@@ -223,17 +223,17 @@ mod tests {
 
     fn missing(capabilities: &NodeCapabilities, vmid: u32, config: &str) -> Vec<String> {
         capabilities
-            .missing_for_recovery(HostedGuest { vmid, kind: Kind::Qemu, config: &parse(config), home: "pve1" }, "pve2")
+            .missing_for_recovery(HostedGuest { vmid, kind: Kind::Qemu, config: &parse(config), current_node: "pve1" }, "pve2")
     }
 
     #[test]
     fn storages_and_devices_local_to_the_guests_node_are_missing() {
-        let everywhere = "scsi0: nas:100/a.qcow2\nscsi1: tank:vm-100-disk-1\nide2: nas:iso/a.iso,media=cdrom\nide3: \
+        let portable_config = "scsi0: nas:100/a.qcow2\nscsi1: tank:vm-100-disk-1\nide2: nas:iso/a.iso,media=cdrom\nide3: \
                           local:100/vm-100-cloudinit\nhostpci0: mapping=gpu,pcie=1\nvirtiofs0: dirid=data\n";
-        assert_eq!(missing(&capabilities(), 100, everywhere), [""; 0]);
-        let own = "scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n";
+        assert_eq!(missing(&capabilities(), 100, portable_config), [""; 0]);
+        let node_bound_config = "scsi0: near:100/a.qcow2\nhostpci0: 0000:01:00.0\nhostpci1: mapping=nic\nusb0: host=1-2\n";
         assert_eq!(
-            missing(&capabilities(), 100, own),
+            missing(&capabilities(), 100, node_bound_config),
             [
                 "scsi0 on near",
                 "hostpci0: 0000:01:00.0 (local to pve1)",

@@ -21,11 +21,11 @@ pub use apply::apply;
 pub use plan::{Plan, Step, plan};
 
 /// The file that defines the HA resources.
-pub const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
+pub const RESOURCES_FILE: &str = "/etc/pve/ha/resources.cfg";
 /// The file that defines the HA rules, which control where resources may run.
-pub const RULES: &str = "/etc/pve/ha/rules.cfg";
+pub const RULES_FILE: &str = "/etc/pve/ha/rules.cfg";
 /// The file that defines the HA groups, which Proxmox VE 9 replaces with rules.
-pub const GROUPS: &str = "/etc/pve/ha/groups.cfg";
+pub const GROUPS_FILE: &str = "/etc/pve/ha/groups.cfg";
 
 /// Timeout for `ha-manager`, which waits up to 14 s for a lock that it cannot acquire.
 const HA_MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -50,20 +50,20 @@ impl Config {
             |path| anyhow::Ok(ha_config::parse(&node.pmxcfs().read_bytes(path)?.unwrap_or_default()));
         let options = node.pmxcfs().read(formats::pmxcfs::DATACENTER)?.unwrap_or_default();
         let policy = options.lines().find_map(|line| line.strip_prefix("ha:")).and_then(|line| {
-            line.split(',').find_map(|part| part.trim().strip_prefix("shutdown_policy=").map(str::to_owned))
+            line.split(',').find_map(|property| property.trim().strip_prefix("shutdown_policy=").map(str::to_owned))
         });
         Ok(Self {
-            resources: sections(RESOURCES)?,
-            rules: sections(RULES)?,
-            groups: sections(GROUPS)?,
+            resources: sections(RESOURCES_FILE)?,
+            rules: sections(RULES_FILE)?,
+            groups: sections(GROUPS_FILE)?,
             shutdown_policy: policy,
         })
     }
 
     /// Returns all placement constraints: the rules, followed by the groups converted to rules.
     pub fn placement(&self) -> Vec<Section> {
-        let of_groups = ha_config::groups_to_rules(&self.groups, &self.resources);
-        self.rules.iter().cloned().chain(of_groups).collect()
+        let group_rules = ha_config::groups_to_rules(&self.groups, &self.resources);
+        self.rules.iter().cloned().chain(group_rules).collect()
     }
 }
 
@@ -91,7 +91,7 @@ impl DesiredConfig {
             ensure!(seen.insert(name.as_str()), "resource {name} is specified more than once");
             let mut rules = self.rules.iter().filter(|rule| !rule.is_absent() && resource.is_absent());
             if let Some(rule) = rules.find(|rule| rule.resources.contains(name)) {
-                anyhow::bail!("{name} has state absent, but rule {} refers to it", rule.name);
+                anyhow::bail!("{name} has state=absent, but rule {} refers to it", rule.name);
             }
         }
         Ok(())

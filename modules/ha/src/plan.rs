@@ -10,11 +10,11 @@ use super::{Config, DesiredConfig};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// A description of the change, in the imperative.
-    pub line: String,
+    pub description: String,
     /// The command that makes the change, with its arguments.
     pub command: Vec<String>,
-    /// Whether the change gives HA another resource to recover or changes where resources run. Such a change requires
-    /// the checks to pass.
+    /// Whether the change gives HA another resource to recover or changes where resources run. Such a change is made
+    /// only if the checks pass.
     pub extends_ha: bool,
 }
 
@@ -38,15 +38,15 @@ impl Plan {
 /// refer to existing resources.
 pub fn plan(current: &Config, desired: &DesiredConfig) -> Plan {
     let mut plan = Plan { steps: Vec::new(), after: current.clone() };
-    desired.rules.iter().for_each(|rule| drop_rule(&mut plan, rule));
+    desired.rules.iter().for_each(|rule| plan_rule_removal(&mut plan, rule));
     if let Some(policy) = desired.shutdown_policy.as_ref().filter(|policy| {
         // The default policy is `conditional` (PVE/DataCenterConfig.pm).
         current.shutdown_policy.as_ref().map_or("conditional", String::as_str) != policy.as_str()
     }) {
         let value = format!("shutdown_policy={policy}");
         plan.steps.push(Step {
-            line: format!("set the shutdown policy to {policy}"),
-            command: words(&["pvesh", "set", "/cluster/options", "--ha", &value]),
+            description: format!("set the shutdown policy to {policy}"),
+            command: owned_args(&["pvesh", "set", "/cluster/options", "--ha", &value]),
             extends_ha: false,
         });
         plan.after.shutdown_policy = Some(policy.clone());
@@ -62,24 +62,24 @@ pub fn plan(current: &Config, desired: &DesiredConfig) -> Plan {
         .resources
         .iter()
         .filter(|resource| resource.is_absent() && indices.contains_key(&resource.name));
-    drop_resources(&mut plan, &Vec::from_iter(removed.map(|resource| resource.name.as_str())));
+    plan_resource_removal(&mut plan, &Vec::from_iter(removed.map(|resource| resource.name.as_str())));
     plan
 }
 
-fn words(words: &[&str]) -> Vec<String> {
-    words.iter().map(|word| (*word).to_owned()).collect()
+fn owned_args(args: &[&str]) -> Vec<String> {
+    args.iter().map(|arg| (*arg).to_owned()).collect()
 }
 
 /// Removes the rule if it must be absent or has a different type, because the type of a rule cannot be changed.
-fn drop_rule(plan: &mut Plan, desired: &DesiredRule) {
+fn plan_rule_removal(plan: &mut Plan, desired: &DesiredRule) {
     let name = &desired.name;
     let kind = desired.to_section().kind;
     let is_removed = |rule: &Section| rule.id == *name && (desired.is_absent() || rule.kind != kind);
     if plan.after.rules.iter().any(is_removed) {
         plan.after.rules.retain(|rule| !is_removed(rule));
         plan.steps.push(Step {
-            line: format!("remove rule {name}"),
-            command: words(&["ha-manager", "rules", "remove", name]),
+            description: format!("remove rule {name}"),
+            command: owned_args(&["ha-manager", "rules", "remove", name]),
             extends_ha: false,
         });
     }
@@ -125,7 +125,7 @@ fn options<'v>(values: impl IntoIterator<Item = (&'v str, &'v str)>) -> Vec<Stri
 fn replace_or_add(sections: &mut Vec<Section>, section: Section) {
     let is_same = |current: &Section| current.kind == section.kind && current.id == section.id;
     match sections.iter().position(is_same) {
-        Some(at) => sections[at] = section,
+        Some(position) => sections[position] = section,
         None => sections.push(section),
     }
 }
@@ -134,7 +134,7 @@ fn replace_or_add(sections: &mut Vec<Section>, section: Section) {
 /// new.
 fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize>) {
     let sid = &desired.name;
-    let current = index.map(|at| plan.after.resources[at].clone());
+    let current = index.map(|position| plan.after.resources[position].clone());
     let changes = changed_settings(current.as_ref(), desired);
     if current.is_some() && changes.is_empty() {
         return;
@@ -143,12 +143,12 @@ fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize
         .iter()
         .map(|(key, value)| if value.is_empty() { format!("no {key}") } else { format!("{key} {value}") })
         .collect();
-    let (verb, line) = match &current {
+    let (verb, description) = match &current {
         Some(_) => ("set", format!("set {} for {sid}", settings_text.join(", "))),
         None if settings_text.is_empty() => ("add", format!("add {sid}")),
         None => ("add", format!("add {sid} with {}", settings_text.join(", "))),
     };
-    let mut command = words(&["ha-manager", verb, sid]);
+    let mut command = owned_args(&["ha-manager", verb, sid]);
     command.extend(options(changes.iter().map(|(key, value)| (*key, value.as_str()))));
     let (kind, id) = sid.split_once(':').unwrap_or(("vm", sid));
     let mut after = current.clone().unwrap_or_else(|| Section {
@@ -163,9 +163,9 @@ fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize
         };
     }
     let was_recovered = current.is_some_and(|current| current.is_recovered());
-    plan.steps.push(Step { line, command, extends_ha: after.is_recovered() && !was_recovered });
+    plan.steps.push(Step { description, command, extends_ha: after.is_recovered() && !was_recovered });
     match index {
-        Some(at) => plan.after.resources[at] = after,
+        Some(position) => plan.after.resources[position] = after,
         None => plan.after.resources.push(after),
     }
 }
@@ -188,7 +188,7 @@ fn plan_rule(plan: &mut Plan, desired: &DesiredRule) {
     let verb = if current.is_some() { "set" } else { "add" };
     let removed =
         current.iter().flat_map(|current| current.values.keys()).filter(|key| !after.values.contains_key(*key));
-    let mut command = words(&["ha-manager", "rules", verb, &after.kind, name]);
+    let mut command = owned_args(&["ha-manager", "rules", verb, &after.kind, name]);
     command.extend(options(
         after
             .values
@@ -197,7 +197,7 @@ fn plan_rule(plan: &mut Plan, desired: &DesiredRule) {
             .chain(removed.map(|key| (key.as_str(), ""))),
     ));
     plan.steps.push(Step {
-        line: format!("{verb} rule {name}: {}", describe(&after)),
+        description: format!("{verb} rule {name}: {}", describe(&after)),
         command,
         extends_ha: true,
     });
@@ -208,8 +208,8 @@ fn describe(rule: &Section) -> String {
     let resources = rule.list("resources").join(", ");
     match rule.value("affinity") {
         Some("negative") if !rule.nodes().is_empty() => {
-            let how = if rule.is_strict() { "never" } else { "preferably not" };
-            format!("{resources} {how} on {}", rule.list("nodes").join(", "))
+            let qualifier = if rule.is_strict() { "never" } else { "preferably not" };
+            format!("{resources} {qualifier} on {}", rule.list("nodes").join(", "))
         }
         Some("positive") => format!("{resources} on the same node"),
         Some(_) => format!("{resources} on separate nodes"),
@@ -234,21 +234,21 @@ fn is_same_rule(current: &Section, desired: &Section) -> bool {
 
 /// Plans the removal of resources. Proxmox VE also removes a resource from its rules, and deletes a rule that has no
 /// resources left (PVE/HA/Config.pm, `delete_service_from_config`).
-fn drop_resources(plan: &mut Plan, sids: &[&str]) {
+fn plan_resource_removal(plan: &mut Plan, sids: &[&str]) {
     if sids.is_empty() {
         return;
     }
     let removed: BTreeSet<&str> = sids.iter().copied().collect();
     plan.after.resources.retain(|resource| !removed.contains(resource.sid().as_str()));
     for rule in &mut plan.after.rules {
-        let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|one| !removed.contains(one)).collect();
+        let remaining: Vec<&str> = rule.list("resources").into_iter().filter(|listed_sid| !removed.contains(listed_sid)).collect();
         let remaining = remaining.join(",");
         rule.values.insert("resources".to_owned(), remaining);
     }
     plan.after.rules.retain(|rule| !rule.list("resources").is_empty());
     plan.steps.extend(sids.iter().map(|sid| Step {
-        line: format!("remove {sid}"),
-        command: words(&["ha-manager", "remove", sid]),
+        description: format!("remove {sid}"),
+        command: owned_args(&["ha-manager", "remove", sid]),
         extends_ha: false,
     }));
 }
@@ -269,7 +269,7 @@ mod tests {
     }
 
     fn desired(resources: &Value, rules: &Value) -> DesiredConfig {
-        let resources = resources.as_array().unwrap().iter().map(|one| DesiredResource::parse(one).unwrap());
+        let resources = resources.as_array().unwrap().iter().map(|resource| DesiredResource::parse(resource).unwrap());
         DesiredConfig {
             resources: resources.collect(),
             rules: serde_json::from_value(rules.clone()).unwrap(),
@@ -283,17 +283,17 @@ mod tests {
 
     #[test]
     fn unspecified_resources_and_settings_are_left_unchanged() {
-        let near = json!({"name": "near", "resources": ["vm:100"], "nodes": ["pve2:0", "pve1:2"]});
-        let named = desired(
+        let rule = json!({"name": "near", "resources": ["vm:100"], "nodes": ["pve2:0", "pve1:2"]});
+        let unchanged = desired(
             &json!(["vm:100", {"name": "ct:101", "state": "started", "failback": true}]),
-            &json!([near]),
+            &json!([rule]),
         );
-        assert_eq!(plan(&current(), &named), Plan { steps: Vec::new(), after: current() });
-        let mut default = DesiredConfig { shutdown_policy: Some("conditional".to_owned()), ..DesiredConfig::default() };
-        assert!(plan(&current(), &default).steps.is_empty());
-        default.shutdown_policy = Some("migrate".to_owned());
+        assert_eq!(plan(&current(), &unchanged), Plan { steps: Vec::new(), after: current() });
+        let mut policy_only = DesiredConfig { shutdown_policy: Some("conditional".to_owned()), ..DesiredConfig::default() };
+        assert!(plan(&current(), &policy_only).steps.is_empty());
+        policy_only.shutdown_policy = Some("migrate".to_owned());
         assert_eq!(
-            commands(&plan(&current(), &default)),
+            commands(&plan(&current(), &policy_only)),
             ["pvesh set /cluster/options --ha shutdown_policy=migrate"]
         );
     }

@@ -1,5 +1,5 @@
 //! Validates HA resources and rules: the guests and nodes must exist, and no rules may conflict. Proxmox VE rejects a
-//! conflicting rule when it is created, but ignores a rule that comes into conflict later (PVE/HA/Rules.pm). This
+//! new rule that causes a conflict, but ignores an existing rule that comes into conflict later (PVE/HA/Rules.pm). This
 //! module performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,19 +23,19 @@ pub(super) fn problems(config: &Config, cluster: &Cluster) -> Vec<String> {
     for resource in &config.resources {
         let sid = resource.sid();
         if !cluster.guests.contains_key(&sid) {
-            let number = &resource.id;
-            let other = ["vm", "ct"].map(|kind| format!("{kind}:{number}"));
-            let other = other.iter().find(|other| cluster.guests.contains_key(*other));
-            let hint = other.map_or(String::new(), |other| format!(": ID {number} belongs to {other}"));
+            let guest_id = &resource.id;
+            let other_sid = ["vm", "ct"].map(|kind| format!("{kind}:{guest_id}"));
+            let other_sid = other_sid.iter().find(|other_sid| cluster.guests.contains_key(*other_sid));
+            let hint = other_sid.map_or(String::new(), |other_sid| format!(": ID {guest_id} belongs to {other_sid}"));
             problems.push(format!("guest {sid} does not exist{hint}"));
         }
     }
     let rules: Vec<&Section> = config.rules.iter().filter(|rule| rule.is_enabled()).collect();
-    let known: BTreeSet<String> = config.resources.iter().map(Section::sid).collect();
+    let resource_ids: BTreeSet<String> = config.resources.iter().map(Section::sid).collect();
     for rule in &rules {
         let name = &rule.id;
         let resources = rule.list("resources");
-        for sid in resources.iter().filter(|sid| !known.contains(**sid)) {
+        for sid in resources.iter().filter(|sid| !resource_ids.contains(**sid)) {
             problems.push(format!("rule {name} refers to {sid}, which is not an HA resource"));
         }
         for node in rule.nodes().keys().filter(|node| !cluster.nodes.contains(**node)) {
@@ -61,26 +61,26 @@ pub(super) fn problems(config: &Config, cluster: &Cluster) -> Vec<String> {
 fn conflicts(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<String> {
     let mut problems = Vec::new();
     let by_resource = RuleIndex::new(&config.rules);
-    let list =
+    let join_names =
         |rules: &[&Section]| rules.iter().map(|rule| rule.id.as_str()).collect::<Vec<_>>().join(" and ");
     let mut seen = BTreeSet::new();
     for resource in &config.resources {
         let group = by_resource.colocated(&resource.sid());
-        let found = by_resource.node_affinity_rules(&group);
-        if found.len() > 1 && seen.insert(group.clone()) {
+        let node_rules = by_resource.node_affinity_rules(&group);
+        if node_rules.len() > 1 && seen.insert(group.clone()) {
             let group: Vec<String> = group.into_iter().collect();
             problems.push(format!(
                 "rules {} both specify the nodes on which {} should run",
-                list(&found),
+                join_names(&node_rules),
                 group.join(", ")
             ));
         }
     }
     for rule in rules.iter().filter(|rule| rule.kind == "resource-affinity") {
         let resources: BTreeSet<String> = rule.list("resources").into_iter().map(str::to_owned).collect();
-        let found = by_resource.node_affinity_rules(&resources);
+        let node_rules = by_resource.node_affinity_rules(&resources);
         let has_priorities = |rule: &&Section| rule.nodes().values().collect::<BTreeSet<_>>().len() > 1;
-        if let Some(prioritised) = found.iter().copied().find(has_priorities) {
+        if let Some(prioritised) = node_rules.iter().copied().find(has_priorities) {
             problems.push(format!(
                 "rule {} gives its nodes different priorities, but rule {} also applies to its resources: give all \
                  of these nodes the same priority",
@@ -90,29 +90,29 @@ fn conflicts(config: &Config, rules: &[&Section], cluster: &Cluster) -> Vec<Stri
         if !rule.is_negative() {
             continue;
         }
-        let is_together = |sid: &&String| {
-            let others = by_resource.colocated(sid);
-            resources.iter().filter(|other| others.contains(*other)).count() > 1
+        let is_colocated = |sid: &&String| {
+            let colocated = by_resource.colocated(sid);
+            resources.iter().filter(|other| colocated.contains(*other)).count() > 1
         };
-        if let Some(sid) = resources.iter().find(is_together) {
+        if let Some(sid) = resources.iter().find(is_colocated) {
             problems.push(format!(
                 "rule {} separates {sid} from a resource that another rule keeps on the same node",
                 rule.id
             ));
         }
-        let bound: BTreeSet<&str> = found
+        let restricted: BTreeSet<&str> = node_rules
             .iter()
             .flat_map(|other| other.list("resources"))
             .filter(|sid| resources.contains(*sid))
             .collect();
-        let is_allowed = |node: &&String| found.iter().any(|other| other.priority(node).is_some());
+        let is_allowed = |node: &&String| node_rules.iter().any(|other| other.priority(node).is_some());
         let nodes: Vec<&String> = cluster.nodes.iter().filter(is_allowed).collect();
-        if bound.len() > nodes.len() {
+        if restricted.len() > nodes.len() {
             problems.push(format!(
                 "rule {} keeps {} resources apart, but node affinity ({}) limits them to {} node(s)",
                 rule.id,
-                bound.len(),
-                list(&found),
+                restricted.len(),
+                join_names(&node_rules),
                 nodes.len()
             ));
         }
@@ -140,10 +140,10 @@ mod tests {
 
     #[test]
     fn negative_node_affinity_does_not_separate_resources_and_unknown_types_are_reported() {
-        let avoids = "node-affinity: away\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101,vm:102,vm:103\n";
-        assert_eq!(describe(avoids), [""; 0]);
+        let negative_rule = "node-affinity: away\n\taffinity negative\n\tnodes pve1\n\tresources vm:100,vm:101,vm:102,vm:103\n";
+        assert_eq!(describe(negative_rule), [""; 0]);
         let apart = "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n";
-        assert_eq!(describe(&format!("{avoids}\n{apart}")), [""; 0]);
+        assert_eq!(describe(&format!("{negative_rule}\n{apart}")), [""; 0]);
         assert!(
             describe("rack-affinity: racks\n\tresources vm:100\n")[0].contains("has the type rack-affinity")
         );
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn rules_that_proxmox_ve_would_ignore_are_reported() {
         let apart = "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n\n";
-        let on_one = "node-affinity: on\n\tnodes pve1\n\tresources vm:100,vm:101\n\n";
+        let single_node_rule = "node-affinity: on\n\tnodes pve1\n\tresources vm:100,vm:101\n\n";
         let cases = [
             (String::new(), "guest vm:104 does not exist: ID 104 belongs to ct:104"),
             (
@@ -169,23 +169,23 @@ mod tests {
                 "4 resources apart, but the cluster has only 3 nodes",
             ),
             (
-                format!("{on_one}node-affinity: too\n\tnodes pve2\n\tresources vm:100\n"),
+                format!("{single_node_rule}node-affinity: too\n\tnodes pve2\n\tresources vm:100\n"),
                 "rules on and too both specify",
             ),
-            (format!("{apart}{}", on_one.replace("pve1", "pve1:2,pve2")), "gives its nodes different priorities"),
-            (format!("{apart}{on_one}"), "2 resources apart, but node affinity (on) limits them to 1 node(s)"),
+            (format!("{apart}{}", single_node_rule.replace("pve1", "pve1:2,pve2")), "gives its nodes different priorities"),
+            (format!("{apart}{single_node_rule}"), "2 resources apart, but node affinity (on) limits them to 1 node(s)"),
             (
                 format!("{apart}resource-affinity: near\n\taffinity positive\n\tresources vm:100,vm:101\n"),
                 "from a resource that another rule keeps on the same node",
             ),
         ];
-        for (rules, text) in cases {
-            let found = describe(&rules);
-            assert!(found.len() == 1 && found[0].contains(text), "{rules}: {found:?}");
+        for (rules, expected) in cases {
+            let reported = describe(&rules);
+            assert!(reported.len() == 1 && reported[0].contains(expected), "{rules}: {reported:?}");
         }
         assert!(describe(apart).is_empty());
         assert!(
-            describe(&on_one.replace("\tnodes", "\tdisable\n\tnodes").replace("pve1", "pve9")).is_empty()
+            describe(&single_node_rule.replace("\tnodes", "\tdisable\n\tnodes").replace("pve1", "pve9")).is_empty()
         );
     }
 }

@@ -55,7 +55,7 @@ fn main() -> ExitCode {
             print_result(debian::boot::run_rollback_unit(&Node::real()))
         }
         [_, command, cluster] if command == address::ALIVE_COMMAND => {
-            exit_code(address::ensure_alive(&Node::real(), cluster))
+            exit_code(address::ensure_eligible(&Node::real(), cluster))
         }
         [_, command, cluster] if command == address::RENEW_COMMAND => exit_code(address::renew(&Node::real(), cluster)),
         [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {

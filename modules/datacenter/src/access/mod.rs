@@ -16,14 +16,14 @@ pub use plan::{plan, warnings};
 pub use purposes::Purpose;
 
 /// The file that defines users, roles and permissions.
-pub const USERS: &str = "/etc/pve/user.cfg";
+pub const USERS_FILE: &str = "/etc/pve/user.cfg";
 /// The file that holds the token secrets in plain text (PVE/TokenConfig.pm).
-pub const SECRETS: &str = "/etc/pve/priv/token.cfg";
+pub const SECRETS_FILE: &str = "/etc/pve/priv/token.cfg";
 /// The certificate of the cluster CA, which signs the nodes' API certificates.
 pub const CA_CERTIFICATE: &str = "/etc/pve/pve-root-ca.pem";
 /// The name of the API token, which is the same for every login.
-pub const TOKEN: &str = "api";
-/// The comment that marks a user as a managed login. Users without it are never changed.
+pub const TOKEN_NAME: &str = "api";
+/// The comment that marks a user as a managed login. Users without this comment are never changed.
 const MARKER: &str = "Login of a tool by sddc.pve";
 
 /// The current access configuration of the cluster.
@@ -39,8 +39,8 @@ impl Config {
     /// Reads the configuration from `/etc/pve`.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         let users =
-            String::from_utf8_lossy(&node.pmxcfs().read_bytes(USERS)?.unwrap_or_default()).into_owned();
-        let secrets = zeroize::Zeroizing::new(node.pmxcfs().read(SECRETS)?.unwrap_or_default());
+            String::from_utf8_lossy(&node.pmxcfs().read_bytes(USERS_FILE)?.unwrap_or_default()).into_owned();
+        let secrets = zeroize::Zeroizing::new(node.pmxcfs().read(SECRETS_FILE)?.unwrap_or_default());
         let secrets = secrets.lines().filter_map(|line| line.split_once(' '));
         let secrets = secrets.map(|(id, secret)| (id.to_owned(), secret.into())).collect();
         Ok(Self { users: UserConfig::parse(&users), secrets })
@@ -55,7 +55,7 @@ impl Config {
     /// Returns the secret of a login's API token.
     pub fn secret(&self, name: &str) -> anyhow::Result<&SecretString> {
         let id = token(name);
-        let exists = self.names().any(|known| known == name) && self.users.tokens.contains(&id);
+        let exists = self.names().any(|managed_name| managed_name == name) && self.users.tokens.contains(&id);
         let secret = self.secrets.get(&id).filter(|_| exists);
         secret.with_context(|| format!("the cluster has no login {name:?} with an API token"))
     }
@@ -73,8 +73,8 @@ pub struct Login {
 }
 
 impl Login {
-    /// Returns the login with its current privileges if it exists and specifies neither purposes nor privileges.
-    /// Otherwise, rotating a secret from the command line would remove the tool's privileges.
+    /// If the login already exists and neither purposes nor privileges are specified, returns it with its current
+    /// privileges. Without this, rotating a secret from the command line would remove the tool's privileges.
     #[must_use]
     pub fn or_existing_privileges(&self, current: &Config) -> Self {
         match current.users.roles.get(&role(&self.name)) {
@@ -105,15 +105,15 @@ impl DesiredLogins {
     pub fn validate(&self, current: &Config) -> anyhow::Result<()> {
         let mut seen = BTreeSet::new();
         for name in self.logins.iter().map(|login| &login.name).chain(&self.revoked) {
-            let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+            let has_valid_characters = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
             ensure!(
-                is_plain && name.len() <= 32 && name.starts_with(|letter: char| letter.is_ascii_alphabetic()),
+                has_valid_characters && name.len() <= 32 && name.starts_with(|letter: char| letter.is_ascii_alphabetic()),
                 "{name:?} is not a valid login name: it must start with a letter and consist of at most 32 letters, \
                  digits, hyphens and underscores"
             );
             ensure!(seen.insert(name), "login {name:?} is specified more than once");
             ensure!(
-                !current.users.users.contains_key(&user(name)) || current.names().any(|known| known == name),
+                !current.users.users.contains_key(&user(name)) || current.names().any(|managed_name| managed_name == name),
                 "user {} already exists and is not managed by sddc.pve: choose another name",
                 user(name)
             );
@@ -146,7 +146,7 @@ pub fn user(name: &str) -> String {
 
 /// Returns the full token ID of a login.
 pub fn token(name: &str) -> String {
-    format!("{}!{TOKEN}", user(name))
+    format!("{}!{TOKEN_NAME}", user(name))
 }
 
 /// Returns the role ID of a login. Role IDs that begin with `PVE` are reserved.

@@ -3,7 +3,7 @@
 use secrecy::ExposeSecret;
 use tools::pvesh::Change;
 
-use super::{Config, Login, MARKER, TOKEN, DesiredLogins, role, token, user};
+use super::{Config, Login, MARKER, TOKEN_NAME, DesiredLogins, role, token, user};
 
 /// Returns the changes in the order in which they must be applied. A requested rotation is planned only while the login
 /// still has the secret that it had in `before`.
@@ -12,30 +12,30 @@ pub fn plan(current: &Config, before: &Config, desired: &DesiredLogins) -> Vec<C
     // Roles are created first. Proxmox VE rejects a role with an unknown privilege, and this order ensures that no
     // incomplete user is left behind.
     let roles = desired.logins.iter().filter_map(|login| plan_role(current, login, desired.version));
-    let rest = desired.logins.iter().flat_map(|Login { name, .. }| {
-        let [now, former] =
+    let grants = desired.logins.iter().flat_map(|Login { name, .. }| {
+        let [current_secret, original_secret] =
             [current, before].map(|config| config.secret(name).ok().map(ExposeSecret::expose_secret));
-        grant(current, name, now.is_none() || (desired.rotated.contains(name) && now == former))
+        grant(current, name, current_secret.is_none() || (desired.rotated.contains(name) && current_secret == original_secret))
     });
-    revoked.chain(roles).chain(rest).collect()
+    revoked.chain(roles).chain(grants).collect()
 }
 
-/// Returns warnings about manual changes to the logins, which are preserved, and about logins to revoke that do not
-/// exist.
+/// Returns warnings about manual changes to the logins (such changes are preserved), and about requests to revoke
+/// logins that do not exist.
 pub fn warnings(current: &Config, desired: &DesiredLogins) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut warnings = Vec::new();
     for Login { name, .. } in &desired.logins {
         let user = user(name);
         let additional = current.users.grants_of(&user).filter(|grant| grant.role != role(name));
         let additional: Vec<String> = additional.map(|grant| format!("{} on {}", grant.role, grant.path)).collect();
         if !additional.is_empty() {
-            found.push(format!(
+            warnings.push(format!(
                 "{user} has more permissions than its purposes require: it also has {}",
                 additional.join(", ")
             ));
         }
         if current.users.users.get(&user).is_some_and(|user| !user.is_enabled) {
-            found.push(format!(
+            warnings.push(format!(
                 "user {user} is disabled: its API token will not work until the user is enabled"
             ));
         }
@@ -43,9 +43,9 @@ pub fn warnings(current: &Config, desired: &DesiredLogins) -> Vec<String> {
     for name in desired.revoked.iter().filter(|name| revoke(current, name).is_empty()) {
         let names: Vec<&str> = current.names().collect();
         let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        found.push(format!("cannot revoke login {name:?} because it does not exist (existing logins: {names})"));
+        warnings.push(format!("cannot revoke login {name:?} because it does not exist (existing logins: {names})"));
     }
-    found
+    warnings
 }
 
 fn plan_role(current: &Config, login: &Login, version: u32) -> Option<Change> {
@@ -111,5 +111,5 @@ fn remove_token(current: &Config, name: &str) -> Option<Change> {
 }
 
 fn token_path(name: &str) -> String {
-    format!("/access/users/{}/token/{TOKEN}", user(name))
+    format!("/access/users/{}/token/{TOKEN_NAME}", user(name))
 }

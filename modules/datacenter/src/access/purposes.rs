@@ -18,16 +18,16 @@ pub enum Purpose {
     Guests,
     /// Builds templates from an installation ISO, as Packer does.
     Templates,
-    /// Lets nodes download images.
+    /// Downloads images from a URL to a node.
     Downloads,
     /// Creates and restores backups.
     Backups,
 }
 
 /// A privilege introduced in Proxmox VE 9. Version 8 rejects a role that contains it.
-const SINCE_9: &str = "VM.GuestAgent.Audit";
+const VERSION_9_PRIVILEGE: &str = "VM.GuestAgent.Audit";
 
-const GUESTS: &str = "VM.Allocate VM.Audit VM.Clone VM.Config.CDROM VM.Config.CPU VM.Config.Cloudinit VM.Config.Disk \
+const GUEST_PRIVILEGES: &str = "VM.Allocate VM.Audit VM.Clone VM.Config.CDROM VM.Config.CPU VM.Config.Cloudinit VM.Config.Disk \
     VM.Config.HWType VM.Config.Memory VM.Config.Network VM.Config.Options VM.GuestAgent.Audit VM.Migrate VM.PowerMgmt";
 /// The privileges for the disks, images and bridges of guests, and for listing nodes and pools.
 const GUEST_DEPENDENCIES: &str =
@@ -40,9 +40,9 @@ impl Purpose {
                 &["Datastore.Audit Mapping.Audit Pool.Audit SDN.Audit Sys.Audit VM.Audit VM.GuestAgent.Audit"]
             }
             Self::Storages => &["Datastore.Allocate Datastore.Audit"],
-            Self::Guests => &[GUESTS, GUEST_DEPENDENCIES],
+            Self::Guests => &[GUEST_PRIVILEGES, GUEST_DEPENDENCIES],
             // Packer types on the console and deletes the ISO that it uploaded.
-            Self::Templates => &[GUESTS, GUEST_DEPENDENCIES, "Datastore.Allocate VM.Console"],
+            Self::Templates => &[GUEST_PRIVILEGES, GUEST_DEPENDENCIES, "Datastore.Allocate VM.Console"],
             Self::Downloads => &["Datastore.AllocateTemplate Datastore.Audit Sys.AccessNetwork"],
             // A restore uses the bridges of the guest's NICs, and creates the guest if it no longer exists
             // (PVE/QemuServer.pm, `check_restore_permissions`).
@@ -58,12 +58,12 @@ impl Login {
     pub fn effective_privileges(&self, version: u32) -> BTreeSet<String> {
         let purposes = self.purposes.as_deref().unwrap_or(&[Purpose::Read]);
         let needed = purposes.iter().flat_map(|purpose| purpose.privileges());
-        let needed = needed.flat_map(|words| words.split_whitespace());
-        let needed = needed.filter(|word| version >= 9 || *word != SINCE_9);
+        let needed = needed.flat_map(|privilege_list| privilege_list.split_whitespace());
+        let needed = needed.filter(|privilege| version >= 9 || *privilege != VERSION_9_PRIVILEGE);
         // Packer queries the guest agent for the guest's address. On version 8, the required privilege also allows
-        // running commands in guests, so no other purpose includes it.
-        let agent = (version < 9 && purposes.contains(&Purpose::Templates)).then_some("VM.Monitor");
-        needed.chain(agent).map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
+        // running commands in guests, so no other purpose includes this privilege.
+        let agent_privilege = (version < 9 && purposes.contains(&Purpose::Templates)).then_some("VM.Monitor");
+        needed.chain(agent_privilege).map(str::to_owned).chain(self.privileges.iter().cloned()).collect()
     }
 }
 
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn only_templates_on_version_8_get_the_monitor_privilege() {
-        let has = |purpose, version| privileges_of(purpose, version).contains("VM.Monitor");
-        assert!(has("templates", 8) && !has("templates", 9) && !has("guests", 8));
+        let has_monitor_privilege = |purpose, version| privileges_of(purpose, version).contains("VM.Monitor");
+        assert!(has_monitor_privilege("templates", 8) && !has_monitor_privilege("templates", 9) && !has_monitor_privilege("guests", 8));
     }
 }

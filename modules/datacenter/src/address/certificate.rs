@@ -1,6 +1,6 @@
-//! Manages the certificate that makes a node's API valid at the cluster address. It is a copy of the node's certificate
-//! with that address added, signed by the cluster CA, with the same validity period. A custom certificate is never
-//! changed.
+//! Manages the certificate that makes a node's API valid at the cluster address. The managed certificate is a copy of
+//! the node's certificate with that address added. It is signed by the cluster CA and has the same validity period as
+//! the original. A custom certificate is never changed.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::TIMEOUT;
 
 /// The certificate that the API serves instead of the node's own, provided that its key also exists
 /// (PVE/Service/pveproxy.pm).
-pub const SERVED: &str = "/etc/pve/local/pveproxy-ssl.pem";
+pub const SERVED_CERTIFICATE: &str = "/etc/pve/local/pveproxy-ssl.pem";
 pub(super) const SERVED_KEY: &str = "/etc/pve/local/pveproxy-ssl.key";
 const NODE_CERTIFICATE: &str = "/etc/pve/local/pve-ssl.pem";
 const NODE_KEY: &str = "/etc/pve/local/pve-ssl.key";
@@ -28,13 +28,13 @@ const MARKER: &str = "sddc.pve API address";
 /// Returns whether the API serves a custom certificate, that is, one installed by the administrator rather than signed
 /// by the cluster CA.
 pub fn is_custom(node: &Node) -> anyhow::Result<bool> {
-    Ok(node.exists(SERVED) && !served_contains(node, MARKER)?)
+    Ok(node.exists(SERVED_CERTIFICATE) && !served_contains(node, MARKER)?)
 }
 
 /// Returns whether the administrator has installed a custom key but not yet its certificate.
 pub(super) fn has_key_without_certificate(node: &Node) -> anyhow::Result<bool> {
     let read = |path| node.read(path).map(zeroize::Zeroizing::new);
-    Ok(!node.exists(SERVED) && node.exists(SERVED_KEY) && read(SERVED_KEY)? != read(NODE_KEY)?)
+    Ok(!node.exists(SERVED_CERTIFICATE) && node.exists(SERVED_KEY) && read(SERVED_KEY)? != read(NODE_KEY)?)
 }
 
 /// Returns whether the API serves the right certificate: one for `address`, or no managed certificate if `address` is
@@ -65,10 +65,10 @@ pub(super) fn update(node: &Node, address: Option<Ipv4Addr>, deadline: Deadline)
             );
             // pmxcfs sets the mode of these files itself, so pveproxy can read them.
             node.write(SERVED_KEY, key.as_bytes(), FileMode::Private)?;
-            node.write(SERVED, pem.as_bytes(), FileMode::Private)?;
+            node.write(SERVED_CERTIFICATE, pem.as_bytes(), FileMode::Private)?;
         }
         None => {
-            if node.remove(SERVED)? {
+            if node.remove(SERVED_CERTIFICATE)? {
                 node.remove(SERVED_KEY)?;
             }
         }
@@ -79,22 +79,22 @@ pub(super) fn update(node: &Node, address: Option<Ipv4Addr>, deadline: Deadline)
 }
 
 fn served_contains(node: &Node, text: &str) -> anyhow::Result<bool> {
-    let Some(pem) = node.read(SERVED)? else { return Ok(false) };
-    Ok(first_der_in_pem(&pem).context(SERVED)?.windows(text.len()).any(|part| part == text.as_bytes()))
+    let Some(pem) = node.read(SERVED_CERTIFICATE)? else { return Ok(false) };
+    Ok(first_der_in_pem(&pem).context(SERVED_CERTIFICATE)?.windows(text.len()).any(|window| window == text.as_bytes()))
 }
 
 fn organisational_unit(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
-    let own = node.read(NODE_CERTIFICATE)?.with_context(|| format!("{NODE_CERTIFICATE} does not exist"))?;
-    Ok(format!("{MARKER} {}", &digest(format!("{own}{address}").as_bytes())[..16]))
+    let node_certificate = node.read(NODE_CERTIFICATE)?.with_context(|| format!("{NODE_CERTIFICATE} does not exist"))?;
+    Ok(format!("{MARKER} {}", &digest(format!("{node_certificate}{address}").as_bytes())[..16]))
 }
 
 fn issue(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
-    let [own, ca, key] =
+    let [node_certificate, ca, key] =
         [NODE_CERTIFICATE, CA_CERTIFICATE, CA_KEY].map(|path| node.path(path).to_string_lossy().into_owned());
-    let listed = node
-        .run_ok(&Cmd::new("openssl", ["x509", "-in", &own, "-noout", "-ext", "subjectAltName"], TIMEOUT))?
+    let san_output = node
+        .run_ok(&Cmd::new("openssl", ["x509", "-in", &node_certificate, "-noout", "-ext", "subjectAltName"], TIMEOUT))?
         .stdout;
-    let alt_names = listed
+    let alt_names = san_output
         .lines()
         .nth(1)
         .with_context(|| format!("{NODE_CERTIFICATE} has no subject alternative names"))?
@@ -106,12 +106,12 @@ fn issue(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
     );
     let unit = organisational_unit(node, address)?;
     let subject = format!("/OU={unit}/O=Proxmox Virtual Environment/CN={}", names::own_name(node)?);
-    // The CA's serial counter is not used, because nodes that sign simultaneously would take the same number.
+    // The CA's serial counter is not used, because nodes that sign simultaneously would get the same number.
     let serial = format!("0x{}", &unit[MARKER.len() + 1..]);
     let args = [
         "x509",
         "-in",
-        &own,
+        &node_certificate,
         "-CA",
         &ca,
         "-CAkey",

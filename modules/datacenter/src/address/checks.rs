@@ -17,7 +17,7 @@ use tools::pveproxy;
 
 use super::{QUERY_TIMEOUT, certificate, holder};
 
-/// The input of the checks.
+/// The input to the checks.
 pub struct Subject<'a> {
     /// This node.
     pub node: &'a Node,
@@ -46,7 +46,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "address-ceph",
-        "The address is outside the Ceph networks, where a daemon could mistake it for the node's own \
+        "The address is outside the Ceph networks. Inside them, a daemon could mistake it for the node's own \
          address.",
         "Choose an address in another network.",
         outside_ceph_networks,
@@ -67,39 +67,39 @@ pub const CHECKS: &[Check<CheckFn>] = &[
 
 /// Returns the VRRP instance for the node `name`. Fails if the nodes cannot share the address.
 pub fn instance(address: Ipv4Addr, name: &str, nodes: &[NodeFacts]) -> anyhow::Result<Instance> {
-    let text = address.to_string();
-    let mut found: Vec<(&str, &Address)> = Vec::new();
+    let address_text = address.to_string();
+    let mut node_addresses: Vec<(&str, &Address)> = Vec::new();
     for facts in nodes {
         let node = &facts.node;
         ensure!(
-            facts.addresses.iter().all(|own| own.address != text),
+            facts.addresses.iter().all(|node_address| node_address.address != address_text),
             "{address} is already assigned to {node}: choose an unused address"
         );
-        let is_in_same_network = |own: &&Address| {
-            Network::containing(&own.address, own.prefix).is_some_and(|network| network.contains(&text))
+        let is_in_same_network = |node_address: &&Address| {
+            Network::containing(&node_address.address, node_address.prefix).is_some_and(|network| network.contains(&address_text))
         };
-        let own = facts.addresses.iter().find(is_in_same_network);
-        let own = own.with_context(|| {
+        let node_address = facts.addresses.iter().find(is_in_same_network);
+        let node_address = node_address.with_context(|| {
             format!(
                 "{address} is not in any network of {node}: choose an address in a network that all nodes share"
             )
         })?;
-        let hosts = u32::MAX.checked_shr(own.prefix.into()).unwrap_or(0);
+        let host_mask = u32::MAX.checked_shr(node_address.prefix.into()).unwrap_or(0);
         ensure!(
-            ![0, hosts].contains(&(address.to_bits() & hosts)),
+            ![0, host_mask].contains(&(address.to_bits() & host_mask)),
             "{address} is the first or last address of its network: choose another address"
         );
-        found.push((node, own));
+        node_addresses.push((node, node_address));
     }
-    let (_, own) = found
+    let (_, node_address) = node_addresses
         .iter()
         .find(|(node, _)| *node == name)
         .with_context(|| format!("{name} is not one of the cluster's nodes"))?;
     let mut peers: Vec<String> =
-        found.iter().filter(|(node, _)| *node != name).map(|(_, own)| own.address.clone()).collect();
+        node_addresses.iter().filter(|(node, _)| *node != name).map(|(_, node_address)| node_address.address.clone()).collect();
     peers.sort();
     ensure!(!peers.is_empty(), "a single-node cluster does not need a cluster address: use the address of {name}");
-    Ok(Instance { address, interface: own.interface.clone(), own_address: own.address.clone(), peers })
+    Ok(Instance { address, interface: node_address.interface.clone(), own_address: node_address.address.clone(), peers })
 }
 
 /// Checks that the address is unused. This relies on ARP, because even a host that drops all packets answers ARP
@@ -108,28 +108,28 @@ fn address_unused(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
     if keepalived::address(node)? == Some(address) || holder(node, address).is_ok() {
         return Finding::passed("the cluster already holds the address");
     }
-    let text = address.to_string();
+    let address_text = address.to_string();
     let deadline = Deadline::after(node, Duration::from_secs(20));
-    let owner =
+    let owner_mac =
         deadline.wait(node, &format!("the ARP lookup of {address}"), Duration::from_millis(500), || {
             // The connection attempt only triggers an ARP lookup. The result is read from the neighbour table below.
             let _ = node.connect(SocketAddr::new(IpAddr::V4(address), 8006), Duration::from_millis(200));
             let neighbours = node.run_ok(&Cmd::new(
                 "ip",
-                ["-json", "neighbour", "show", "nud", "all", "to", &text],
+                ["-json", "neighbour", "show", "nud", "all", "to", &address_text],
                 QUERY_TIMEOUT,
             ))?;
             let neighbours: Vec<Value> =
                 serde_json::from_str(&neighbours.stdout).context("cannot parse the output of ip -json neighbour")?;
-            let has = |one: &Value, states: &[&str]| states.iter().any(|state| one["state"][0] == *state);
-            Ok(match neighbours.iter().find(|one| has(one, &["REACHABLE", "PERMANENT"])) {
-                Some(one) => Progress::Done(Some(one["lladdr"].as_str().unwrap_or_default().to_owned())),
+            let has_state = |neighbour: &Value, states: &[&str]| states.iter().any(|state| neighbour["state"][0] == *state);
+            Ok(match neighbours.iter().find(|neighbour| has_state(neighbour, &["REACHABLE", "PERMANENT"])) {
+                Some(neighbour) => Progress::Done(Some(neighbour["lladdr"].as_str().unwrap_or_default().to_owned())),
                 // `INCOMPLETE` is sufficient, because one full lookup has already failed during the API query above.
-                None if neighbours.iter().any(|one| has(one, &["FAILED", "INCOMPLETE"])) => Progress::Done(None),
+                None if neighbours.iter().any(|neighbour| has_state(neighbour, &["FAILED", "INCOMPLETE"])) => Progress::Done(None),
                 None => Progress::Pending(format!("{neighbours:?}")),
             })
         })?;
-    match owner {
+    match owner_mac {
         Some(mac) => Finding::failed(
             format!("{address} is already in use by the host with MAC address {mac}"),
             "choose an unused address",
@@ -146,7 +146,7 @@ fn outside_migration_network(&Subject { node, address, migration }: &Subject<'_>
         .filter_map(|line| line.strip_prefix("migration:").or(line.strip_prefix("replication:")));
     let configured = lines
         .flat_map(|line| line.split(','))
-        .filter_map(|part| part.trim().strip_prefix("network=")?.parse().ok());
+        .filter_map(|property| property.trim().strip_prefix("network=")?.parse().ok());
     outside(address, configured.chain(migration), "migration or replication")
 }
 
@@ -185,10 +185,10 @@ fn api_compatible(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
     let access = pveproxy::parse(&text);
     let has_key =
         text.lines().any(|line| !line.trim_start().starts_with('#') && line.contains("TLS_KEY_FILE="));
-    let own = tools::names::own_address(node)?;
+    let own_address = tools::names::own_address(node)?;
     let setting = match () {
         () if access.listen.is_some() => "LISTEN_IP",
-        () if !access.allows(own) || !access.allows(IpAddr::V4(address)) => {
+        () if !access.allows(own_address) || !access.allows(IpAddr::V4(address)) => {
             "an access rule that blocks the node's address or the cluster address"
         }
         () if has_key && !certificate::is_custom(node)? => "TLS_KEY_FILE without a certificate",
@@ -199,7 +199,7 @@ fn api_compatible(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Resul
 
 fn custom_certificate(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     if certificate::is_custom(node)? {
-        let hint = format!("make sure that it contains a name that resolves to {address}");
+        let hint = format!("make sure that the certificate contains a name that resolves to {address}");
         return Finding::failed("the API uses a custom certificate, which is left unchanged", hint);
     }
     Finding::passed("")

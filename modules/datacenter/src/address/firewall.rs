@@ -1,6 +1,6 @@
 //! Allows VRRP through the Proxmox VE firewall, which has no built-in rule for it (PVE/Firewall.pm,
-//! `enable_host_firewall`). A node that does not receive the holder's advertisements would take the address as well.
-//! The rules are stored in the cluster-wide file, so every node must compute identical rules.
+//! `enable_host_firewall`). A node that does not receive the advertisements of the current holder would claim the
+//! address as well. The rules are stored in the cluster-wide file, so every node must compute identical rules.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ const MARKER: &str = "# sddc.pve.datacenter";
 /// saved in the web UI.
 const MAX_ADDRESSES_PER_RULE: usize = 32;
 
-/// A traffic direction, with the keywords for it and for the peer's address in the firewall file and in iptables.
+/// A traffic direction, with the keywords that select the direction and the peer's address, both in the firewall file
+/// and in iptables.
 struct Direction {
     keyword: &'static str,
     peer_option: &'static str,
@@ -40,10 +41,10 @@ pub fn pending_content(node: &Node, instance: &Instance) -> anyhow::Result<Optio
 /// Writes the rules and waits until the firewall of this node has loaded them.
 pub fn open(node: &Node, instance: &Instance, deadline: Deadline) -> anyhow::Result<()> {
     edit(node, deadline, |text| content_with_rules(text, instance))?;
-    let what = format!(
+    let description = format!(
         "pve-firewall to allow VRRP (\"pve-firewall compile\" shows what prevents it from loading {PATH})"
     );
-    deadline.within(node, LOAD_TIMEOUT).wait(node, &what, Duration::from_millis(500), || {
+    deadline.within(node, LOAD_TIMEOUT).wait(node, &description, Duration::from_millis(500), || {
         Ok(missing_rule(node, instance)?.map_or(Progress::Done(()), Progress::Pending))
     })
 }
@@ -81,15 +82,15 @@ fn content_with_rules(text: &str, instance: &Instance) -> String {
 
 /// Returns the line of each rule, together with its direction and its addresses.
 fn rules<'a>(text: &str, instance: &'a Instance) -> Vec<(String, &'static Direction, Vec<&'a str>)> {
-    let mut all: Vec<&str> = instance.peers.iter().chain([&instance.own_address]).map(String::as_str).collect();
-    all.sort_unstable();
-    let drops_out =
-        pve_firewall::option(text, "policy_out").is_some_and(|it| !it.eq_ignore_ascii_case("ACCEPT"));
+    let mut addresses: Vec<&str> = instance.peers.iter().chain([&instance.own_address]).map(String::as_str).collect();
+    addresses.sort_unstable();
+    let blocks_outgoing =
+        pve_firewall::option(text, "policy_out").is_some_and(|policy| !policy.eq_ignore_ascii_case("ACCEPT"));
     let mut rules = Vec::new();
-    for direction in [&IN].into_iter().chain(drops_out.then_some(&OUT)) {
-        for list in all.chunks(MAX_ADDRESSES_PER_RULE) {
-            let line = format!("{} ACCEPT {} {} -p 112 {MARKER}", direction.keyword, direction.peer_option, list.join(","));
-            rules.push((line, direction, list.to_vec()));
+    for direction in [&IN].into_iter().chain(blocks_outgoing.then_some(&OUT)) {
+        for chunk in addresses.chunks(MAX_ADDRESSES_PER_RULE) {
+            let line = format!("{} ACCEPT {} {} -p 112 {MARKER}", direction.keyword, direction.peer_option, chunk.join(","));
+            rules.push((line, direction, chunk.to_vec()));
         }
     }
     rules
@@ -100,17 +101,17 @@ fn rules<'a>(text: &str, instance: &'a Instance) -> Vec<(String, &'static Direct
 fn missing_rule(node: &Node, instance: &Instance) -> anyhow::Result<Option<String>> {
     let text = read(node)?;
     for (line, direction, addresses) in rules(&text, instance) {
-        if !text.lines().any(|known| known.trim() == line) {
+        if !text.lines().any(|existing| existing.trim() == line) {
             continue;
         }
         let Some(loaded) = pve_firewall::loaded_rules(node, false, direction.chain)? else { continue };
         // Depending on its version, iptables lists the protocol by number or by name.
-        let has = |address: &str| {
+        let is_loaded = |address: &str| {
             let rule =
                 |protocol| format!("-A {} {} {address}/32 -p {protocol} -j RETURN", direction.chain, direction.iptables_option);
-            ["112", "vrrp"].map(rule).iter().any(|rule| loaded.lines().any(|known| known == rule))
+            ["112", "vrrp"].map(rule).iter().any(|rule| loaded.lines().any(|existing| existing == rule))
         };
-        if let Some(address) = addresses.into_iter().find(|address| !has(address)) {
+        if let Some(address) = addresses.into_iter().find(|address| !is_loaded(address)) {
             return Ok(Some(format!("{} has no rule for {address}", direction.chain)));
         }
     }

@@ -1,6 +1,6 @@
-//! Manages a virtual IP address for the cluster's API. keepalived assigns it to a member that has quorum and whose API
-//! responds. Any member will do, because each node's API serves the whole cluster. A node's own addresses and routes
-//! are never changed.
+//! Manages a virtual IP address for the cluster's API. keepalived assigns the address to a member that has quorum and
+//! whose API responds. Any member is suitable, because each node's API serves the whole cluster. A node's own addresses
+//! and routes are never changed.
 
 pub mod certificate;
 pub mod checks;
@@ -21,24 +21,24 @@ pub const ALIVE_COMMAND: &str = "__api-alive";
 /// The `pve` subcommand that renews the certificate.
 pub const RENEW_COMMAND: &str = "__api-certificate";
 const SERVICE: &str = "sddc-pve-api-address";
-const RENEWAL: &str = "sddc-pve-api-certificate";
+const RENEWAL_UNIT: &str = "sddc-pve-api-certificate";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a single query, such as one request to an API.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the same node must respond at the address before it counts as the holder. Nodes that start simultaneously
-/// all take the address until they receive each other's advertisements, which keepalived sends once a second.
+/// all claim the address until they receive each other's advertisements, which keepalived sends once a second.
 const STABLE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Returns the paths of the managed files: the systemd units and the keepalived configuration.
 pub fn paths() -> [String; 4] {
     let unit = |name: &str, kind: &str| format!("/etc/systemd/system/{name}.{kind}");
-    [unit(SERVICE, "service"), unit(RENEWAL, "service"), unit(RENEWAL, "timer"), CONF.to_owned()]
+    [unit(SERVICE, "service"), unit(RENEWAL_UNIT, "service"), unit(RENEWAL_UNIT, "timer"), CONF.to_owned()]
 }
 
 /// Returns the path and the content of each managed file.
 pub fn files(cluster: &str, instance: &Instance) -> Vec<(String, String)> {
     let program = operation::program_path();
-    let texts = [
+    let contents = [
         format!(
             "[Unit]\nDescription=One address for the cluster's API (sddc.pve)\nWants=network-online.target\n\
              After=network-online.target pveproxy.service\n\n[Service]\nExecStart=/usr/sbin/keepalived --dont-fork --vrrp --use-file {CONF} \
@@ -55,7 +55,7 @@ pub fn files(cluster: &str, instance: &Instance) -> Vec<(String, String)> {
             .to_owned(),
         instance.conf(&format!("{program} {ALIVE_COMMAND} {cluster}")),
     ];
-    paths().into_iter().zip(texts).collect()
+    paths().into_iter().zip(contents).collect()
 }
 
 /// Returns whether the files, the units and the certificate on this node are in the desired state.
@@ -65,7 +65,7 @@ pub fn is_set_up(node: &Node, cluster: &str, instance: &Instance) -> anyhow::Res
             return Ok(false);
         }
     }
-    let units = services::query(node, &[SERVICE, &format!("{RENEWAL}.timer")], TIMEOUT)?;
+    let units = services::query(node, &[SERVICE, &format!("{RENEWAL_UNIT}.timer")], TIMEOUT)?;
     Ok(units.values().all(|unit| unit.is_active() && unit.is_enabled())
         && certificate::is_current(node, Some(instance.address))?)
 }
@@ -81,7 +81,7 @@ pub fn set_up(node: &Node, cluster: &str, instance: &Instance, deadline: Deadlin
     }
     certificate::update(node, Some(instance.address), deadline)?;
     systemctl(node, &["daemon-reload"], TIMEOUT)?;
-    systemctl(node, &["enable", "--now", &format!("{RENEWAL}.timer"), SERVICE], TIMEOUT)
+    systemctl(node, &["enable", "--now", &format!("{RENEWAL_UNIT}.timer"), SERVICE], TIMEOUT)
 }
 
 /// Returns whether any of the managed files exists on this node.
@@ -109,12 +109,12 @@ fn stop(node: &Node) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails unless this node is eligible to hold the address. Quorum is checked separately, because the API also responds
-/// without it.
-pub fn ensure_alive(node: &Node, cluster: &str) -> anyhow::Result<()> {
+/// Fails unless this node is eligible to hold the address. Quorum is checked separately, because the API responds even
+/// without quorum.
+pub fn ensure_eligible(node: &Node, cluster: &str) -> anyhow::Result<()> {
     ensure!(quorum_in(node, cluster)? == Some(true), "this node has no quorum in cluster {cluster:?}");
     ensure!(is_running(node, "pvedaemon")?, "pvedaemon is not running");
-    ensure!(node.exists(certificate::SERVED), "the API has no certificate for the cluster address");
+    ensure!(node.exists(certificate::SERVED_CERTIFICATE), "the API has no certificate for the cluster address");
     api::served_certificate(node, names::own_address(node)?, QUERY_TIMEOUT)?;
     Ok(())
 }
@@ -150,32 +150,32 @@ fn quorum_in(node: &Node, cluster: &str) -> anyhow::Result<Option<bool>> {
 /// reaches itself.
 fn holder(node: &Node, address: Ipv4Addr) -> anyhow::Result<String> {
     let served = api::served_certificate(node, IpAddr::V4(address), QUERY_TIMEOUT)?;
-    let mut found = Vec::new();
+    let mut matching_nodes = Vec::new();
     for name in node.list("/etc/pve/nodes")? {
         let pem = node.read(&format!("/etc/pve/nodes/{name}/pveproxy-ssl.pem"))?;
         if pem.map(|pem| fingerprint_of_pem(&pem)).transpose()? == Some(served.to_string()) {
-            found.push(name);
+            matching_nodes.push(name);
         }
     }
-    ensure!(!found.is_empty(), "the server that responds at {address} is not the API of a cluster member");
+    ensure!(!matching_nodes.is_empty(), "the server that responds at {address} is not the API of a cluster member");
     // Several nodes may share one custom certificate.
-    Ok(found.join(" or "))
+    Ok(matching_nodes.join(" or "))
 }
 
 /// Waits until the same member has responded at the address for several seconds, and returns its name.
 pub fn wait_for_holder(node: &Node, address: Ipv4Addr, deadline: Deadline) -> anyhow::Result<String> {
-    let mut last: Option<(String, Duration)> = None;
+    let mut last_seen: Option<(String, Duration)> = None;
     deadline.wait(node, &format!("a member's API at {address}"), Duration::from_secs(1), || {
         let name = match holder(node, address) {
             Ok(name) => name,
             Err(error) => {
-                last = None;
+                last_seen = None;
                 return Ok(Progress::Pending(format!("{error:#}")));
             }
         };
         let since =
-            last.take().filter(|(former, _)| *former == name).map_or(node.monotonic(), |(_, since)| since);
-        last = Some((name.clone(), since));
+            last_seen.take().filter(|(previous_name, _)| *previous_name == name).map_or(node.monotonic(), |(_, since)| since);
+        last_seen = Some((name.clone(), since));
         let is_stable = node.monotonic().saturating_sub(since) >= STABLE_PERIOD;
         Ok(if is_stable {
             Progress::Done(name)

@@ -35,7 +35,7 @@ impl<'a> Candidate<'a> {
 
     pub(super) fn hosted_guest(&self) -> HostedGuest<'a> {
         let guest = self.guest;
-        HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &guest.config, home: &self.facts.own_name }
+        HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &guest.config, current_node: &self.facts.own_name }
     }
 
     fn is_vm(&self) -> bool {

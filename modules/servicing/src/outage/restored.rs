@@ -25,8 +25,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 /// The held files, each with the directory that holds it and its Proxmox VE lock. The rules come first, so that no
 /// guest starts on the wrong node.
 const FILES: [(&str, &str, &str); 4] = [
-    (ha::RULES, HELD_HA, "domain-ha"),
-    (ha::RESOURCES, HELD_HA, "domain-ha"),
+    (ha::RULES_FILE, HELD_HA, "domain-ha"),
+    (ha::RESOURCES_FILE, HELD_HA, "domain-ha"),
     ("/etc/pve/jobs.cfg", HELD_JOBS, "file-jobs_cfg"),
     (CRON, HELD_JOBS, "file-vzdump_cron"),
 ];
@@ -81,7 +81,7 @@ pub fn hold_back(files: &mut BTreeMap<String, Option<Vec<u8>>>) -> Vec<String> {
 /// Makes HA ignore these guests, whose node is not being restored. HA would otherwise recover them without checking
 /// their disks.
 pub fn ignore_resources(files: &mut BTreeMap<String, Option<Vec<u8>>>, guests: &[u32]) -> Option<String> {
-    let content = files.get_mut(&held_path(ha::RESOURCES, HELD_HA))?.as_mut()?;
+    let content = files.get_mut(&held_path(ha::RESOURCES_FILE, HELD_HA))?.as_mut()?;
     let (mut text, mut ignored) = (decode(content), Vec::new());
     for vmid in guests.iter().map(u32::to_string) {
         if let Some(resource) = section_config::find(&text, &vmid) {
@@ -123,12 +123,12 @@ pub fn is_held(node: &Node) -> anyhow::Result<bool> {
 
 /// Returns the HA resources that are held back.
 pub(super) fn resources(node: &Node) -> anyhow::Result<Vec<ha_config::Section>> {
-    Ok(ha_config::parse(&node.pmxcfs().read_bytes(&held_path(ha::RESOURCES, HELD_HA))?.unwrap_or_default()))
+    Ok(ha_config::parse(&node.pmxcfs().read_bytes(&held_path(ha::RESOURCES_FILE, HELD_HA))?.unwrap_or_default()))
 }
 
 /// Sets the request state of an HA resource that is held back.
 pub(super) fn set_state(node: &Node, vmid: u32, state: &str) -> anyhow::Result<()> {
-    set_value(node, &held_path(ha::RESOURCES, HELD_HA), "domain-ha", &vmid.to_string(), "state", Some(state))
+    set_value(node, &held_path(ha::RESOURCES_FILE, HELD_HA), "domain-ha", &vmid.to_string(), "state", Some(state))
 }
 
 /// Enables a replication job, as `pvesr enable` does.

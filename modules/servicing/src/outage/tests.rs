@@ -44,7 +44,7 @@ fn member() -> Fake {
         ("ssh", _) if cmd.line().contains(" qm status ") => None,
         ("ssh" | "systemd-run", _) => exited(0, ""),
         ("ha-manager", Some("vm:100")) => {
-            machine.write(ha::RESOURCES, format!("vm: 100\n\tstate {}\n", cmd.args[3]));
+            machine.write(ha::RESOURCES_FILE, format!("vm: 100\n\tstate {}\n", cmd.args[3]));
             match cmd.args[3].as_str() {
                 "disabled" => machine.write(STATUS, "{}"),
                 "started" if machine.guests.unstartable_elsewhere.is_empty() => machine.guests.running.push(100),
@@ -66,7 +66,7 @@ fn member() -> Fake {
 }
 
 fn with_ha(fake: &Fake) {
-    fake.write(ha::RESOURCES, "vm: 103\n\tstate started\n");
+    fake.write(ha::RESOURCES_FILE, "vm: 103\n\tstate started\n");
     fake.machine().put_guest(103, "qemu", "pve3", "");
     let packages = fake.machine().read("/var/lib/dpkg/status");
     fake.write(
@@ -262,7 +262,7 @@ fn after_a_restore_guests_start_only_on_request_and_only_if_their_disks_exist() 
     );
     shut_down(&fake, false);
     start::at_boot(&fake.node()).unwrap();
-    assert!(running(&fake).is_empty() && is_holding(&fake.node()) && !fake.path(ha::RESOURCES).exists());
+    assert!(running(&fake).is_empty() && is_holding(&fake.node()) && !fake.path(ha::RESOURCES_FILE).exists());
 
     let result = start(&fake, &[]);
     assert_eq!(
@@ -270,7 +270,7 @@ fn after_a_restore_guests_start_only_on_request_and_only_if_their_disks_exist() 
         json!(["VM 102 on pve1 stays stopped: vm-102-disk-0.raw is not on storage local"])
     );
     assert!(running(&fake) == [100, 101] && !is_holding(&fake.node()) && !fake.path(HELD_HA).exists());
-    assert_eq!(fake.machine().read(ha::RESOURCES), "ct: 101\n\tstate started\n");
+    assert_eq!(fake.machine().read(ha::RESOURCES_FILE), "ct: 101\n\tstate started\n");
 }
 
 #[test]

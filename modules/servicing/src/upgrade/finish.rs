@@ -51,7 +51,7 @@ pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> any
         let config = ha::Config::read(node)?;
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
             true => Progress::Done(()),
-            false => Progress::Pending(format!("{} still contains {} group(s)", ha::GROUPS, config.groups.len())),
+            false => Progress::Pending(format!("{} still contains {} group(s)", ha::GROUPS_FILE, config.groups.len())),
         })
     })
 }

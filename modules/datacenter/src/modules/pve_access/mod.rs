@@ -35,11 +35,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     settings::ensure_member(node, &args.cluster_name)?;
     let revoked = comma_list::split(&args.revoke);
-    let kept: Vec<_> = args.logins.iter().filter(|one| !revoked.contains(&one.login.name)).collect();
+    let active_logins: Vec<_> = args.logins.iter().filter(|tool_login| !revoked.contains(&tool_login.login.name)).collect();
     let version = gather(node, Duration::from_secs(10)).version;
     let before = Config::read(node)?;
     let desired = DesiredLogins {
-        logins: kept.iter().map(|one| one.login.or_existing_privileges(&before)).collect(),
+        logins: active_logins.iter().map(|tool_login| tool_login.login.or_existing_privileges(&before)).collect(),
         rotated: comma_list::split(&args.rotate),
         revoked,
         version: version.context("cannot determine the Proxmox VE version")?.major,
@@ -52,11 +52,11 @@ fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         (None, None) => names::own_address(node)?.to_string(),
     };
     let has_custom_certificate = certificate::is_custom(node)?;
-    if has_custom_certificate && args.api_host.is_none() && !kept.is_empty() {
-        let text = "the API uses a custom certificate: set pve_access_host to a name that this certificate contains";
-        steps.warnings.push(text.to_owned());
+    if has_custom_certificate && args.api_host.is_none() && !active_logins.is_empty() {
+        let warning = "the API uses a custom certificate: set pve_access_host to a name that this certificate contains";
+        steps.warnings.push(warning.to_owned());
     }
-    if !has_custom_certificate && !kept.is_empty() {
+    if !has_custom_certificate && !active_logins.is_empty() {
         steps.warnings.extend(legacy_ca_warning(node));
     }
 
@@ -67,19 +67,19 @@ fn plan_and_apply(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
         timeout: args.timeout,
         is_check,
     };
-    let lines = update.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &desired)))?;
-    let context = SnippetContext { host: &host, directory: &args.directory, is_vault: args.vault, has_custom_certificate };
-    let usage: Vec<String> = kept.iter().map(|one| usage::snippet(one, &context)).collect();
+    let changes = update.apply(node, steps, || Ok(access::plan(&Config::read(node)?, &before, &desired)))?;
+    let context = SnippetContext { host: &host, directory: &args.directory, uses_vault: args.vault, has_custom_certificate };
+    let usage: Vec<String> = active_logins.iter().map(|tool_login| usage::snippet(tool_login, &context)).collect();
     let names: Vec<&str> = desired.logins.iter().map(|login| login.name.as_str()).collect();
-    let outcome = update.outcome(&lines, "the logins are up to date");
+    let outcome = update.outcome(&changes, "the logins are up to date");
     let outcome =
         outcome.with("names", names).with("revoked", &desired.revoked).with("usage", usage.join("\n"));
-    Ok(if lines.is_empty() { outcome } else { outcome.diff(diff(&before, &desired)) })
+    Ok(if changes.is_empty() { outcome } else { outcome.diff(diff(&before, &desired)) })
 }
 
-/// Returns a warning if the CA certificate has no key usage extension. A CA created before pve-cluster 9.1.2 lacks it,
-/// and Proxmox VE never regenerates the CA (PVE/Cluster/Setup.pm, `gen_pveca_cert`). An unreadable certificate is
-/// reported by the `certificates` check instead.
+/// Returns a warning if the CA certificate has no key usage extension. A CA created before pve-cluster 9.1.2 lacks this
+/// extension, and Proxmox VE never regenerates the CA (PVE/Cluster/Setup.pm, `gen_pveca_cert`). An unreadable
+/// certificate is reported by the `certificates` check instead.
 fn legacy_ca_warning(node: &Node) -> Option<String> {
     let pem = node.read("/etc/pve/pve-root-ca.pem").ok()??;
     formats::certificate::lacks_key_usage(&pem).ok()?.then(|| {
@@ -92,7 +92,7 @@ fn legacy_ca_warning(node: &Node) -> Option<String> {
 
 /// Returns a diff of the privileges of the specified logins, with one privilege per line.
 fn diff(before: &Config, desired: &DesiredLogins) -> Diff {
-    let add = |text: &mut String, name: &str, privileges: &BTreeSet<String>| {
+    let append_privileges = |text: &mut String, name: &str, privileges: &BTreeSet<String>| {
         for privilege in privileges {
             let _ = writeln!(text, "{}: {privilege}", access::user(name));
         }
@@ -100,13 +100,13 @@ fn diff(before: &Config, desired: &DesiredLogins) -> Diff {
     let (mut old, mut new) = (String::new(), String::new());
     for name in desired.logins.iter().map(|login| &login.name).chain(&desired.revoked) {
         if let Some(privileges) = before.users.roles.get(&access::role(name)) {
-            add(&mut old, name, privileges);
+            append_privileges(&mut old, name, privileges);
         }
     }
     for login in &desired.logins {
-        add(&mut new, &login.name, &login.effective_privileges(desired.version));
+        append_privileges(&mut new, &login.name, &login.effective_privileges(desired.version));
     }
-    Diff::text(access::USERS, old, new)
+    Diff::text(access::USERS_FILE, old, new)
 }
 
 #[cfg(test)]

@@ -124,8 +124,8 @@ const TABLE: Spec = Spec {
         "pve_access",
         "Manage logins for tools that use the API of a Proxmox VE cluster",
         &[
-            "Creates for each tool a user without a password, a role with only the privileges that its purposes \
-             require, and an API token.",
+            "For each tool, creates a user without a password, a role with only the privileges that the tool \
+             requires, and an API token.",
         ],
     )
 };

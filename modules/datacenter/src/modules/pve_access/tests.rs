@@ -10,19 +10,19 @@ use serde_json::{Map, Value, json};
 use super::*;
 use crate::modules::pve_access_info;
 
-const ROOT: &str = "user:root@pam:1:0:::::\nuser:jane@pve:1:0::::a person::\n";
+const EXISTING_USERS: &str = "user:root@pam:1:0:::::\nuser:jane@pve:1:0::::a person::\n";
 
 fn edit(machine: &mut Machine, path: &str, removed: &str, added: &str) {
     let text = machine.read(path);
-    let kept = text.lines().filter(|line| removed.is_empty() || !line.contains(removed));
-    machine.write(path, kept.map(|line| format!("{line}\n")).collect::<String>() + added);
+    let remaining = text.lines().filter(|line| removed.is_empty() || !line.contains(removed));
+    machine.write(path, remaining.map(|line| format!("{line}\n")).collect::<String>() + added);
 }
 
 /// Emulates a `pvesh` call. Returns its error output, which is empty on success.
-fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'static str {
-    let value = |key: &str| rest.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
+fn pvesh(machine: &mut Machine, verb: &str, path: &str, options: &[&str]) -> &'static str {
+    let value = |key: &str| options.chunks(2).find(|pair| pair[0][2..] == *key).unwrap()[1];
     let (removed, added) = match (verb, &path.split('/').collect::<Vec<_>>()[2..]) {
-        (_, ["roles", ..]) if rest.concat().contains("VM.Monitor") => {
+        (_, ["roles", ..]) if options.concat().contains("VM.Monitor") => {
             return "400 Parameter verification failed.\nprivs: invalid format - invalid privilege 'VM.Monitor'\n\npvesh create <api_path>\n";
         }
         ("create", ["roles"]) => (String::new(), format!("role:{}:{}:\n", value("roleid"), value("privs"))),
@@ -35,27 +35,27 @@ fn pvesh(machine: &mut Machine, verb: &str, path: &str, rest: &[&str]) -> &'stat
             (String::new(), format!("acl:1:{}:{}:{}:\n", value("path"), value("users"), value("roles")))
         }
         ("create", ["users", user, "token", id]) => {
-            edit(machine, access::SECRETS, "", &format!("{user}!{id} SECRET-{}\n", machine.calls.len()));
+            edit(machine, access::SECRETS_FILE, "", &format!("{user}!{id} SECRET-{}\n", machine.calls.len()));
             (String::new(), format!("token:{user}!{id}:0:{}::\n", value("privsep")))
         }
         ("delete", ["users", user, "token", id]) => {
-            edit(machine, access::SECRETS, &format!("{user}!{id} "), "");
+            edit(machine, access::SECRETS_FILE, &format!("{user}!{id} "), "");
             (format!(":{user}!{id}:"), String::new())
         }
         other => panic!("{other:?}"),
     };
-    edit(machine, access::USERS, &removed, &added);
+    edit(machine, access::USERS_FILE, &removed, &added);
     ""
 }
 
 fn member() -> Fake {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
-    fake.write(access::USERS, ROOT);
-    fake.write(access::SECRETS, "");
+    fake.write(access::USERS_FILE, EXISTING_USERS);
+    fake.write(access::SECRETS_FILE, "");
     fake.on(|machine, cmd| {
-        let words: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
-        let [_, "pvesh", verb, path, rest @ ..] = words.as_slice() else { return None };
-        let stderr = pvesh(machine, verb, path, rest).to_owned();
+        let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
+        let [_, "pvesh", verb, path, options @ ..] = args.as_slice() else { return None };
+        let stderr = pvesh(machine, verb, path, options).to_owned();
         Some(Ok(Output { code: Some(0), stdout: String::new(), stderr }))
     });
     // Running any command makes the fake pmxcfs derive its state from the files.
@@ -96,7 +96,7 @@ fn login_is_created_once_with_only_the_privileges_of_its_purpose() {
     let result = call(&fake, json!({}));
     let created = "role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\nuser:ansible@pve:1:0::::Login of a tool by sddc.pve::\n\
                 acl:1:/:ansible@pve:sddc-ansible:\ntoken:ansible@pve!api:0:0::\n";
-    assert_eq!(fake.machine().read(access::USERS), format!("{ROOT}{created}"), "{result:?}");
+    assert_eq!(fake.machine().read(access::USERS_FILE), format!("{EXISTING_USERS}{created}"), "{result:?}");
     let audit_log = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
     assert!(audit_log.contains("create token ansible@pve!api"), "{audit_log}");
     assert!(!format!("{result:?}{audit_log}").contains("SECRET"));
@@ -105,7 +105,7 @@ fn login_is_created_once_with_only_the_privileges_of_its_purpose() {
     let reduced =
         call(&fake, json!({"logins": [{"name": "ansible", "purposes": [], "privileges": ["VM.Audit"]}]}));
     assert_eq!(reduced["did"], json!(["update role sddc-ansible"]));
-    assert!(fake.machine().read(access::USERS).contains("role:sddc-ansible:VM.Audit:\n"));
+    assert!(fake.machine().read(access::USERS_FILE).contains("role:sddc-ansible:VM.Audit:\n"));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn login_without_purposes_keeps_its_privileges_or_defaults_to_read() {
     let fake = member();
     call(&fake, json!({}));
     call(&fake, json!({"logins": [{"name": "ansible"}, {"name": "new"}], "rotate": ["ansible"]}));
-    let users = fake.machine().read(access::USERS);
+    let users = fake.machine().read(access::USERS_FILE);
     assert!(users.contains("role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\n"), "{users}");
     assert!(users.contains("role:sddc-new:Datastore.Audit,Mapping.Audit,"), "{users}");
 }
@@ -135,25 +135,25 @@ fn secrets_are_returned_only_with_no_log_and_only_for_managed_logins() {
 fn rotation_changes_the_secret_and_revocation_removes_everything() {
     let fake = member();
     call(&fake, json!({}));
-    let former = secret_of(&fake, "ansible", true);
+    let old_secret = secret_of(&fake, "ansible", true);
     let rotated = call(&fake, json!({"rotate": ["ansible"]}));
     assert_eq!(
         rotated["did"],
         json!(["revoke token ansible@pve!api", "create token ansible@pve!api"]),
         "{rotated:?}"
     );
-    let new = secret_of(&fake, "ansible", true);
-    assert!(new != former && new.as_str().unwrap().starts_with("SECRET-"));
+    let new_secret = secret_of(&fake, "ansible", true);
+    assert!(new_secret != old_secret && new_secret.as_str().unwrap().starts_with("SECRET-"));
 
     assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));
-    assert_eq!([access::USERS, access::SECRETS].map(|path| fake.machine().read(path)), [ROOT, ""]);
-    let again = call(&fake, json!({"revoke": ["ansible"]}));
-    assert_eq!(again["warnings"], json!(["cannot revoke login \"ansible\" because it does not exist (existing logins: none)"]));
+    assert_eq!([access::USERS_FILE, access::SECRETS_FILE].map(|path| fake.machine().read(path)), [EXISTING_USERS, ""]);
+    let rerun = call(&fake, json!({"revoke": ["ansible"]}));
+    assert_eq!(rerun["warnings"], json!(["cannot revoke login \"ansible\" because it does not exist (existing logins: none)"]));
 }
 
 #[test]
 fn invalid_requests_fail_without_changes() {
-    for (overrides, text) in [
+    for (overrides, expected) in [
         (json!({"logins": [{"name": "jane"}]}), "user jane@pve already exists and is not managed by sddc.pve"),
         (json!({"revoke": ["jane"]}), "user jane@pve already exists and is not managed by sddc.pve"),
         (json!({"revoke": ["../a"]}), "\"../a\" is not a valid login name"),
@@ -170,7 +170,7 @@ fn invalid_requests_fail_without_changes() {
         let fake = member();
         let before = state(&fake);
         let result = call(&fake, overrides);
-        assert!(result["failed"] == true && result["msg"].as_str().unwrap().contains(text), "{result:?}");
+        assert!(result["failed"] == true && result["msg"].as_str().unwrap().contains(expected), "{result:?}");
         assert_unchanged(&fake, &before);
     }
 }
@@ -179,7 +179,7 @@ fn invalid_requests_fail_without_changes() {
 fn manually_granted_permissions_are_preserved_with_a_warning() {
     let fake = member();
     call(&fake, json!({}));
-    edit(&mut fake.machine(), access::USERS, "", "group:ops:ansible@pve::\nacl:1:/vms:@ops:PVEAdmin:\n");
+    edit(&mut fake.machine(), access::USERS_FILE, "", "group:ops:ansible@pve::\nacl:1:/vms:@ops:PVEAdmin:\n");
     let result = call(&fake, json!({}));
     let warning = "ansible@pve has more permissions than its purposes require: it also has PVEAdmin on /vms";
     assert_eq!((&result["changed"], &result["warnings"]), (&json!(false), &json!([warning])));
@@ -218,21 +218,21 @@ export SSL_CERT_FILE='/home/o'\''neil/authority.pem'
 
 #[test]
 fn rerun_after_a_kill_at_any_command_produces_working_logins() {
-    for number in 1.. {
+    for kill_point in 1.. {
         let fake = member();
         call(&fake, json!({"logins": [{"name": "old"}, {"name": "gone"}]}));
         let overrides =
             json!({"logins": [{"name": "old"}, {"name": "new"}], "rotate": ["old"], "revoke": ["gone"]});
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation_with(overrides.clone()))).is_some() {
-            assert!(number > 9);
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation_with(overrides.clone()))).is_some() {
+            assert!(kill_point > 9);
             break;
         }
         let result = call(&fake, overrides);
-        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
+        assert!(result.get("failed").is_none(), "killed at {kill_point}: {result:?}");
         assert!(
             ["old", "new"].iter().all(|name| secret_of(&fake, name, true).to_string().contains("SECRET-"))
         );
-        assert!(!fake.machine().read(access::USERS).contains("gone"), "killed at {number}");
+        assert!(!fake.machine().read(access::USERS_FILE).contains("gone"), "killed at {kill_point}");
     }
 }
 

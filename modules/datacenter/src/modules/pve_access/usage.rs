@@ -4,13 +4,13 @@
 use serde_json::json;
 
 use super::spec::{Tool, ToolLogin};
-use crate::access::{self, TOKEN};
+use crate::access::{self, TOKEN_NAME};
 
 /// The location of the API and of the files that a snippet refers to.
 pub(super) struct SnippetContext<'a> {
     pub(super) host: &'a str,
     pub(super) directory: &'a str,
-    pub(super) is_vault: bool,
+    pub(super) uses_vault: bool,
     /// Whether the API serves a certificate that was not signed by the cluster CA.
     pub(super) has_custom_certificate: bool,
 }
@@ -23,7 +23,7 @@ pub(super) fn snippet(tool_login: &ToolLogin, context: &SnippetContext<'_>) -> S
     let host = if context.host.contains(':') { format!("[{}]", context.host) } else { context.host.to_owned() };
     let url = format!("https://{host}:8006");
     let secret =
-        format!("\"$({} {})\"", if context.is_vault { "ansible-vault view" } else { "cat" }, quoted(&file));
+        format!("\"$({} {})\"", if context.uses_vault { "ansible-vault view" } else { "cat" }, quoted(&file));
     let token = access::token(name);
     // Go's `SystemCertPool` honours this variable on systems other than macOS.
     let ca_setting = format!(
@@ -31,8 +31,8 @@ pub(super) fn snippet(tool_login: &ToolLogin, context: &SnippetContext<'_>) -> S
          it for SSL.",
         quoted(&ca_file)
     );
-    let by_name = || serde_json::from_value(json!(name)).unwrap_or(Tool::Ansible);
-    let (mut lines, ca_setting) = match tool_login.tool.unwrap_or_else(by_name) {
+    let tool_from_name = || serde_json::from_value(json!(name)).unwrap_or(Tool::Ansible);
+    let (mut lines, ca_setting) = match tool_login.tool.unwrap_or_else(tool_from_name) {
         Tool::Ansible => {
             // Ansible does not interpret escape sequences in the string literals of a template, so use the other quote
             // character.
@@ -44,7 +44,7 @@ pub(super) fn snippet(tool_login: &ToolLogin, context: &SnippetContext<'_>) -> S
                 "  group/community.proxmox.proxmox:".to_owned(),
                 format!("    api_host: {}", json!(host)),
                 format!("    api_user: {}", access::user(name)),
-                format!("    api_token_id: {TOKEN}"),
+                format!("    api_token_id: {TOKEN_NAME}"),
                 format!("    api_token_secret: {}", json!(lookup)),
                 // Before community.proxmox 2.0, validation is disabled by default, and `ca_path` is then ignored.
                 "    validate_certs: true".to_owned(),

@@ -32,13 +32,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     let result = match args.address.trim() {
         "absent" => remove(node, is_check, &args, deadline, &mut steps).map_err(Failure::from),
         text => {
-            let invalid = || {
+            let error_message = || {
                 format!(
                     "{text:?} is not a valid API address: specify an IPv4 address without a prefix length, for \
                      example 10.10.1.20"
                 )
             };
-            set_up(node, is_check, &args, text.parse().ok().with_context(invalid)?, deadline, &mut steps)
+            set_up(node, is_check, &args, text.parse().ok().with_context(error_message)?, deadline, &mut steps)
         }
     };
     steps.finish(node, result)
@@ -118,7 +118,7 @@ fn set_up(
         args.migration_network.as_deref().map(str::trim).filter(|text| !["", "absent"].contains(text));
     let subject = checks::Subject { node, address, migration: migration.map(str::parse).transpose()? };
     let ignore = comma_list::split(&args.ignore);
-    let findings = steps.run(node, "check whether it would work", || {
+    let findings = steps.run(node, "run the checks", || {
         Selection::ignoring(&ignore).run(checks::CHECKS, &subject)
     });
     let refusals = fatal_lines(&findings);
@@ -172,14 +172,14 @@ fn set_up(
     Ok(outcome)
 }
 
-/// Returns the facts of all members. Fails if any are missing, because a member that is omitted from the peer list
-/// could not exchange advertisements with the others.
+/// Returns the facts of all members. Fails if the facts of any member are missing, because a member that is omitted
+/// from the peer list could not exchange advertisements with the others.
 fn members(node: &Node, args: &Args) -> anyhow::Result<Vec<NodeFacts>> {
-    let known: Vec<&NodeFacts> = args.nodes.iter().filter_map(|one| one.facts()).collect();
+    let all_facts: Vec<&NodeFacts> = args.nodes.iter().filter_map(|desired_node| desired_node.facts()).collect();
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let mut members = Vec::new();
     for member in conf.nodes() {
-        let facts = known.iter().find(|facts| facts.node == member.name);
+        let facts = all_facts.iter().find(|facts| facts.node == member.name);
         ensure!(
             facts.is_some(),
             "the addresses of member {} are unknown: add it to the inventory",
@@ -197,7 +197,7 @@ fn audited(
     change: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     args.audit.ensure_writable(node)?;
-    let result = steps.attempt(node, "change what differs", change);
+    let result = steps.attempt(node, "apply the changes", change);
     let entry = Entry {
         cluster: args.cluster_name.clone(),
         operation: "api_address".to_owned(),

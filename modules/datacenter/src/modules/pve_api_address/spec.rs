@@ -18,7 +18,7 @@ pub struct Args {
     pub cluster_name: String,
     /// An unused IPv4 address in a network that all nodes share, or V(absent) to remove the cluster address.
     pub address: String,
-    /// All members with their facts, from which their addresses are taken.
+    /// All members with their facts, which provide the members' addresses.
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The migration network that is about to be set. It must not contain the cluster address.
@@ -57,15 +57,15 @@ const TABLE: Spec = Spec {
         ELAPSED,
     ],
     notes: &[
-        "keepalived assigns the address to one member that has quorum and whose API responds, and moves it within \
-         seconds if that is no longer the case. The nodes send VRRP (IP protocol 112) only to each other.",
+        "keepalived assigns the address to one member that has quorum and whose API responds, and moves the address \
+         within seconds if that member no longer qualifies. The nodes send VRRP (IP protocol 112) only to each other.",
         "If the Proxmox VE firewall is enabled, rules that allow VRRP between the nodes are added to C(cluster.fw), \
          after your own rules.",
         "A node's own addresses and routes are not changed. V(absent) removes everything except the keepalived \
          package.",
         "The API serves a copy of the node's certificate with the address added, stored as C(pveproxy-ssl.pem), so \
-         its fingerprint changes. A timer reissues it when Proxmox VE renews the node's certificate. A custom \
-         certificate is left unchanged.",
+         the API's fingerprint changes. A timer reissues the copy when Proxmox VE renews the node's certificate. A \
+         custom certificate is left unchanged.",
         "Run the module again on all members after a node has joined or left the cluster.",
     ],
     seealso: &[SeeAlso::Link(

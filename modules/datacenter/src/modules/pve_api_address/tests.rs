@@ -17,8 +17,8 @@ use super::*;
 
 mod with_firewall;
 
-const SERVED: &str = address::certificate::SERVED;
-const NEIGHBOUR: &str = "ip -json neighbour show nud all to 10.88.0.20";
+const SERVED_CERTIFICATE: &str = address::certificate::SERVED_CERTIFICATE;
+const NEIGHBOUR_COMMAND: &str = "ip -json neighbour show nud all to 10.88.0.20";
 
 fn pem(content: &str) -> String {
     format!(
@@ -43,7 +43,7 @@ fn member() -> Fake {
         "/var/lib/dpkg/status",
         status + "\nPackage: keepalived\nStatus: install ok installed\nVersion: 1:2.3.3-1\n\n",
     );
-    fake.answer(NEIGHBOUR, 0, r#"[{"dst": "10.88.0.20", "state": ["FAILED"]}]"#);
+    fake.answer(NEIGHBOUR_COMMAND, 0, r#"[{"dst": "10.88.0.20", "state": ["FAILED"]}]"#);
     fake.on(|machine, cmd| {
         let stdout = match cmd.line() {
             line if line.ends_with("-ext subjectAltName") => {
@@ -53,7 +53,7 @@ fn member() -> Fake {
                 pem(&format!("{}\n{}", line.split_once("-subj").unwrap().1, cmd.input()))
             }
             line if line == "systemctl reload-or-restart pveproxy" => {
-                machine.served_fingerprint = fingerprint_of_pem(&machine.read(SERVED)).ok();
+                machine.served_fingerprint = fingerprint_of_pem(&machine.read(SERVED_CERTIFICATE)).ok();
                 String::new()
             }
             _ => return None,
@@ -89,14 +89,14 @@ fn address_is_set_up_once_and_removed_completely() {
     let result = call(&fake, json!({}));
     assert_eq!(result.get("changed"), Some(&json!(true)), "{result:?}");
     let conf = fake.machine().read(keepalived::CONF);
-    for part in [
+    for fragment in [
         "interface vmbr0\n",
         "unicast_peer {\n    10.88.0.12\n    10.88.0.13\n  }",
         "10.88.0.20/32 label sddc:api\n",
     ] {
-        assert!(conf.contains(part), "{conf}");
+        assert!(conf.contains(fragment), "{conf}");
     }
-    let signed = formats::certificate::first_der_in_pem(&fake.machine().read(SERVED)).unwrap();
+    let signed = formats::certificate::first_der_in_pem(&fake.machine().read(SERVED_CERTIFICATE)).unwrap();
     assert!(
         String::from_utf8(signed)
             .unwrap()
@@ -149,7 +149,7 @@ fn unsafe_address_is_refused_without_changes() {
     }
     let fake = member();
     fake.answer(
-        NEIGHBOUR,
+        NEIGHBOUR_COMMAND,
         0,
         r#"[{"dst": "10.88.0.20", "lladdr": "52:54:00:00:00:01", "state": ["REACHABLE"]}]"#,
     );
@@ -179,25 +179,25 @@ fn worker_serving_the_previous_certificate_does_not_cause_a_change() {
 #[test]
 fn custom_certificate_is_preserved() {
     let fake = member();
-    fake.write(SERVED, pem("bought"));
+    fake.write(SERVED_CERTIFICATE, pem("bought"));
     assert!(call(&fake, json!({}))["warnings"].to_string().contains("[address-certificate]"));
     address::renew(&fake.node(), "other").unwrap();
     assert_eq!(call(&fake, json!({"address": "absent"}))["changed"], true);
-    assert_eq!(fake.machine().read(SERVED), pem("bought"));
+    assert_eq!(fake.machine().read(SERVED_CERTIFICATE), pem("bought"));
 }
 
 #[test]
 fn certificate_is_reissued_on_renewal_and_removed_after_leaving_the_cluster() {
     let fake = member();
     call(&fake, json!({}));
-    let first = fake.machine().read(SERVED);
+    let first_certificate = fake.machine().read(SERVED_CERTIFICATE);
     address::renew(&fake.node(), "oracle").unwrap();
-    assert_eq!(fake.machine().read(SERVED), first);
+    assert_eq!(fake.machine().read(SERVED_CERTIFICATE), first_certificate);
     fake.write("/etc/pve/local/pve-ssl.pem", pem("renewed"));
     address::renew(&fake.node(), "oracle").unwrap();
-    assert_ne!(fake.machine().read(SERVED), first);
+    assert_ne!(fake.machine().read(SERVED_CERTIFICATE), first_certificate);
     address::renew(&fake.node(), "other").unwrap();
-    assert!(!fake.path(SERVED).exists());
+    assert!(!fake.path(SERVED_CERTIFICATE).exists());
 }
 
 #[test]
@@ -205,10 +205,10 @@ fn only_a_member_with_quorum_and_a_running_api_may_hold_the_address() {
     for unit in ["corosync", "pveproxy", "pvedaemon"] {
         let fake = member();
         call(&fake, json!({}));
-        address::ensure_alive(&fake.node(), "oracle").unwrap();
-        assert!(address::ensure_alive(&fake.node(), "other").is_err());
+        address::ensure_eligible(&fake.node(), "oracle").unwrap();
+        assert!(address::ensure_eligible(&fake.node(), "other").is_err());
         tools::services::systemctl(&fake.node(), &["stop", unit], Duration::from_secs(1)).unwrap();
-        assert!(address::ensure_alive(&fake.node(), "oracle").is_err(), "{unit}");
+        assert!(address::ensure_eligible(&fake.node(), "oracle").is_err(), "{unit}");
     }
 }
 
@@ -228,22 +228,22 @@ fn address_holder_is_identified_by_its_certificate() {
 
 #[test]
 fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
-    let files = |fake: &Fake| [keepalived::CONF, SERVED].map(|path| fake.machine().read(path));
+    let files = |fake: &Fake| [keepalived::CONF, SERVED_CERTIFICATE].map(|path| fake.machine().read(path));
     let uninterrupted = member();
     call(&uninterrupted, json!({}));
-    for number in 1.. {
+    for kill_point in 1.. {
         let fake = member();
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation_with(json!({})))).is_some() {
-            assert!(number > 5);
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation_with(json!({})))).is_some() {
+            assert!(kill_point > 5);
             break;
         }
         let result = call(&fake, json!({}));
-        assert!(!result.contains_key("failed"), "killed at {number}: {result:?}");
-        assert_eq!(files(&fake), files(&uninterrupted), "killed at {number}");
+        assert!(!result.contains_key("failed"), "killed at {kill_point}: {result:?}");
+        assert_eq!(files(&fake), files(&uninterrupted), "killed at {kill_point}");
         assert!(
             fake.machine().units["sddc-pve-api-address.service"].active == "active",
-            "killed at {number}"
+            "killed at {kill_point}"
         );
-        assert_eq!(call(&fake, json!({}))["changed"], false, "killed at {number}");
+        assert_eq!(call(&fake, json!({}))["changed"], false, "killed at {kill_point}");
     }
 }

@@ -35,7 +35,7 @@ fn desired_settings(args: &Args) -> anyhow::Result<DesiredSettings> {
         Ok(backup::Job {
             storage: storage.to_owned(),
             schedule: args.backup_schedule.trim().to_owned(),
-            keep,
+            retention: keep,
         })
     };
     let mail = match &args.mail {
@@ -70,16 +70,16 @@ fn check_and_apply(
     steps: &mut Steps,
 ) -> Result<Outcome, Failure> {
     settings::ensure_member(node, &args.cluster_name)?;
-    let (name, current) = (names::own_name(node)?, Config::read(node)?);
-    let others: Vec<NodeFacts> = args
+    let (own_name, current) = (names::own_name(node)?, Config::read(node)?);
+    let other_members: Vec<NodeFacts> = args
         .nodes
         .iter()
-        .filter(|other| other.name != name)
-        .filter_map(|other| other.facts().cloned())
+        .filter(|member| member.name != own_name)
+        .filter_map(|member| member.facts().cloned())
         .collect();
     let ignore = comma_list::split(&args.ignore);
-    let subject = Subject { node, name: &name, others: &others, current: &current, desired };
-    let checks = steps.run(node, "check whether it would work", || match node.is_sequential() {
+    let subject = Subject { node, own_name: &own_name, other_members: &other_members, current: &current, desired };
+    let checks = steps.run(node, "run the checks", || match node.is_sequential() {
         true => Selection::ignoring(&ignore).run(CHECKS, &subject),
         false => Selection::ignoring(&ignore).run_in_parallel(CHECKS, &subject),
     });
@@ -98,12 +98,12 @@ fn check_and_apply(
         timeout: args.timeout,
         is_check,
     };
-    let mut lines = update.apply(node, steps, || Ok(Config::read(node)?.plan(desired)))?;
+    let mut changes = update.apply(node, steps, || Ok(Config::read(node)?.plan(desired)))?;
     let should_test = args.test_mail && desired.mail.value().is_some() && !is_check;
     if should_test && steps.attempt(node, "send a test message", || mail::test_once(node))? {
-        lines.push(format!("send a test message from {name}"));
+        changes.push(format!("send a test message from {own_name}"));
     }
-    let outcome = update.outcome(&lines, "the cluster settings are up to date").with("checks", checks);
+    let outcome = update.outcome(&changes, "the cluster settings are up to date").with("checks", checks);
     let changed = current.diff(desired).into_iter().filter(|(_, (before, after))| before != after);
     Ok(changed.fold(outcome, |outcome, (file, (before, after))| {
         outcome.diff(Diff::text(&format!("settings in {file}"), before, after))

@@ -17,8 +17,8 @@ use serde_json::Value;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The network for guest migrations, such as V(10.10.2.0/24), or V(absent) to remove the setting. Whether
-    /// migrations are encrypted is not changed.
+    /// The network for guest migrations, such as V(10.10.2.0/24), or V(absent) to remove the setting. The encryption
+    /// setting for migrations is left unchanged.
     pub migration_network: Option<String>,
     /// Sends all Proxmox VE notifications by email, using the target C(sddc-mail) and the matcher C(sddc-all). Requires
     /// Proxmox VE 8.1 or later.
@@ -40,13 +40,13 @@ pub struct Args {
     #[option(default = "02:00")]
     pub backup_schedule: String,
     /// Which backups of each guest are kept, such as V(keep-last=3,keep-monthly=6) or V(keep-all=1). B(The job deletes
-    /// all other backups) on its storage that are not protected, regardless of how they were created.
+    /// all other unprotected backups) on its storage, regardless of how they were created.
     ///
     /// If omitted, an existing job keeps its retention. A new job uses V(keep-daily=7,keep-weekly=4), unless the
     /// storage has its own retention or is a Proxmox Backup Server. Required when the job would prune a new storage
     /// that already contains backups.
     pub backup_keep: Option<String>,
-    /// All nodes with their facts, from which their addresses in the migration network are taken.
+    /// All nodes with their facts, which provide the nodes' addresses in the migration network.
     #[option(options = &NODE, default = [], most = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
     /// The IDs of checks whose failure is ignored.

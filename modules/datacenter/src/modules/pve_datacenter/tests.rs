@@ -16,45 +16,45 @@ use crate::overdue;
 const DAY: u64 = 86400;
 const PASSWORD: &str = "--pä ss";
 /// While this file exists, the mail server rejects every message.
-const REFUSING: &str = "/refusing";
+const REJECT_MAIL_FILE: &str = "/refusing";
 
 /// Creates, updates or removes a section. A parameter replaces all lines with the same key.
-fn section(machine: &mut Machine, path: &str, head: &str, verb: &str, pairs: &[(&str, &str)]) {
+fn edit_section(machine: &mut Machine, path: &str, header: &str, verb: &str, pairs: &[(&str, &str)]) {
     let text = machine.read(path);
-    let (own, others): (Vec<&str>, Vec<&str>) =
-        text.split_terminator("\n\n").partition(|part| part.lines().next() == Some(head));
-    assert_eq!(own.is_empty(), verb == "create", "{verb} {head}");
+    let (matching, others): (Vec<&str>, Vec<&str>) =
+        text.split_terminator("\n\n").partition(|block| block.lines().next() == Some(header));
+    assert_eq!(matching.is_empty(), verb == "create", "{verb} {header}");
     let is_kept = |line: &&str| {
         let key = line.trim().split(' ').next().unwrap();
         !pairs.iter().any(|pair| pair.0 == key || *pair == ("delete", key))
     };
-    let mut lines = vec![head.to_owned()];
-    lines.extend(own.iter().flat_map(|part| part.lines().skip(1)).filter(is_kept).map(str::to_owned));
+    let mut lines = vec![header.to_owned()];
+    lines.extend(matching.iter().flat_map(|block| block.lines().skip(1)).filter(is_kept).map(str::to_owned));
     let is_stored = |key: &str| {
-        !["id", "name", "delete"].contains(&key) && (key == "password") == (path == mail::PASSWORDS)
+        !["id", "name", "delete"].contains(&key) && (key == "password") == (path == mail::PASSWORDS_FILE)
     };
     lines.extend(
         pairs.iter().filter(|(key, _)| is_stored(key)).map(|(key, value)| format!("\t{key} {value}")),
     );
-    let own = lines.join("\n");
-    let all = others.into_iter().chain(Some(&*own).filter(|_| verb != "delete"));
-    machine.write(path, all.map(|part| format!("{part}\n\n")).collect::<String>());
+    let matching = lines.join("\n");
+    let sections = others.into_iter().chain(Some(&*matching).filter(|_| verb != "delete"));
+    machine.write(path, sections.map(|block| format!("{block}\n\n")).collect::<String>());
 }
 
-fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> {
-    let pairs: Vec<(&str, &str)> = words[2..].chunks(2).map(|pair| (&pair[0][2..], pair[1])).collect();
+fn pvesh(machine: &mut Machine, args: &[&str]) -> Result<String, &'static str> {
+    let pairs: Vec<(&str, &str)> = args[2..].chunks(2).map(|pair| (&pair[0][2..], pair[1])).collect();
     let value = |key: &str| pairs.iter().find(|pair| pair.0 == key).unwrap().1;
-    match words[1].split('/').collect::<Vec<_>>()[1..] {
+    match args[1].split('/').collect::<Vec<_>>()[1..] {
         ["cluster", "options"] => machine.write(DATACENTER, format!("migration: {}\n", value("migration"))),
-        ["cluster", "backup", ..] => section(machine, backup::JOBS, "vzdump: sddc-nightly", words[0], &pairs),
+        ["cluster", "backup", ..] => edit_section(machine, backup::JOBS_FILE, "vzdump: sddc-nightly", args[0], &pairs),
         ["cluster", _, "matchers", ..] => {
-            section(machine, mail::NOTIFICATIONS, "matcher: sddc-all", words[0], &pairs)
+            edit_section(machine, mail::NOTIFICATIONS_FILE, "matcher: sddc-all", args[0], &pairs)
         }
         ["cluster", _, "endpoints", ..] => {
-            section(machine, mail::NOTIFICATIONS, "smtp: sddc-mail", words[0], &pairs);
-            section(machine, mail::PASSWORDS, "smtp: sddc-mail", words[0], &pairs);
+            edit_section(machine, mail::NOTIFICATIONS_FILE, "smtp: sddc-mail", args[0], &pairs);
+            edit_section(machine, mail::PASSWORDS_FILE, "smtp: sddc-mail", args[0], &pairs);
         }
-        ["cluster", _, "targets", ..] if machine.path(REFUSING).exists() => return Err("535 bad login\n"),
+        ["cluster", _, "targets", ..] if machine.path(REJECT_MAIL_FILE).exists() => return Err("535 bad login\n"),
         ["cluster", _, "targets", ..] => {}
         ["nodes", _, "storage", "gone", _] => return Err("storage 'gone' is not online\n"),
         ["nodes", node, "storage", id, _] => {
@@ -66,10 +66,10 @@ fn pvesh(machine: &mut Machine, words: &[&str]) -> Result<String, &'static str> 
 }
 
 /// Emulates the calendar event parser, treating every valid schedule as daily at midnight.
-fn calendar(words: &[&str]) -> Result<String, &'static str> {
-    let number = |word: &str| word.parse::<u64>().unwrap();
-    let time = |moment: &&str| format!("{}\n", (number(moment) / DAY + number(words[1])) * DAY);
-    if words[0] == "nightly" { Err("unable to parse\n") } else { Ok(words[2..].iter().map(time).collect()) }
+fn calendar(args: &[&str]) -> Result<String, &'static str> {
+    let number = |arg: &str| arg.parse::<u64>().unwrap();
+    let next_event = |timestamp: &&str| format!("{}\n", (number(timestamp) / DAY + number(args[1])) * DAY);
+    if args[0] == "nightly" { Err("unable to parse\n") } else { Ok(args[2..].iter().map(next_event).collect()) }
 }
 
 fn member() -> Fake {
@@ -80,16 +80,16 @@ fn member() -> Fake {
     fake.write(DATACENTER, "migration: insecure\n");
     fake.machine().ports.insert("10.88.0.25:587".parse().unwrap(), Port::Open);
     fake.on(|machine, cmd| {
-        let words: Vec<&str> =
+        let args: Vec<&str> =
             cmd.args.iter().map(String::as_str).chain(cmd.input().split_terminator('\0')).collect();
-        let answer = match (cmd.program.as_str(), words.as_slice()) {
-            ("env", [_, "pvesh", words @ ..] | [_, "perl", "-e", _, "--", words @ ..]) | ("pvesh", words) => {
-                pvesh(machine, words)
+        let response = match (cmd.program.as_str(), args.as_slice()) {
+            ("env", [_, "pvesh", args @ ..] | [_, "perl", "-e", _, "--", args @ ..]) | ("pvesh", args) => {
+                pvesh(machine, args)
             }
-            ("perl", ["-MPVE::CalendarEvent", "-e", _, "--", words @ ..]) => calendar(words),
+            ("perl", ["-MPVE::CalendarEvent", "-e", _, "--", args @ ..]) => calendar(args),
             _ => return None,
         };
-        Some(Ok(match answer {
+        Some(Ok(match response {
             Ok(stdout) => Output { code: Some(0), stdout, stderr: String::new() },
             Err(stderr) => Output { code: Some(255), stdout: String::new(), stderr: stderr.to_owned() },
         }))
@@ -114,7 +114,7 @@ fn call(fake: &Fake, overrides: Value) -> Map<String, Value> {
 }
 
 fn files(fake: &Fake) -> [String; 4] {
-    [DATACENTER, backup::JOBS, mail::NOTIFICATIONS, mail::PASSWORDS].map(|path| fake.machine().read(path))
+    [DATACENTER, backup::JOBS_FILE, mail::NOTIFICATIONS_FILE, mail::PASSWORDS_FILE].map(|path| fake.machine().read(path))
 }
 
 #[test]
@@ -127,14 +127,14 @@ fn settings_are_applied_once_and_the_password_is_never_on_a_command_line() {
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, json!({}));
-    let did = json!([
+    let expected_changes = json!([
         "migrate guests over 10.88.0.0/24",
         "send Proxmox VE notifications to b@example.org, a@example.org via 10.88.0.25",
         "route notifications to the target sddc-mail",
         "back up all guests to nas at 02:00",
         "send a test message from pve1",
     ]);
-    assert_eq!(result.get("did"), Some(&did), "{result:?}");
+    assert_eq!(result.get("did"), Some(&expected_changes), "{result:?}");
     let [options, jobs, _, passwords] = files(&fake);
     assert_eq!(options, "migration: type=insecure,network=10.88.0.0/24\n");
     assert!(
@@ -148,16 +148,16 @@ fn settings_are_applied_once_and_the_password_is_never_on_a_command_line() {
 
 #[test]
 fn settings_that_would_not_work_are_refused_without_changes() {
-    let far = json!([{"name": "pve2", "address": "10.88.0.12", "info": {"node": "pve2", "addresses": [
+    let unreachable_nodes = json!([{"name": "pve2", "address": "10.88.0.12", "info": {"node": "pve2", "addresses": [
         {"interface": "nic1", "address": "10.88.0.12", "prefix": 24}
     ]}}]);
-    for (overrides, text) in [
+    for (overrides, expected) in [
         (
             json!({"migration_network": "10.99.0.0/24"}),
             "[ERROR migration-network] pve1 has no address in 10.99.0.0/24",
         ),
         (json!({"migration_network": "10.88.0.11"}), "is an address"),
-        (json!({"nodes": far}), "[ERROR migration-network] pve1 cannot reach the SSH port of pve2 at 10.88.0.12"),
+        (json!({"nodes": unreachable_nodes}), "[ERROR migration-network] pve1 cannot reach the SSH port of pve2 at 10.88.0.12"),
         (
             json!({"mail": {"to": ["a@b.c"], "server": "10.88.0.25"}}),
             "[ERROR mail-server] pve1 cannot reach the mail server",
@@ -187,8 +187,8 @@ fn settings_that_would_not_work_are_refused_without_changes() {
         let before = state(&fake);
         let result = call(&fake, overrides);
         assert!(
-            result.contains_key("failed") && result["msg"].as_str().unwrap().contains(text),
-            "{text}: {}",
+            result.contains_key("failed") && result["msg"].as_str().unwrap().contains(expected),
+            "{expected}: {}",
             result["msg"]
         );
         assert_unchanged(&fake, &before);
@@ -202,14 +202,14 @@ fn existing_backups_are_pruned_only_with_an_explicit_retention() {
     let result = call(&fake, json!({"backup_storage": "local", "backup_keep": "last=3"}));
     assert!(result["warnings"][0].as_str().unwrap().starts_with("[backup-shared]"), "{result:?}");
     call(&fake, json!({"backup_storage": "local", "backup_schedule": "03:00"}));
-    let jobs = fake.machine().read(backup::JOBS);
+    let jobs = fake.machine().read(backup::JOBS_FILE);
     assert!(jobs.contains("\tprune-backups keep-last=3\n") && jobs.contains("\tschedule 03:00\n"), "{jobs}");
 }
 
 #[test]
 fn backups_of_another_job_are_pruned_only_with_an_explicit_retention() {
     let fake = member();
-    fake.write(backup::JOBS, "vzdump: monthly\n\tstorage local\n");
+    fake.write(backup::JOBS_FILE, "vzdump: monthly\n\tstorage local\n");
     let refused = call(&fake, json!({"backup_storage": "local"}));
     assert!(refused["msg"].to_string().contains("is also used by backup job monthly"), "{refused:?}");
     assert_eq!(call(&fake, json!({"backup_storage": "local", "backup_keep": "monthly=12"}))["changed"], true);
@@ -223,7 +223,7 @@ fn job_has_no_retention_if_the_storage_or_backup_server_controls_it() {
         let fake = member();
         fake.write("/etc/pve/storage.cfg", storage);
         let result = call(&fake, json!({"backup_storage": "local"}));
-        let jobs = fake.machine().read(backup::JOBS);
+        let jobs = fake.machine().read(backup::JOBS_FILE);
         assert!(jobs.contains("sddc-nightly") && !jobs.contains("prune-backups"), "{result:?}: {jobs}");
     }
 }
@@ -232,17 +232,17 @@ fn job_has_no_retention_if_the_storage_or_backup_server_controls_it() {
 fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
     let fake = member();
     call(&fake, json!({}));
-    section(
+    edit_section(
         &mut fake.machine(),
-        backup::JOBS,
+        backup::JOBS_FILE,
         "vzdump: sddc-nightly",
         "set",
         &[("enabled", "0"), ("exclude", "100")],
     );
-    section(&mut fake.machine(), mail::NOTIFICATIONS, "smtp: sddc-mail", "set", &[("disable", "true")]);
-    section(
+    edit_section(&mut fake.machine(), mail::NOTIFICATIONS_FILE, "smtp: sddc-mail", "set", &[("disable", "true")]);
+    edit_section(
         &mut fake.machine(),
-        mail::NOTIFICATIONS,
+        mail::NOTIFICATIONS_FILE,
         "matcher: sddc-all",
         "set",
         &[("target", "chat"), ("match-severity", "error")],
@@ -260,26 +260,26 @@ fn manually_disabled_entries_are_enabled_and_manual_additions_are_preserved() {
 #[test]
 fn test_message_is_sent_until_accepted_and_again_when_the_credentials_change() {
     let fake = member();
-    fake.write(REFUSING, "");
+    fake.write(REJECT_MAIL_FILE, "");
     for _ in 0..2 {
         let msg = call(&fake, json!({}))["msg"].to_string();
         assert!(msg.contains("the mail server did not accept the test message: 535 bad login"), "{msg}");
     }
-    std::fs::remove_file(fake.path(REFUSING)).unwrap();
+    std::fs::remove_file(fake.path(REJECT_MAIL_FILE)).unwrap();
     assert_eq!(call(&fake, json!({}))["did"], json!(["send a test message from pve1"]));
-    let mut other = invocation_with(json!({})).params["mail"].clone();
-    other["password"] = json!("another");
-    assert_eq!(call(&fake, json!({"mail": other}))["did"][1], "send a test message from pve1");
+    let mut new_mail = invocation_with(json!({})).params["mail"].clone();
+    new_mail["password"] = json!("another");
+    assert_eq!(call(&fake, json!({"mail": new_mail}))["did"][1], "send a test message from pve1");
     call(&fake, json!({"mail": {"to": ["a@example.org"], "server": "10.88.0.25", "port": 587}}));
     assert!(!files(&fake).concat().contains("jane") && !files(&fake).concat().contains("another"));
 }
 
 #[test]
 fn request_is_retried_when_proxmox_ve_treats_the_port_as_a_string() {
-    let (fake, mut left) = (member(), 2);
+    let (fake, mut remaining_failures) = (member(), 2);
     fake.on(move |_, cmd| {
-        (left > 0 && cmd.line().contains("--port")).then(|| {
-            left -= 1;
+        (remaining_failures > 0 && cmd.line().contains("--port")).then(|| {
+            remaining_failures -= 1;
             let stderr = "error: invalid type: string \"587\", expected u16\n".to_owned();
             Ok(Output { code: Some(255), stdout: String::new(), stderr })
         })
@@ -307,14 +307,14 @@ fn unspecified_settings_are_preserved_and_absent_ones_are_removed() {
 fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
     let uninterrupted = member();
     call(&uninterrupted, json!({}));
-    for number in 1.. {
+    for kill_point in 1.. {
         let fake = member();
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation_with(json!({})))).is_some() {
-            assert!(number > 5);
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation_with(json!({})))).is_some() {
+            assert!(kill_point > 5);
             break;
         }
-        assert!(call(&fake, json!({})).contains_key("changed"), "killed at {number}");
-        assert_eq!(files(&fake), files(&uninterrupted), "killed at {number}");
+        assert!(call(&fake, json!({})).contains_key("changed"), "killed at {kill_point}");
+        assert_eq!(files(&fake), files(&uninterrupted), "killed at {kill_point}");
     }
 }
 
@@ -323,7 +323,7 @@ fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
 fn overdue_finding(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Option<String> {
     let fake = member();
     (100..104).for_each(|vmid| fake.machine().put_guest(vmid, "lxc", "pve1", "memory: 64\n"));
-    fake.write(backup::JOBS, format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")));
+    fake.write(backup::JOBS_FILE, format!("vzdump: j\n\tschedule 00:00\n\t{}\n", job.replace(", ", "\n\t")));
     fake.write("/etc/pve/user.cfg", "pool:web::101::\n");
     fake.write("/var/log/pve/tasks/active", tasks);
     fake.machine().begin_process(1);
@@ -336,13 +336,13 @@ fn overdue_finding(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Opti
         fake.write(&format!("/backups/{location}"), stored.join(","));
     }
     let node = fake.node();
-    let found = overdue::check_guests(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
-    let found = formats::check::Selection::default().evaluate(&overdue::CHECK, found);
-    assert_eq!(found.severity, formats::finding::Severity::Warning);
-    let words = found.finding.split(' ');
+    let result = overdue::check_guests(&node, &observe::gather::gather(&node, std::time::Duration::from_secs(1)))?;
+    let result = formats::check::Selection::default().evaluate(&overdue::CHECK, result);
+    assert_eq!(result.severity, formats::finding::Severity::Warning);
+    let tokens = result.finding.split(' ');
     Some(
-        words
-            .map(|word| if word.contains("T00:00:05Z") { "DATE)" } else { word })
+        tokens
+            .map(|token| if token.contains("T00:00:05Z") { "DATE)" } else { token })
             .collect::<Vec<_>>()
             .join(" "),
     )
@@ -351,17 +351,17 @@ fn overdue_finding(job: &str, backups: &[(&str, u32, u64)], tasks: &str) -> Opti
 #[test]
 fn guests_with_a_missed_backup_are_reported() {
     let backups = [("pve1-nas", 100, 0), ("pve1-nas", 100, 9), ("pve1-nas", 101, 1), ("pve1-nas", 102, 3)];
-    let found = |job: &str, tasks: &str| overdue_finding(job, &backups, tasks);
+    let finding_for = |job: &str, tasks: &str| overdue_finding(job, &backups, tasks);
     let reported =
         |guests: &str| Some(format!("guests without a recent backup on nas (job j, at 00:00): {guests}"));
     let finished = "UPID:pve1:1:2:3:vzdump::root@pam: 1 6A61F1E0 OK\n";
-    assert_eq!(found("storage nas, all 1", finished), reported("101 (last DATE) 102 (last DATE) 103 (none yet)"));
+    assert_eq!(finding_for("storage nas, all 1", finished), reported("101 (last backup DATE) 102 (last backup DATE) 103 (no backup yet)"));
     let running = "UPID:pve1:1:2A:3:vzdump::root@pam: 0\n";
-    assert_eq!(found("storage nas, all 1, exclude 103", running), reported("102 (last DATE)"));
-    assert_eq!(found("storage nas, pool web", ""), reported("101 (last DATE)"));
-    assert_eq!(found("storage nas, vmid 100,200", "").unwrap(), "");
+    assert_eq!(finding_for("storage nas, all 1, exclude 103", running), reported("102 (last backup DATE)"));
+    assert_eq!(finding_for("storage nas, pool web", ""), reported("101 (last backup DATE)"));
+    assert_eq!(finding_for("storage nas, vmid 100,200", "").unwrap(), "");
     for job in ["storage nas, all 1, enabled 0", "storage nas, all 1, node pve2", "storage nas, vmid 200"] {
-        assert_eq!(found(job, ""), None, "{job}");
+        assert_eq!(finding_for(job, ""), None, "{job}");
     }
 }
 
@@ -371,7 +371,7 @@ fn backups_on_another_node_count_and_an_offline_storage_is_not_treated_as_empty(
         overdue_finding("storage local, vmid 100", &[("pve1-local", 100, 5), ("pve2-local", 100, 0)], "").unwrap(),
         ""
     );
-    let gone =
+    let expected =
         "cannot list the backups of job j: pve1 cannot read storage gone: storage 'gone' is not online";
-    assert_eq!(overdue_finding("storage gone, all 1", &[], "").unwrap(), gone);
+    assert_eq!(overdue_finding("storage gone, all 1", &[], "").unwrap(), expected);
 }

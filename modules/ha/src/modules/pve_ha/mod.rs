@@ -51,60 +51,60 @@ fn check_and_apply(
 ) -> Result<Outcome, Failure> {
     names::ensure_root(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let current = steps.attempt(node, "read what is configured", || Config::read(node))?;
+    let current = steps.attempt(node, "read the HA configuration", || Config::read(node))?;
     let plan = crate::plan(&current, desired);
     let releases: BTreeSet<u32> =
         args.nodes.iter().filter_map(|node| Some(node.facts()?.version.as_ref()?.major)).collect();
     // The HA master may be a node with the older release, which does not support rules and would ignore them.
     if releases.len() > 1 && plan.after.rules != current.rules {
-        let text = "nothing was changed: HA rules cannot be changed until all nodes run the same release. Finish \
+        let message = "nothing was changed: HA rules cannot be changed until all nodes run the same release. Finish \
              sddc.pve.upgrade first";
-        return Err(Failure::new(text));
+        return Err(Failure::new(message));
     }
     if desired.rules.iter().any(|rule| rule.avoids_nodes() && !rule.is_absent())
         && plan.after.rules != current.rules
     {
         ensure_negative_node_affinity_supported(node, args)?;
     }
-    let checks = steps.attempt(node, "check whether it would work", || run_checks(node, args, &plan))?;
-    let lines: Vec<&str> = plan.steps.iter().map(|step| step.line.as_str()).collect();
+    let checks = steps.attempt(node, "run the checks", || run_checks(node, args, &plan))?;
+    let changes: Vec<&str> = plan.steps.iter().map(|step| step.description.as_str()).collect();
     let refusals = fatal_lines(&checks);
     // Failed checks do not block changes that only remove something or reduce what HA has to do.
     if plan.extends_ha() && !refusals.is_empty() {
-        let text = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
-        return Err(Failure::new(text).with("checks", &checks).with("refusals", refusals));
+        let message = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
+        return Err(Failure::new(message).with("checks", &checks).with("refusals", refusals));
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
     if !plan.steps.is_empty() && !is_check {
         args.audit.ensure_writable(node)?;
-        let result = steps.attempt(node, "change what differs", || crate::apply(node, desired, deadline));
+        let result = steps.attempt(node, "apply the changes", || crate::apply(node, desired, deadline));
         let entry = Entry {
             cluster: args.cluster_name.clone(),
             operation: "high_availability".to_owned(),
-            subjects: lines.iter().map(|line| (*line).to_owned()).collect(),
+            subjects: changes.iter().map(|change| (*change).to_owned()).collect(),
             duration: steps.elapsed(node),
             ..Entry::default()
         };
         args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
-    let msg = match (lines.is_empty(), is_check) {
+    let msg = match (changes.is_empty(), is_check) {
         (true, _) => "the HA configuration is up to date".to_owned(),
-        (_, true) => format!("it would {}", lines.join("; ")),
-        (_, false) => format!("done: {}", lines.join("; ")),
+        (_, true) => format!("a real run would {}", changes.join("; ")),
+        (_, false) => format!("done: {}", changes.join("; ")),
     };
-    let outcome = Outcome::new(!lines.is_empty(), msg);
+    let outcome = Outcome::new(!changes.is_empty(), msg);
     let outcome = diffs(&current, &plan.after).into_iter().fold(outcome, Outcome::diff);
-    Ok(outcome.with("did", &lines).with("checks", checks).with("refusals", refusals))
+    Ok(outcome.with("did", &changes).with("checks", checks).with("refusals", refusals))
 }
 
 /// Fails unless all nodes support negative node affinity. An older manager would treat the nodes to avoid as the
 /// preferred nodes.
 fn ensure_negative_node_affinity_supported(node: &Node, args: &Args) -> anyhow::Result<()> {
-    let own = gather(node, COMMAND_TIMEOUT);
-    for facts in args.nodes.iter().filter_map(|node| node.facts()).chain([&own]) {
+    let own_facts = gather(node, COMMAND_TIMEOUT);
+    for facts in args.nodes.iter().filter_map(|node| node.facts()).chain([&own_facts]) {
         let Some(version) = facts.version.as_ref().map(|version| &version.manager) else { continue };
-        let numbers: Vec<u32> = version.split(['.', '-', '~']).map_while(|word| word.parse().ok()).collect();
+        let numbers: Vec<u32> = version.split(['.', '-', '~']).map_while(|component| component.parse().ok()).collect();
         ensure!(
             numbers[..] >= [9, 2, 6][..],
             "nothing was changed: a rule with nodes to avoid requires pve-manager 9.2.6, but {} has {version}. \
@@ -119,8 +119,8 @@ fn ensure_negative_node_affinity_supported(node: &Node, args: &Args) -> anyhow::
 fn run_checks(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
     let facts = gather(node, COMMAND_TIMEOUT);
     let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == args.cluster_name) else {
-        let own = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
-        bail!("this node is in cluster {own:?}, not in {:?}", args.cluster_name);
+        let actual_name = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
+        bail!("this node is in cluster {actual_name:?}, not in {:?}", args.cluster_name);
     };
     let subject = Subject {
         node,
@@ -148,12 +148,12 @@ fn diffs(before: &Config, after: &Config) -> Vec<Diff> {
         let text = config.shutdown_policy.as_ref().map(|policy| format!("ha: shutdown_policy={policy}\n"));
         text.unwrap_or_default()
     };
-    let texts = [
-        (crate::RESOURCES, render(&before.resources), render(&after.resources)),
-        (crate::RULES, render(&before.rules), render(&after.rules)),
+    let files = [
+        (crate::RESOURCES_FILE, render(&before.resources), render(&after.resources)),
+        (crate::RULES_FILE, render(&before.rules), render(&after.rules)),
         (formats::pmxcfs::DATACENTER, policy(before), policy(after)),
     ];
-    let changed = texts.into_iter().filter(|(_, before, after)| before != after);
+    let changed = files.into_iter().filter(|(_, before, after)| before != after);
     changed.map(|(path, before, after)| Diff::text(path, before, after)).collect()
 }
 

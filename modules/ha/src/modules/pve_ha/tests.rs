@@ -14,26 +14,26 @@ use serde_json::{Map, Value, json};
 use super::*;
 
 /// Emulates the `ha-manager` and `pvesh` commands that change the configuration.
-fn manage(machine: &mut Machine, words: &[&str]) {
-    let (path, kind, id, rest) = match words {
+fn emulate_command(machine: &mut Machine, args: &[&str]) {
+    let (path, kind, id, options) = match args {
         ["pvesh", "set", "/cluster/options", "--ha", value] => {
             return machine.write(formats::pmxcfs::DATACENTER, format!("keyboard: en-us\nha: {value}\n"));
         }
-        ["ha-manager", "rules", "add" | "set", kind, id, rest @ ..] => (crate::RULES, *kind, *id, Some(rest)),
-        ["ha-manager", "rules", "remove", id] => (crate::RULES, "", *id, None),
-        ["ha-manager", "add" | "set", sid, rest @ ..] => {
+        ["ha-manager", "rules", "add" | "set", kind, id, options @ ..] => (crate::RULES_FILE, *kind, *id, Some(options)),
+        ["ha-manager", "rules", "remove", id] => (crate::RULES_FILE, "", *id, None),
+        ["ha-manager", "add" | "set", sid, options @ ..] => {
             let (kind, id) = sid.split_once(':').unwrap();
-            (crate::RESOURCES, kind, id, Some(rest))
+            (crate::RESOURCES_FILE, kind, id, Some(options))
         }
-        ["ha-manager", "remove", sid] => (crate::RESOURCES, "", sid.split_once(':').unwrap().1, None),
+        ["ha-manager", "remove", sid] => (crate::RESOURCES_FILE, "", sid.split_once(':').unwrap().1, None),
         other => panic!("{other:?}"),
     };
     let mut sections = parse(machine.read(path).as_bytes());
-    let existing = sections.iter().position(|section| section.id == id).map(|at| sections.remove(at));
-    if let Some(rest) = rest {
-        let new = || Section { kind: kind.to_owned(), id: id.to_owned(), values: BTreeMap::new() };
-        let mut section = existing.unwrap_or_else(new);
-        for pair in rest.chunks(2) {
+    let existing = sections.iter().position(|section| section.id == id).map(|index| sections.remove(index));
+    if let Some(options) = options {
+        let new_section = || Section { kind: kind.to_owned(), id: id.to_owned(), values: BTreeMap::new() };
+        let mut section = existing.unwrap_or_else(new_section);
+        for pair in options.chunks(2) {
             match pair[0] {
                 "--delete" => pair[1].split(',').for_each(|key| drop(section.values.remove(key))),
                 key => drop(section.values.insert(key[2..].to_owned(), pair[1].to_owned())),
@@ -53,21 +53,21 @@ fn member() -> (Fake, Arc<AtomicBool>) {
     fake.write("/etc/pve/storage.cfg", "dir: local\n\tpath /a\n\nnfs: nas\n\tserver x\n");
     fake.machine().put_guest(100, "qemu", "pve1", "memory: 2048\nscsi0: nas:100/a.qcow2\n");
     fake.machine().put_guest(101, "lxc", "pve2", "memory: 512\nrootfs: nas:101/a.raw\n");
-    let refuses = Arc::new(AtomicBool::new(false));
-    let is_refusing = refuses.clone();
+    let reject_commands = Arc::new(AtomicBool::new(false));
+    let is_refusing = reject_commands.clone();
     fake.on(move |machine, cmd| {
-        let words: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
-        let ["LC_ALL=C.UTF-8", words @ ..] = words.as_slice() else { return None };
+        let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
+        let ["LC_ALL=C.UTF-8", args @ ..] = args.as_slice() else { return None };
         if is_refusing.load(Ordering::SeqCst) {
             let stderr = "create resource failed: cfs-lock 'domain-ha' error: no quorum!\n".to_owned();
             return Some(Ok(Output { code: Some(0), stdout: String::new(), stderr }));
         }
-        manage(machine, words);
+        emulate_command(machine, args);
         Some(Ok(Output { code: Some(0), ..Output::default() }))
     });
     // Running any command makes the fake pmxcfs derive its state from the files.
     let _ = gather(&fake.node(), Duration::from_secs(1));
-    (fake, refuses)
+    (fake, reject_commands)
 }
 
 fn full_args() -> Value {
@@ -90,22 +90,22 @@ fn resources_rules_and_policy_are_applied_once() {
     let predicted = run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, full_args()), true)).unwrap();
     assert!(predicted.changed);
     let paths: Vec<_> = predicted.diff.iter().filter_map(|diff| diff.after_header.as_deref()).collect();
-    assert_eq!(paths, [crate::RESOURCES, crate::RULES, formats::pmxcfs::DATACENTER]);
+    assert_eq!(paths, [crate::RESOURCES_FILE, crate::RULES_FILE, formats::pmxcfs::DATACENTER]);
     assert_unchanged(&fake, &before);
 
     let result = call(&fake, full_args());
-    let did = json!([
+    let expected_changes = json!([
         "set the shutdown policy to migrate",
         "add vm:100",
         "add ct:101 with comment Müllers – DNS: 100 %, max_restart 2",
         "add rule apart: ct:101, vm:100 on separate nodes"
     ]);
-    assert_eq!(result["did"], did, "{result:?}");
+    assert_eq!(result["did"], expected_changes, "{result:?}");
     let audit_log = std::fs::read_to_string(fake.path("/var/log/pve-cluster-audit.jsonl")).unwrap();
     assert!(audit_log.contains("\"high_availability\""), "{audit_log}");
-    let again = call(&fake, full_args());
+    let rerun = call(&fake, full_args());
     assert_eq!(
-        (&again["changed"], &again["msg"]),
+        (&rerun["changed"], &rerun["msg"]),
         (&json!(false), &json!("the HA configuration is up to date"))
     );
 }
@@ -130,7 +130,7 @@ fn plan_that_would_not_work_is_refused_without_changes() {
             "vm:102 cannot start on pve1, pve2 without scsi0 on local",
         ),
     ];
-    for (key, value, text) in cases {
+    for (key, value, expected) in cases {
         let (fake, _) = member();
         fake.machine().put_guest(102, "qemu", "pve3", "scsi0: local:102/a.qcow2\n");
         let before = state(&fake);
@@ -138,7 +138,7 @@ fn plan_that_would_not_work_is_refused_without_changes() {
         args[key] = value;
         let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
         assert!(
-            msg.starts_with("nothing was changed: HA would not work\n") && msg.contains(text),
+            msg.starts_with("nothing was changed: HA would not work\n") && msg.contains(expected),
             "{msg}"
         );
         assert_unchanged(&fake, &before);
@@ -148,7 +148,7 @@ fn plan_that_would_not_work_is_refused_without_changes() {
 #[test]
 fn invalid_arguments_are_reported_before_the_node_is_inspected() {
     let (fake, _) = member();
-    for (key, value, text) in [
+    for (key, value, expected) in [
         ("resources", json!(["100"]), "\"100\" is not a resource"),
         ("resources", json!(["vm:100", "vm:100"]), "specified more than once"),
         ("resources", json!([{"name": "vm:100", "state": "absent"}]), "rule apart refers to it"),
@@ -157,7 +157,7 @@ fn invalid_arguments_are_reported_before_the_node_is_inspected() {
         let mut args = full_args();
         args[key] = value;
         let msg = call(&fake, args)["msg"].as_str().unwrap().to_owned();
-        assert!(msg.contains(text), "{msg}");
+        assert!(msg.contains(expected), "{msg}");
     }
 }
 
@@ -179,8 +179,8 @@ fn failed_check_is_only_a_warning_when_ignored_or_when_removing_resources() {
 
 #[test]
 fn unapplied_change_is_reported_regardless_of_the_exit_code() {
-    let (fake, refuses) = member();
-    refuses.store(true, Ordering::SeqCst);
+    let (fake, reject_commands) = member();
+    reject_commands.store(true, Ordering::SeqCst);
     let msg = call(&fake, json!({"cluster_name": "oracle", "resources": ["vm:100"]}))["msg"].to_string();
     assert!(msg.contains("Proxmox VE failed to add vm:100: create resource failed: cfs-lock"), "{msg}");
 }
@@ -190,22 +190,22 @@ fn rerun_after_a_kill_at_any_command_matches_an_uninterrupted_run() {
     let (uninterrupted, _) = member();
     call(&uninterrupted, full_args());
     let expected = state(&uninterrupted);
-    for number in 1.. {
+    for kill_point in 1.. {
         let (fake, _) = member();
-        if killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, full_args()))).is_some() {
-            assert!(number > 4);
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &invocation(&MODULE, full_args()))).is_some() {
+            assert!(kill_point > 4);
             break;
         }
         let result = call(&fake, full_args());
-        assert!(result.get("failed").is_none(), "killed at {number}: {result:?}");
-        let text = |state: &BTreeMap<std::path::PathBuf, String>| -> Vec<String> {
+        assert!(result.get("failed").is_none(), "killed at {kill_point}: {result:?}");
+        let ha_files = |state: &BTreeMap<std::path::PathBuf, String>| -> Vec<String> {
             state
                 .iter()
                 .filter(|(path, _)| path.to_string_lossy().contains("/ha/"))
-                .map(|(_, text)| text.clone())
+                .map(|(_, content)| content.clone())
                 .collect()
         };
-        assert_eq!(text(&state(&fake)), text(&expected), "killed at {number}");
+        assert_eq!(ha_files(&state(&fake)), ha_files(&expected), "killed at {kill_point}");
     }
 }
 

@@ -28,7 +28,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     steps.finish(node, result)
 }
 
-fn entry(args: &Args, operation: &str, duration: f64) -> Entry {
+fn audit_entry(args: &Args, operation: &str, duration: f64) -> Entry {
     Entry {
         cluster: args.cluster_name.clone(),
         operation: operation.to_owned(),
@@ -56,55 +56,55 @@ fn disarm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> any
     );
     if is_check {
         let is_needed = disarm::is_needed(node)?;
-        let text = match is_needed {
+        let message = match is_needed {
             true => "HA would be disarmed",
             false => "no node would fence itself if quorum were lost",
         };
-        return Ok(Outcome::new(is_needed, text).with("disarmed", false));
+        return Ok(Outcome::new(is_needed, message).with("disarmed", false));
     }
     args.audit.ensure_writable(node)?;
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let result =
-        steps.attempt(node, "disarm high availability", || disarm::disarm(node, args.lifetime, deadline));
+        steps.attempt(node, "disarm HA", || disarm::disarm(node, args.lifetime, deadline));
     let outcome = match result {
         Ok(Disarmed::NotNeeded) => {
-            let text = "no node would fence itself if quorum were lost";
-            return Ok(Outcome::unchanged(text).with("disarmed", false));
+            let message = "no node would fence itself if quorum were lost";
+            return Ok(Outcome::unchanged(message).with("disarmed", false));
         }
         Ok(Disarmed::Externally) => {
-            let text = "HA was already disarmed outside this collection and will not be rearmed automatically";
-            return Ok(Outcome::unchanged(text).with("disarmed", true));
+            let message = "HA was already disarmed outside this collection and will not be rearmed automatically";
+            return Ok(Outcome::unchanged(message).with("disarmed", true));
         }
         Ok(Disarmed::ByCollection) => {
-            let text = format!("HA is disarmed for at most {} s", args.lifetime);
-            Ok(Outcome::changed(text).with("disarmed", true))
+            let message = format!("HA is disarmed for at most {} s", args.lifetime);
+            Ok(Outcome::changed(message).with("disarmed", true))
         }
         Err(error) => Err(error),
     };
-    let entry = entry(args, "disarm_high_availability", steps.elapsed(node));
+    let entry = audit_entry(args, "disarm_high_availability", steps.elapsed(node));
     args.audit.record_result(node, entry, outcome, &mut steps.warnings)
 }
 
 fn rearm_ha(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
     names::ensure_root(node)?;
     if is_check {
-        let is_due = disarm::is_due(node);
-        let text = if is_due { "HA would be rearmed" } else { "HA is not disarmed by this collection" };
-        return Ok(Outcome::new(is_due, text).with("disarmed", is_due));
+        let is_pending = disarm::is_rearm_pending(node);
+        let message = if is_pending { "HA would be rearmed" } else { "HA has not been disarmed by this collection" };
+        return Ok(Outcome::new(is_pending, message).with("disarmed", is_pending));
     }
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     // The audit log is not checked first, because an unwritable log is no reason to leave HA disarmed.
-    let has_armed = steps.attempt(node, "arm high availability", || disarm::arm(node, deadline))?;
+    let has_armed = steps.attempt(node, "rearm HA", || disarm::arm(node, deadline))?;
     // Check for frozen resources in any case, because the node's timer or an administrator may have armed HA before
     // this task.
     let frozen = disarm::frozen_warning(node)
         .unwrap_or_else(|error| Some(format!("cannot check for frozen HA resources: {error:#}")));
     steps.warnings.extend(frozen);
     if !has_armed {
-        return Ok(Outcome::unchanged("HA is not disarmed by this collection").with("disarmed", false));
+        return Ok(Outcome::unchanged("HA has not been disarmed by this collection").with("disarmed", false));
     }
     let entry =
-        Entry { result: "succeeded".to_owned(), ..entry(args, "arm_high_availability", steps.elapsed(node)) };
+        Entry { result: "succeeded".to_owned(), ..audit_entry(args, "arm_high_availability", steps.elapsed(node)) };
     module_support::audit::record_or_warn(node, entry, &mut steps.warnings);
     Ok(Outcome::changed("HA has been rearmed").with("disarmed", false))
 }

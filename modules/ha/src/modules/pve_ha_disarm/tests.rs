@@ -10,23 +10,23 @@ use host::paths::HA_DISARMED;
 use serde_json::{Map, Value, json};
 
 use super::*;
-use crate::disarm::{ARM, arm_as_unit};
+use crate::disarm::{REARM_UNIT, arm_as_unit};
 
-const MANAGER: &str = "/etc/pve/ha/manager_status";
-const LRM: &str = "/etc/pve/nodes/pve1/lrm_status";
+const MANAGER_STATUS: &str = "/etc/pve/ha/manager_status";
+const LRM_STATUS: &str = "/etc/pve/nodes/pve1/lrm_status";
 
-fn manage(machine: &mut Machine, words: &[&str]) {
-    let (disarm, lrm) = match words {
+fn emulate_ha_manager(machine: &mut Machine, args: &[&str]) {
+    let (disarm, lrm) = match args {
         ["crm-command", "disarm-ha", "freeze"] => {
             (json!({"mode": "freeze", "state": "disarmed"}), "wait_for_agent_lock")
         }
         ["crm-command", "arm-ha"] => (Value::Null, "active"),
         other => panic!("{other:?}"),
     };
-    let mut status: Value = serde_json::from_str(&machine.read(MANAGER)).unwrap();
+    let mut status: Value = serde_json::from_str(&machine.read(MANAGER_STATUS)).unwrap();
     status["disarm"] = disarm;
-    machine.write(MANAGER, status.to_string());
-    machine.write(LRM, json!({"mode": "active", "state": lrm}).to_string());
+    machine.write(MANAGER_STATUS, status.to_string());
+    machine.write(LRM_STATUS, json!({"mode": "active", "state": lrm}).to_string());
 }
 
 /// Returns a member with an active watchdog, which would fence itself without quorum.
@@ -37,12 +37,12 @@ fn member() -> Fake {
         "Package: pve-ha-manager\nStatus: install ok installed\nVersion: 5.2.0\n",
     );
     fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\n");
-    fake.write(MANAGER, r#"{"master_node":"pve1","timestamp":1795359600}"#);
-    fake.write(LRM, r#"{"mode":"active","state":"active"}"#);
+    fake.write(MANAGER_STATUS, r#"{"master_node":"pve1","timestamp":1795359600}"#);
+    fake.write(LRM_STATUS, r#"{"mode":"active","state":"active"}"#);
     fake.on(|machine, cmd| {
-        let words: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
+        let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
         (cmd.program == "ha-manager").then(|| {
-            manage(machine, &words);
+            emulate_ha_manager(machine, &args);
             Ok(Output { code: Some(0), ..Output::default() })
         })
     });
@@ -56,15 +56,15 @@ fn call(fake: &Fake, state: &str) -> Map<String, Value> {
 }
 
 fn is_disarmed(fake: &Fake) -> bool {
-    fake.machine().read(MANAGER).contains("disarmed")
+    fake.machine().read(MANAGER_STATUS).contains("disarmed")
 }
 
 fn is_clean(fake: &Fake) -> bool {
-    let timer = fake.path(&ARM.path("timer"));
-    !fake.path(HA_DISARMED).exists() && !fake.path(&ARM.path("service")).exists() && !timer.exists()
+    let timer = fake.path(&REARM_UNIT.path("timer"));
+    !fake.path(HA_DISARMED).exists() && !fake.path(&REARM_UNIT.path("service")).exists() && !timer.exists()
 }
 
-/// Takes the other member offline, which loses quorum, or brings it back online.
+/// Takes the other member offline, so that quorum is lost, or brings it back online.
 fn set_quorate(fake: &Fake, is_quorate: bool) {
     fake.machine().online = if is_quorate { None } else { Some(BTreeSet::new()) };
     refresh(fake);
@@ -84,7 +84,7 @@ fn disarming_and_rearming_leaves_nothing_behind() {
     assert_unchanged(&fake, &before);
     assert_eq!(call(&fake, "present")["changed"], true);
     assert!(is_disarmed(&fake) && fake.path(HA_DISARMED).exists());
-    let timer = fake.machine().read(&ARM.path("timer"));
+    let timer = fake.machine().read(&REARM_UNIT.path("timer"));
     assert!(timer.contains("OnActiveSec=900"), "{timer}");
     assert_eq!(call(&fake, "absent")["changed"], true);
     assert!(!is_disarmed(&fake) && is_clean(&fake));
@@ -94,7 +94,7 @@ fn disarming_and_rearming_leaves_nothing_behind() {
 #[test]
 fn externally_disarmed_ha_stays_disarmed() {
     let fake = member();
-    manage(&mut fake.machine(), &["crm-command", "disarm-ha", "freeze"]);
+    emulate_ha_manager(&mut fake.machine(), &["crm-command", "disarm-ha", "freeze"]);
     assert_eq!(call(&fake, "present")["disarmed"], true);
     assert_eq!(call(&fake, "absent")["changed"], false);
     assert!(is_disarmed(&fake) && is_clean(&fake));
@@ -115,11 +115,11 @@ fn old_manager_is_refused_without_changes_and_with_manual_instructions() {
 
 #[test]
 fn nothing_is_done_without_a_cluster_or_resources() {
-    let alone = Fake::standalone("pve1", "10.88.0.11");
-    let unused = member();
-    unused.write("/etc/pve/ha/resources.cfg", "");
-    unused.write(LRM, r#"{"mode":"active","state":"wait_for_agent_lock"}"#);
-    for fake in [alone, unused] {
+    let standalone = Fake::standalone("pve1", "10.88.0.11");
+    let without_resources = member();
+    without_resources.write("/etc/pve/ha/resources.cfg", "");
+    without_resources.write(LRM_STATUS, r#"{"mode":"active","state":"wait_for_agent_lock"}"#);
+    for fake in [standalone, without_resources] {
         let before = state(&fake);
         assert_eq!(call(&fake, "present")["changed"], false);
         assert_unchanged(&fake, &before);
@@ -134,7 +134,7 @@ fn failure_to_disarm_is_reported_and_rolled_back() {
     });
     let result = call(&fake, "present");
     let msg = result["msg"].as_str().unwrap();
-    assert!(msg.contains("armed as before") && msg.contains("still active on pve1"), "{msg}");
+    assert!(msg.contains("remains armed") && msg.contains("still active on pve1"), "{msg}");
     assert!(fake.calls().iter().any(|line| line == "ha-manager crm-command arm-ha"));
     assert!(is_clean(&fake));
 }
@@ -171,7 +171,7 @@ fn unit_waits_for_pmxcfs_at_boot() {
     call(&fake, "present");
     fake.machine().stop("pve-cluster.service");
     arm_as_unit(&fake.node()).unwrap_err();
-    assert!(fake.path(&ARM.path("service")).exists(), "the unit was removed before HA was rearmed");
+    assert!(fake.path(&REARM_UNIT.path("service")).exists(), "the unit was removed before HA was rearmed");
     fake.machine().start("pve-cluster.service");
     arm_as_unit(&fake.node()).unwrap();
     assert!(!is_disarmed(&fake) && is_clean(&fake));
@@ -189,16 +189,17 @@ fn unit_waits_for_a_running_operation() {
 
 #[test]
 fn ha_is_rearmed_after_a_kill_at_any_command() {
-    for number in 1.. {
+    for kill_point in 1.. {
         let fake = member();
         let args = invocation(&MODULE, json!({"cluster_name": "oracle"}));
-        let is_finished = killed_at(&fake, number, |node| run_module(run, node, &args)).is_some();
-        // Disarmed HA must always have the unit installed, which runs when the timer expires or at the next boot.
-        assert!(!is_disarmed(&fake) || ARM.is_scheduled(&fake.node()), "killed at {number}: rearming is not scheduled");
+        let is_finished = killed_at(&fake, kill_point, |node| run_module(run, node, &args)).is_some();
+        // Whenever HA is disarmed, the unit that rearms it must be installed. The unit runs when the timer expires or
+        // at the next boot.
+        assert!(!is_disarmed(&fake) || REARM_UNIT.is_scheduled(&fake.node()), "killed at {kill_point}: rearming is not scheduled");
         arm_as_unit(&fake.node()).unwrap();
-        assert!(!is_disarmed(&fake) && is_clean(&fake), "killed at {number}");
+        assert!(!is_disarmed(&fake) && is_clean(&fake), "killed at {kill_point}");
         if is_finished {
-            assert!(number > 3);
+            assert!(kill_point > 3);
             break;
         }
     }
@@ -209,11 +210,11 @@ fn ha_stays_disarmed_while_a_member_with_resources_is_offline() {
     let mut conf = formats::corosync_conf::CorosyncConf::parse(&conf_with_second_node()).unwrap();
     let links = [(0, "10.88.0.13".to_owned())].into();
     conf.upsert_node(&formats::corosync_conf::ConfNode { name: "pve3".into(), nodeid: 3, votes: 1, links });
-    for (home, is_armed) in [("pve3", false), ("pve2", true)] {
+    for (resource_node, is_armed) in [("pve3", false), ("pve2", true)] {
         let fake = member();
         fake.write("/etc/pve/corosync.conf", conf.render());
         fake.write("/etc/corosync/corosync.conf", conf.render());
-        fake.write("/etc/pve/.vmlist", json!({"ids": {"100": {"node": home, "type": "qemu"}}}).to_string());
+        fake.write("/etc/pve/.vmlist", json!({"ids": {"100": {"node": resource_node, "type": "qemu"}}}).to_string());
         refresh(&fake);
         assert_eq!(call(&fake, "present")["changed"], true);
         fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
@@ -237,7 +238,7 @@ fn resources_still_frozen_after_arming_are_reported_with_a_remedy() {
     fake.write("/etc/pve/corosync.conf", conf.render());
     fake.write("/etc/corosync/corosync.conf", conf.render());
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve3", "type": "qemu"}}}"#);
-    fake.write(MANAGER, r#"{"service_status": {"vm:100": {"node": "pve3", "state": "freeze"}}}"#);
+    fake.write(MANAGER_STATUS, r#"{"service_status": {"vm:100": {"node": "pve3", "state": "freeze"}}}"#);
     refresh(&fake);
     call(&fake, "present");
     fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
@@ -245,7 +246,7 @@ fn resources_still_frozen_after_arming_are_reported_with_a_remedy() {
     let refusal = call(&fake, "absent")["msg"].to_string();
     assert!(refusal.contains("arm-ha") && refusal.contains("--state ignored"), "{refusal}");
 
-    manage(&mut fake.machine(), &["crm-command", "arm-ha"]);
+    emulate_ha_manager(&mut fake.machine(), &["crm-command", "arm-ha"]);
     let logged = arm_as_unit(&fake.node()).unwrap();
     assert!(logged.contains("vm:100 on pve3"), "{logged}");
     let warnings = || {

@@ -188,10 +188,10 @@ fn later_failure_is_resumed_and_the_reboot_waits_until_the_node_can_boot() {
 #[test]
 fn upgrade_is_complete_when_ha_groups_have_been_converted_to_rules() {
     let fake = member();
-    fake.write(ha::GROUPS, "group: left\n\tnodes pve1\n");
+    fake.write(ha::GROUPS_FILE, "group: left\n\tnodes pve1\n");
     // Without HA resources, no manager is active to convert the groups.
     assert_eq!(call(&fake, "complete")["changed"], false);
-    fake.write(ha::RESOURCES, "ct: 100\n\tgroup left\n");
+    fake.write(ha::RESOURCES_FILE, "ct: 100\n\tgroup left\n");
     let args = json!({"cluster_name": "oracle", "to": 9, "state": "complete", "timeout": 10});
     assert_fails(&fields(run_module(run, &fake.node(), &invocation(&MODULE, args))), "groups.cfg still contains 1 group(s)");
 }

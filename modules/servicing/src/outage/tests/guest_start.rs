@@ -38,7 +38,7 @@ fn late_storage(fake: &Fake, seconds: u64) {
 fn shut_down_with_ha() -> Fake {
     let fake = member();
     with_ha(&fake);
-    fake.write(ha::RESOURCES, "vm: 100\n\tstate started\n");
+    fake.write(ha::RESOURCES_FILE, "vm: 100\n\tstate started\n");
     shut_down(&fake, false);
     fake
 }
@@ -146,7 +146,7 @@ fn ha_is_armed_without_a_failed_guest_after_an_hour_and_a_later_run_starts_it() 
     fake.node().sleep(Duration::from_secs(2000));
     assert_eq!(start(&fake, &[])["started"], json!([100]));
     assert_eq!(
-        (running(&fake), fake.machine().read(ha::RESOURCES)),
+        (running(&fake), fake.machine().read(ha::RESOURCES_FILE)),
         (vec![101, 100], "vm: 100\n\tstate started\n".into())
     );
 }

@@ -50,7 +50,7 @@ fn replication_is_enabled_only_if_the_target_has_no_newer_copy() {
         );
         assert_eq!(fake.machine().read(REPLICATION) == DISABLED, warning.is_some(), "{remote_datasets}");
         assert_eq!(running(&fake).is_empty(), warning == newer, "{remote_datasets}");
-        let is_stopped = fake.machine().read(ha::RESOURCES).starts_with("vm: 100\n\tstate stopped");
+        let is_stopped = fake.machine().read(ha::RESOURCES_FILE).starts_with("vm: 100\n\tstate stopped");
         assert_eq!(is_stopped, warning == newer, "{remote_datasets}");
     }
 }
@@ -68,11 +68,11 @@ fn last_member_releases_jobs_and_ha_and_keeps_entries_added_since_the_restore() 
         start(&fake, &[])["msg"].to_string().contains("stay held back until sddc.pve.start has run on pve3")
     );
     assert!(
-        !fake.path(ha::RESOURCES).exists() && !fake.machine().read("/etc/pve/vzdump.cron").contains("--all")
+        !fake.path(ha::RESOURCES_FILE).exists() && !fake.machine().read("/etc/pve/vzdump.cron").contains("--all")
     );
 
     start(&fake, &[]);
-    assert_eq!(fake.machine().read(ha::RESOURCES), "vm: 100\n\nvm: 102\n\tstate stopped\n\n");
+    assert_eq!(fake.machine().read(ha::RESOURCES_FILE), "vm: 100\n\nvm: 102\n\tstate stopped\n\n");
     let jobs = std::fs::read(fake.path("/etc/pve/jobs.cfg")).unwrap();
     assert_eq!(jobs, b"vzdump: nightly\n\tcomment n\xe4chtlich\n\nvzdump: added\n\tall 1\n\n");
     assert!(fake.machine().read("/etc/pve/vzdump.cron").contains("root vzdump --all"));
@@ -88,7 +88,7 @@ fn release_killed_at_any_point_never_starts_the_older_copy() {
         let result = start(&fake, &[]);
         assert!(result.contains_key("changed") && running(&fake).is_empty(), "killed at {command_number}: {result:?}");
         assert_eq!(fake.machine().read(REPLICATION), DISABLED, "killed at {command_number}");
-        assert_eq!(fake.machine().read(ha::RESOURCES).matches("state stopped").count(), 2, "killed at {command_number}");
+        assert_eq!(fake.machine().read(ha::RESOURCES_FILE).matches("state stopped").count(), 2, "killed at {command_number}");
         if has_finished {
             assert!(command_number > 5, "{command_number}");
             break;
@@ -119,7 +119,7 @@ fn cluster_is_not_released_while_a_member_is_offline() {
     let fake = restored(REPLICA_DATASETS.to_owned());
     fake.machine().online = Some(["pve2".to_owned()].into());
     assert!(start(&fake, &[])["msg"].to_string().contains("until sddc.pve.start has run on pve3"));
-    assert!(!fake.path(ha::RESOURCES).exists());
+    assert!(!fake.path(ha::RESOURCES_FILE).exists());
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn guest_with_a_newer_replica_does_not_start_at_the_next_boot() {
 fn reinstated() -> Fake {
     let fake = member();
     fake.machine().guests.running.clear();
-    fake.write(ha::RESOURCES, "vm: 100\n\tstate started\n");
+    fake.write(ha::RESOURCES_FILE, "vm: 100\n\tstate started\n");
     fake.write(VM_100, "scsi0: nas:100/vm-100-disk-0.raw\n");
     fake.answer("pvesm status", 0, "nas nfs inactive 0 0 0 0%\n");
     Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
@@ -165,7 +165,7 @@ fn lrm_of_a_reinstalled_node_starts_only_when_its_guests_have_their_storage() {
     fake.answer("pvesm status", 0, "nas nfs active 9 9 9 1%\n");
     assert_eq!(start(&fake, &[])["changed"], true);
     assert!(has_started_lrm(&fake) && !is_holding(&fake.node()));
-    assert_eq!(fake.machine().read(ha::RESOURCES), "vm: 100\n\tstate started\n");
+    assert_eq!(fake.machine().read(ha::RESOURCES_FILE), "vm: 100\n\tstate started\n");
 }
 
 #[test]

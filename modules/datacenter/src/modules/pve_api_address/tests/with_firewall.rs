@@ -6,7 +6,7 @@ use super::*;
 
 const EXISTING_CONFIG: &str = "[OPTIONS]\n\nenable: 1\n\n[RULES]\n\nIN SSH(ACCEPT) -log nolog # the office\n";
 const RULE: &str = "IN ACCEPT -source 10.88.0.11,10.88.0.12,10.88.0.13 -p 112 # sddc.pve.datacenter\n";
-const LISTING: &str = "iptables -w -S PVEFW-HOST-IN";
+const LIST_RULES_COMMAND: &str = "iptables -w -S PVEFW-HOST-IN";
 
 /// Returns a member with `text` as its `cluster.fw`. Once the VRRP rules are written, its firewall lists them from poll
 /// number `loaded_at` onwards.
@@ -30,7 +30,7 @@ fn member_with_firewall(text: &str, loaded_at: u32, protocol: &'static str) -> F
 
 fn start_positions(fake: &Fake) -> Vec<usize> {
     let calls = fake.calls().into_iter().enumerate();
-    calls.filter(|(_, line)| line.starts_with("systemctl enable --now")).map(|(at, _)| at).collect()
+    calls.filter(|(_, line)| line.starts_with("systemctl enable --now")).map(|(index, _)| index).collect()
 }
 
 /// Returns the new content of `cluster.fw` from the diff in check mode, and asserts that nothing was changed.
@@ -44,11 +44,11 @@ fn predicted_content(fake: &Fake, overrides: Value) -> Option<Value> {
 #[test]
 fn vrrp_rule_is_predicted_loaded_before_keepalived_and_removed_with_the_address() {
     for protocol in ["112", "vrrp"] {
-        let (fake, opened) = (member_with_firewall(EXISTING_CONFIG, 3, protocol), format!("{EXISTING_CONFIG}{RULE}"));
-        assert_eq!(predicted_content(&fake, json!({})), Some(json!(opened)));
+        let (fake, with_rule) = (member_with_firewall(EXISTING_CONFIG, 3, protocol), format!("{EXISTING_CONFIG}{RULE}"));
+        assert_eq!(predicted_content(&fake, json!({})), Some(json!(with_rule)));
         assert_eq!(call(&fake, json!({}))["changed"], true);
-        assert_eq!(fake.machine().read(PATH), opened);
-        assert_eq!(fake.calls()[..start_positions(&fake)[0]].iter().filter(|line| *line == LISTING).count(), 3);
+        assert_eq!(fake.machine().read(PATH), with_rule);
+        assert_eq!(fake.calls()[..start_positions(&fake)[0]].iter().filter(|line| *line == LIST_RULES_COMMAND).count(), 3);
         assert_eq!(call(&fake, json!({}))["changed"], false);
 
         assert_eq!(predicted_content(&fake, json!({"address": "absent"})), Some(json!(EXISTING_CONFIG)));
@@ -60,10 +60,10 @@ fn vrrp_rule_is_predicted_loaded_before_keepalived_and_removed_with_the_address(
 
 #[test]
 fn enabling_the_firewall_later_adds_the_rule_without_restarting_keepalived() {
-    let off = EXISTING_CONFIG.replace("enable: 1", "enable: 0");
-    let fake = member_with_firewall(&off, 1, "112");
+    let disabled_config = EXISTING_CONFIG.replace("enable: 1", "enable: 0");
+    let fake = member_with_firewall(&disabled_config, 1, "112");
     call(&fake, json!({}));
-    assert_eq!(fake.machine().read(PATH), off);
+    assert_eq!(fake.machine().read(PATH), disabled_config);
     fake.write(PATH, EXISTING_CONFIG);
     assert_eq!(call(&fake, json!({}))["changed"], true);
     assert_eq!(fake.machine().read(PATH), format!("{EXISTING_CONFIG}{RULE}"));
@@ -88,11 +88,11 @@ fn keepalived_is_not_started_if_the_firewall_does_not_load_the_rule() {
 
 #[test]
 fn rules_follow_the_members_and_policy_and_a_disabled_rule_stays_disabled() {
-    let closed = EXISTING_CONFIG.replace("enable: 1", "enable: 1\npolicy_out: DROP");
-    let out = RULE.replace("IN ACCEPT -source", "OUT ACCEPT -dest");
+    let drop_policy_config = EXISTING_CONFIG.replace("enable: 1", "enable: 1\npolicy_out: DROP");
+    let outgoing_rule = RULE.replace("IN ACCEPT -source", "OUT ACCEPT -dest");
     for (before, after) in [
         (format!("{EXISTING_CONFIG}{}", RULE.replace(".13", ".14")), format!("{EXISTING_CONFIG}{RULE}")),
-        (closed.clone(), format!("{closed}{RULE}{out}")),
+        (drop_policy_config.clone(), format!("{drop_policy_config}{RULE}{outgoing_rule}")),
         (format!("{EXISTING_CONFIG}|{RULE}"), format!("{EXISTING_CONFIG}|{RULE}")),
     ] {
         let fake = member_with_firewall(&before, 1, "112");
@@ -104,16 +104,16 @@ fn rules_follow_the_members_and_policy_and_a_disabled_rule_stays_disabled() {
 
 #[test]
 fn all_nodes_of_a_large_cluster_compute_the_same_lists_within_the_web_ui_limit() {
-    let (fake, all) =
+    let (fake, addresses) =
         (member_with_firewall(EXISTING_CONFIG, 1, "112"), Vec::from_iter((100..150).map(|n| format!("192.168.100.{n}"))));
-    let computed_by = |at: usize| {
-        let (mut peers, address) = (all.clone(), Ipv4Addr::new(192, 168, 100, 20));
-        let own = peers.remove(at);
-        let instance = keepalived::Instance { address, interface: "vmbr0".to_owned(), own_address: own, peers };
+    let computed_by = |index: usize| {
+        let (mut peers, address) = (addresses.clone(), Ipv4Addr::new(192, 168, 100, 20));
+        let own_address = peers.remove(index);
+        let instance = keepalived::Instance { address, interface: "vmbr0".to_owned(), own_address, peers };
         firewall::pending_content(&fake.node(), &instance).unwrap().unwrap()
     };
     let text = computed_by(0);
     assert_eq!(text, computed_by(40));
-    let lists = text.split(' ').filter(|word| word.starts_with("192."));
+    let lists = text.split(' ').filter(|token| token.starts_with("192."));
     assert_eq!(Vec::from_iter(lists.map(str::len)), [511, 287]);
 }
