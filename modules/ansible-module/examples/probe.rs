@@ -35,8 +35,8 @@ static SPEC: Spec = Spec {
 static NO_CHECK_MODE_SPEC: Spec = Spec::new("blind", "Run without check mode support", &["Always returns the same result."]);
 
 fn probe(call: &Invocation) -> Result<Outcome, Failure> {
-    if let Some(found) = call.params["found"].as_str() {
-        redact::add(found);
+    if let Some(secret) = call.params["found"].as_str() {
+        redact::add(secret);
     }
     let outcome = Outcome::unchanged("done").with("text", &call.params["text"]).with("params", &call.params);
     match call.params["action"].as_str().unwrap_or_default() {

@@ -23,7 +23,7 @@ fn main() -> anyhow::Result<()> {
         let mut masked = Value::Object(checked.params.clone());
         redact::remove_values(&mut masked, &secrets);
         let errors: Vec<Value> =
-            checked.problems.iter().map(|p| json!([format!("{:?}", p.class), p.msg])).collect();
+            checked.problems.iter().map(|problem| json!([format!("{:?}", problem.class), problem.msg])).collect();
         let result = json!({
             "ok": errors.is_empty(),
             "params": checked.params,
@@ -64,11 +64,11 @@ fn relations(spec: &Map<String, Value>) -> Relations {
         requires: strings(rule.get(2)),
         any: rule.get(3) == Some(&Value::Bool(true)),
     });
-    let by = spec.get("required_by").and_then(Value::as_object).into_iter().flatten();
+    let required_by = spec.get("required_by").and_then(Value::as_object).into_iter().flatten();
     Relations {
         mutually_exclusive: groups("mutually_exclusive"),
         required_if: Vec::leak(rules.collect()),
-        required_by: Vec::leak(by.map(|(name, list)| (leak(name.clone()), strings(Some(list)))).collect()),
+        required_by: Vec::leak(required_by.map(|(name, list)| (leak(name.clone()), strings(Some(list)))).collect()),
     }
 }
 

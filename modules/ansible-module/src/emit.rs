@@ -35,8 +35,8 @@ pub fn fail(msg: String) -> ! {
 
 fn print_once(line: &[u8], code: i32) -> ! {
     // The lock is never released, so any later caller blocks here until the process exits.
-    let mut out = std::io::stdout().lock();
+    let mut stdout = std::io::stdout().lock();
     // Errors are ignored, because there is nowhere to report them once standard output is closed.
-    let _ = out.write_all(line).and_then(|()| out.flush());
+    let _ = stdout.write_all(line).and_then(|()| stdout.flush());
     std::process::exit(code)
 }

@@ -31,25 +31,25 @@ pub fn main(modules: &[&'static Module]) -> ! {
     let executable_name = program.strip_prefix("AnsiballZ_").unwrap_or(&program);
     let mut args = args.peekable();
     // Ansible passes an absolute path, so an argument without a slash can only be a module name.
-    let first = args.peek().filter(|arg| !arg.contains('/')).and_then(|arg| find(modules, arg));
-    if first.is_some() {
+    let module_from_arg = args.peek().filter(|arg| !arg.contains('/')).and_then(|arg| find(modules, arg));
+    if module_from_arg.is_some() {
         args.next();
     }
-    let named = first.or_else(|| find(modules, executable_name));
+    let selected_module = module_from_arg.or_else(|| find(modules, executable_name));
     match args.next().as_deref() {
-        None | Some("--help" | "-h") => print_and_exit(&help::text(&program, modules, named)),
+        None | Some("--help" | "-h") => print_and_exit(&help::text(&program, modules, selected_module)),
         Some("--version") => print_and_exit(&format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
-        Some("--argspec") => match named {
+        Some("--argspec") => match selected_module {
             Some(module) => print_and_exit(&format!("{:#}\n", crate::argspec::argument_spec(module.spec))),
             None => emit::fail(format!("--argspec requires a module name: {}", available_modules(modules))),
         },
         Some(option) if option.starts_with("--") => {
             emit::fail(format!("unknown option {option:?}: see {program} --help"))
         }
-        Some(arg) if named.is_none() && is_misspelt_name(arg) => {
+        Some(arg) if selected_module.is_none() && is_misspelt_name(arg) => {
             emit::fail(format!("there is no module {arg:?}: {}", available_modules(modules)))
         }
-        Some(source) => run(modules, named, executable_name, source),
+        Some(source) => run(modules, selected_module, executable_name, source),
     }
 }
 
@@ -66,12 +66,12 @@ fn print_and_exit(text: &str) -> ! {
 }
 
 fn find(modules: &[&'static Module], name: &str) -> Option<&'static Module> {
-    let last = name.rsplit('.').next().unwrap_or(name);
-    modules.iter().find(|module| module.spec.name == last || module.spec.former_name == Some(last)).copied()
+    let short_name = name.rsplit('.').next().unwrap_or(name);
+    modules.iter().find(|module| module.spec.name == short_name || module.spec.former_name == Some(short_name)).copied()
 }
 
-/// Returns whether the module has this option. A default set for all modules is dropped by those that lack the option.
-/// If no module has the option, it is treated as misspelt.
+/// Returns whether the module has this option. A default that is set for all modules is dropped for the modules that
+/// lack the option. If no module has the option, its name is treated as misspelt.
 fn has_option(module: &Module, name: &str) -> bool {
     module.spec.options.iter().any(|option| option.name == name)
 }
@@ -89,21 +89,21 @@ pub fn main_with(module: &'static Module, args: Result<Map<String, Value>, Strin
     execute(&[module], Some(module), module.spec.name, raw)
 }
 
-fn run(modules: &[&'static Module], named: Option<&'static Module>, executable_name: &str, source: &str) -> ! {
+fn run(modules: &[&'static Module], selected_module: Option<&'static Module>, executable_name: &str, source: &str) -> ! {
     let raw = input::read(source).unwrap_or_else(|failure| exit_with_failure(failure));
-    execute(modules, named, executable_name, raw)
+    execute(modules, selected_module, executable_name, raw)
 }
 
 fn execute(
     modules: &[&'static Module],
-    named: Option<&'static Module>,
+    selected_module: Option<&'static Module>,
     executable_name: &str,
     mut raw: Map<String, Value>,
 ) -> ! {
     let mut invocation = Invocation::from_raw(&mut raw).unwrap_or_else(|failure| exit_with_failure(failure));
     let requested =
         if invocation.module_name.is_empty() { None } else { find(modules, &invocation.module_name) };
-    let Some(module) = requested.or(named) else {
+    let Some(module) = requested.or(selected_module) else {
         let name = if invocation.module_name.is_empty() { executable_name } else { &invocation.module_name };
         emit::fail(format!("unknown module {name:?}: {}", available_modules(modules)));
     };
@@ -122,9 +122,9 @@ fn execute(
     let Checked { params, given, problems, .. } = checked;
     let mut warnings = Vec::new();
 
-    let refused =
-        problems.into_iter().find(|p| !(p.class == Class::Unsupported && invocation.ignore_unknown_opts));
-    let mut fields = if let Some(problem) = refused {
+    let first_problem =
+        problems.into_iter().find(|problem| !(problem.class == Class::Unsupported && invocation.ignore_unknown_opts));
+    let mut fields = if let Some(problem) = first_problem {
         let msg = match problem.class {
             Class::Unsupported => {
                 format!("Unsupported parameters for ({}) module: {}", invocation.module_name, problem.msg)

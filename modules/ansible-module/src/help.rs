@@ -4,8 +4,8 @@ use crate::invocation::Module;
 use crate::spec::{Opt, DefaultValue};
 
 /// Returns the help for the selected module, or for the whole program if no module is selected.
-pub fn text(program: &str, modules: &[&Module], named: Option<&Module>) -> String {
-    match named {
+pub fn text(program: &str, modules: &[&Module], selected_module: Option<&Module>) -> String {
+    match selected_module {
         Some(module) => module_help(module),
         None => program_help(program, modules),
     }
@@ -58,8 +58,8 @@ fn append_options(text: &mut String, opts: &[Opt], indent: usize) {
         if let Some((lowest, highest)) = opt.documented_range() {
             details.push_str(&format!(", {lowest} to {highest}"));
         }
-        let star = if opt.required { "*" } else { "" };
-        text.push_str(&format!("{:indent$}{}{star} ({details})\n", "", opt.name));
+        let required_marker = if opt.required { "*" } else { "" };
+        text.push_str(&format!("{:indent$}{}{required_marker} ({details})\n", "", opt.name));
         for paragraph in opt.description {
             text.push_str(&format!("{:1$}{2}\n", "", indent + 4, strip_markup(paragraph)));
         }
@@ -68,9 +68,9 @@ fn append_options(text: &mut String, opts: &[Opt], indent: usize) {
 }
 
 /// Removes Ansible's markup, so that `C(x)`, `O(x)`, `V(x)`, `M(x)` and the like become `x`.
-fn strip_markup(marked: &str) -> String {
+fn strip_markup(text: &str) -> String {
     let mut out = String::new();
-    let mut chars = marked.chars().peekable();
+    let mut chars = text.chars().peekable();
     let mut is_word_start = true;
     while let Some(c) = chars.next() {
         if is_word_start && "BCEIMOPUV".contains(c) && chars.peek() == Some(&'(') {

@@ -20,19 +20,19 @@ pub const MAX_INPUT_VALUES: usize = 1_000_000;
 /// Reads the arguments from the file `source`, or from standard input if `source` is `-`.
 pub fn read(source: &str) -> Result<Map<String, Value>, Failure> {
     let mut bytes = Zeroizing::new(Vec::new());
-    let read = if source == "-" {
+    let read_result = if source == "-" {
         std::io::stdin().lock().take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes)
     } else {
         File::open(source).and_then(|file| file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes))
     };
     let origin = if source == "-" { "standard input".to_owned() } else { format!("file {source:?}") };
-    read.map_err(|error| Failure::new(format!("cannot read the module arguments from {origin}: {error}")))?;
+    read_result.map_err(|error| Failure::new(format!("cannot read the module arguments from {origin}: {error}")))?;
     parse(&bytes, &origin)
 }
 
 /// Parses the arguments. `origin` describes where they came from, for error messages.
 pub fn parse(bytes: &[u8], origin: &str) -> Result<Map<String, Value>, Failure> {
-    let fail = |why: &str| Failure::new(format!("cannot parse the module arguments from {origin}: {why}"));
+    let fail = |reason: &str| Failure::new(format!("cannot parse the module arguments from {origin}: {reason}"));
     if bytes.len() as u64 > MAX_INPUT_BYTES {
         return Err(fail(&format!("the input is larger than {} MiB: pass less data", MAX_INPUT_BYTES >> 20)));
     }
@@ -88,9 +88,9 @@ mod tests {
 
     #[test]
     fn too_many_values_are_rejected_but_commas_in_strings_are_not_counted() {
-        let many = "0,".repeat(MAX_INPUT_VALUES);
-        let refused = parse(format!(r#"{{"a": "\\", "b": [{many}0]}}"#).as_bytes(), "here").unwrap_err();
-        assert!(refused.msg.ends_with("more than 1000000 values: pass less data"), "{}", refused.msg);
-        assert_eq!(parse(format!(r#"{{"a": "\"{many}"}}"#).as_bytes(), "here").unwrap().len(), 1);
+        let many_values = "0,".repeat(MAX_INPUT_VALUES);
+        let failure = parse(format!(r#"{{"a": "\\", "b": [{many_values}0]}}"#).as_bytes(), "here").unwrap_err();
+        assert!(failure.msg.ends_with("more than 1000000 values: pass less data"), "{}", failure.msg);
+        assert_eq!(parse(format!(r#"{{"a": "\"{many_values}"}}"#).as_bytes(), "here").unwrap().len(), 1);
     }
 }

@@ -51,14 +51,14 @@ impl Drop for DeferGuard {
 /// Installs the handlers that turn a panic or a signal into a single failed JSON result.
 pub(crate) fn install() {
     std::panic::set_hook(Box::new(|info| {
-        let what = info
+        let message = info
             .payload()
             .downcast_ref::<&str>()
             .map(|text| (*text).to_owned())
             .or_else(|| info.payload().downcast_ref::<String>().cloned())
             .unwrap_or_else(|| "panic".to_owned());
-        let location = info.location().map_or_else(String::new, |at| format!(" at {}:{}", at.file(), at.line()));
-        emit::fail(format!("internal error: {what}{location}: please report it"));
+        let location = info.location().map_or_else(String::new, |source| format!(" at {}:{}", source.file(), source.line()));
+        emit::fail(format!("internal error: {message}{location}: please report it"));
     }));
     let signals = signal_hook::iterator::Signals::new([SIGTERM, SIGHUP, SIGINT]);
     if let Ok(mut signals) = signals {

@@ -70,9 +70,9 @@ impl Invocation {
 
     /// Returns the default arguments of another module that this one calls, for use in `Args { a, b, ..defaults }`.
     ///
-    /// The user's `module_defaults` override the defaults in the spec. A required option that has neither is set to an
-    /// empty value, zero or its first choice. Ranges are left to [`Options::check_ranges`], because the caller may
-    /// still replace a number.
+    /// The user's `module_defaults` override the defaults in the spec. A required option without either kind of default
+    /// is set to an empty value, zero or its first choice. Ranges are not checked here but by
+    /// [`Options::check_ranges`], because the caller may still replace a number.
     ///
     /// # Errors
     /// Fails if a value in `module_defaults` is invalid.
@@ -94,11 +94,11 @@ impl Invocation {
 
     fn with_defaults(&self, spec: &Spec, args: Map<String, Value>) -> Map<String, Value> {
         let defaults = |name: &str| self.module_defaults[name].as_object().cloned().unwrap_or_default();
-        let mut all = defaults("*");
-        all.retain(|name, _| spec.options.iter().any(|option| option.name == name));
-        all.extend(defaults(spec.name));
-        all.extend(args);
-        all
+        let mut merged = defaults("*");
+        merged.retain(|name, _| spec.options.iter().any(|option| option.name == name));
+        merged.extend(defaults(spec.name));
+        merged.extend(args);
+        merged
     }
 
     /// Builds an invocation from the `_ansible_*` arguments and removes them from `raw`.
@@ -113,7 +113,7 @@ impl Invocation {
         let flag = |name: &str, default: bool| match internal.get(name) {
             None | Some(Value::Null) => Ok(default),
             Some(value) => {
-                boolean(value).map_err(|why| Failure::new(format!("argument _ansible_{name}: {why}")))
+                boolean(value).map_err(|reason| Failure::new(format!("argument _ansible_{name}: {reason}")))
             }
         };
         let text = |name: &str| internal.get(name).and_then(Value::as_str).map(str::to_owned);

@@ -49,10 +49,10 @@ fn line(invocation: &Invocation, message: &str) -> String {
 
 fn message(options: &[Opt], params: &Map<String, Value>) -> (String, Vec<String>) {
     let mut warnings = Vec::new();
-    let mut shown = Vec::new();
+    let mut pairs = Vec::new();
     for (name, value) in params {
         let option = options.iter().find(|option| option.name == name.as_str());
-        let shown_value = match option.and_then(|option| option.no_log) {
+        let logged_value = match option.and_then(|option| option.no_log) {
             Some(true) => "NOT_LOGGING_PARAMETER".to_owned(),
             None if looks_secret(name) => {
                 warnings.push(format!("Module did not set no_log for {name}"));
@@ -60,10 +60,10 @@ fn message(options: &[Opt], params: &Map<String, Value>) -> (String, Vec<String>
             }
             _ => mask_credentials(&text(value)),
         };
-        shown.push(format!("{name}={shown_value}"));
+        pairs.push(format!("{name}={logged_value}"));
     }
     let message =
-        if shown.is_empty() { "Invoked".to_owned() } else { format!("Invoked with {}", shown.join(" ")) };
+        if pairs.is_empty() { "Invoked".to_owned() } else { format!("Invoked with {}", pairs.join(" ")) };
     (message, warnings)
 }
 
@@ -80,8 +80,8 @@ pub(crate) fn looks_secret(name: &str) -> bool {
 fn mask_credentials(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;
-    while let Some(at) = rest.find('@') {
-        let (before, after) = rest.split_at(at);
+    while let Some(at_sign) = rest.find('@') {
+        let (before, after) = rest.split_at(at_sign);
         let start = before.rfind("://").map_or(0, |scheme| scheme + 3);
         match before[start..].find(':') {
             Some(colon) => {
@@ -104,8 +104,8 @@ fn facility(name: &str) -> u8 {
     ];
     let name = name.strip_prefix("LOG_").unwrap_or(name);
     let local = name.strip_prefix("LOCAL").and_then(|digit| digit.parse::<u8>().ok()).filter(|n| *n < 8);
-    let known = NAMES.iter().zip(0..).find_map(|(known, number)| (*known == name).then_some(number));
-    local.map(|number| number + 16).or(known).unwrap_or(1)
+    let standard = NAMES.iter().zip(0..).find_map(|(candidate, number)| (*candidate == name).then_some(number));
+    local.map(|number| number + 16).or(standard).unwrap_or(1)
 }
 
 #[cfg(test)]

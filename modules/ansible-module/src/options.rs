@@ -189,7 +189,7 @@ pub mod derived {
 }
 
 impl Opt {
-    /// An option of a type that describes itself.
+    /// Creates an option whose Ansible type, choices and suboptions are taken from `T`.
     #[must_use]
     pub const fn of<T: OptionType>(name: &'static str, description: &'static [&'static str]) -> Opt {
         Opt::new(name, T::KIND, description).choices(T::CHOICES).options(T::SUBOPTIONS)

@@ -91,8 +91,8 @@ fn float_text(float: f64) -> String {
     };
     let exponent: i32 = exponent.parse().unwrap_or(0);
     if (-4..16).contains(&exponent) {
-        let plain = format!("{float}");
-        if plain.contains('.') { plain } else { plain + ".0" }
+        let decimal = format!("{float}");
+        if decimal.contains('.') { decimal } else { decimal + ".0" }
     } else {
         let sign = if exponent < 0 { '-' } else { '+' };
         format!("{digits}e{sign}{:02}", exponent.abs())

@@ -21,11 +21,11 @@ pub fn add(secret: &str) {
         return;
     }
     let mut secrets = lock();
-    if secrets.iter().any(|known| known.as_str() == secret) {
+    if secrets.iter().any(|existing| existing.as_str() == secret) {
         return;
     }
     // The list is sorted longest first, so that a secret that contains another is replaced as a whole.
-    let index = secrets.partition_point(|known| known.len() >= secret.len());
+    let index = secrets.partition_point(|existing| existing.len() >= secret.len());
     secrets.insert(index, Zeroizing::new(secret.to_owned()));
 }
 

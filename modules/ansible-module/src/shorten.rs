@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-/// The length in bytes above which a line is shortened, and how many bytes are kept at its start and at its end, which
-/// holds the remedy.
+/// The length in bytes above which a line is shortened, and how many bytes are kept at its start and at its end. The
+/// end is kept because it holds the remedy.
 const LINE_BYTES: Bounds = Bounds { max: 4000, first: 1000, last: 500 };
 /// The corresponding limits for the number of lines in a failure message and for the number of warnings.
 const LINE_COUNT: Bounds = Bounds { max: 200, first: 50, last: 10 };
@@ -30,23 +30,23 @@ pub fn result(result: &mut Value) {
     }
 }
 
-fn shorten_list(mut all: Vec<String>, what: &str) -> Vec<String> {
-    if all.len() > LINE_COUNT.max {
-        let middle = LINE_COUNT.first..all.len() - LINE_COUNT.last;
-        let note = format!("… {} more {what} …", middle.len());
-        all.splice(middle, [note]);
+fn shorten_list(mut entries: Vec<String>, noun: &str) -> Vec<String> {
+    if entries.len() > LINE_COUNT.max {
+        let middle = LINE_COUNT.first..entries.len() - LINE_COUNT.last;
+        let note = format!("… {} more {noun} …", middle.len());
+        entries.splice(middle, [note]);
     }
-    all
+    entries
 }
 
 /// Shortens a long line that contains a list. Any other line is returned unchanged.
 fn shorten_line(text: &str) -> String {
     let without_middle = |separator: &str| {
-        let positions = text.match_indices(separator).map(|(at, _)| at);
-        let middle = Vec::from_iter(positions.filter(|at| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(at)));
-        let (from, to) =
-            middle.first().zip(middle.last()).filter(|(from, to)| *to - *from > text.len() / 2)?;
-        Some(format!("{}{separator}… {} more …{}", &text[..*from], middle.len() - 1, &text[*to..]))
+        let positions = text.match_indices(separator).map(|(position, _)| position);
+        let middle = Vec::from_iter(positions.filter(|position| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(position)));
+        let (start, end) =
+            middle.first().zip(middle.last()).filter(|(start, end)| *end - *start > text.len() / 2)?;
+        Some(format!("{}{separator}… {} more …{}", &text[..*start], middle.len() - 1, &text[*end..]))
     };
     let shortened = (text.len() > LINE_BYTES.max).then(|| ["; ", ", "].into_iter().find_map(without_middle));
     shortened.flatten().unwrap_or_else(|| text.to_owned())
@@ -58,9 +58,9 @@ mod tests {
 
     use super::*;
 
-    fn shortened(mut whole: Value) -> Value {
-        result(&mut whole);
-        whole
+    fn shortened(mut value: Value) -> Value {
+        result(&mut value);
+        value
     }
 
     #[test]
@@ -91,12 +91,12 @@ mod tests {
         let failed = shortened(json!({ "failed": true, "msg": lines.join("\n"), "warnings": lines }));
         assert!(failed["msg"].as_str().unwrap().contains("\n50\n… 940 more lines …\n991\n"), "{failed}");
         assert_eq!(failed["warnings"][50], "… 940 more warnings …");
-        for same in [
+        for unchanged in [
             json!({ "msg": lines.join("\n") }),
             json!({ "failed": true, "shown": lines.join("\n") }),
             json!({ "failed": true, "msg": "x".repeat(9000) }),
         ] {
-            assert_eq!(shortened(same.clone()), same);
+            assert_eq!(shortened(unchanged.clone()), unchanged);
         }
     }
 }

@@ -26,9 +26,9 @@ pub fn defects(spec: &Spec) -> Vec<String> {
     defects
 }
 
-fn options(all: &[Opt], prefix: &str, defects: &mut Vec<String>) {
+fn options(table: &[Opt], prefix: &str, defects: &mut Vec<String>) {
     let mut names: Vec<&str> = Vec::new();
-    for opt in all {
+    for opt in table {
         let location = format!("option {prefix}{}", opt.name);
         if names.contains(&opt.name) {
             defects.push(format!("{location}: duplicate name"));
@@ -41,7 +41,7 @@ fn options(all: &[Opt], prefix: &str, defects: &mut Vec<String>) {
 
 fn option(opt: &Opt) -> Vec<String> {
     let mut defects = Vec::new();
-    let inner = opt.elements.unwrap_or(opt.kind);
+    let element_kind = opt.elements.unwrap_or(opt.kind);
     if opt.description.is_empty() {
         defects.push("no description".to_owned());
     }
@@ -51,10 +51,10 @@ fn option(opt: &Opt) -> Vec<String> {
     if (opt.kind == Kind::List) != opt.elements.is_some() {
         defects.push("elements must be set for a list, and only for a list".to_owned());
     }
-    if !opt.options.is_empty() && inner != Kind::Dict {
+    if !opt.options.is_empty() && element_kind != Kind::Dict {
         defects.push("only a dict or a list of dicts can have suboptions".to_owned());
     }
-    if opt.range.is_some() && inner != Kind::Int {
+    if opt.range.is_some() && element_kind != Kind::Int {
         defects.push("only an int or a list of ints can have a range".to_owned());
     }
     if opt.most.is_some() && opt.kind != Kind::List {
@@ -62,8 +62,8 @@ fn option(opt: &Opt) -> Vec<String> {
     }
     for choice in opt.choices {
         let value = serde_json::Value::from(*choice);
-        if !convert(inner, &value).is_ok_and(|converted| equal(&converted, &typed_literal(inner, choice))) {
-            defects.push(format!("the choice {choice:?} is not a valid {}", inner.as_str()));
+        if !convert(element_kind, &value).is_ok_and(|converted| equal(&converted, &typed_literal(element_kind, choice))) {
+            defects.push(format!("the choice {choice:?} is not a valid {}", element_kind.as_str()));
         }
     }
     if let Some(default) = opt.default {
@@ -77,14 +77,14 @@ fn option(opt: &Opt) -> Vec<String> {
         }
         let value = default_value(default);
         match convert(opt.kind, &value) {
-            Err(why) => defects.push(format!("the default is not a valid {}: {why}", opt.kind.as_str())),
+            Err(reason) => defects.push(format!("the default is not a valid {}: {reason}", opt.kind.as_str())),
             Ok(value) => {
-                let alone = serde_json::Map::from_iter([(opt.name.to_owned(), value.clone())]);
-                if out_of_range(&[*opt], &alone).is_some() {
+                let params = serde_json::Map::from_iter([(opt.name.to_owned(), value.clone())]);
+                if out_of_range(&[*opt], &params).is_some() {
                     defects.push("the default is out of range".to_owned());
                 }
                 let items = value.as_array().cloned().unwrap_or_else(|| vec![value]);
-                let is_choice = |item| opt.choices.iter().any(|choice| equal(item, &typed_literal(inner, choice)));
+                let is_choice = |item| opt.choices.iter().any(|choice| equal(item, &typed_literal(element_kind, choice)));
                 if !opt.choices.is_empty() && !items.iter().all(is_choice) {
                     defects.push("the default is not among the choices".to_owned());
                 }
@@ -94,12 +94,12 @@ fn option(opt: &Opt) -> Vec<String> {
     defects
 }
 
-fn relations(relations: &Relations, all: &[Opt], defects: &mut Vec<String>) {
+fn relations(relations: &Relations, table: &[Opt], defects: &mut Vec<String>) {
     let mut names: Vec<&str> = relations.mutually_exclusive.concat();
     for rule in relations.required_if {
         names.push(rule.option);
         names.extend(rule.requires);
-        let choices = all.iter().find(|opt| opt.name == rule.option).map_or(&[][..], |opt| opt.choices);
+        let choices = table.iter().find(|opt| opt.name == rule.option).map_or(&[][..], |opt| opt.choices);
         if !choices.is_empty() && !choices.contains(&rule.value) {
             defects.push(format!("relations of {}: {:?} is not among the choices", rule.option, rule.value));
         }
@@ -109,14 +109,14 @@ fn relations(relations: &Relations, all: &[Opt], defects: &mut Vec<String>) {
         names.extend(*requires);
     }
     for name in names {
-        if !all.iter().any(|opt| opt.name == name) {
+        if !table.iter().any(|opt| opt.name == name) {
             defects.push(format!("relations: there is no option {name}"));
         }
     }
 }
 
-fn returns(all: &[Ret], prefix: &str, defects: &mut Vec<String>) {
-    for ret in all {
+fn returns(table: &[Ret], prefix: &str, defects: &mut Vec<String>) {
+    for ret in table {
         let location = format!("result {prefix}{}", ret.name);
         if ret.description.is_empty() {
             defects.push(format!("{location}: no description"));
@@ -126,9 +126,9 @@ fn returns(all: &[Ret], prefix: &str, defects: &mut Vec<String>) {
         }
         if let Some(sample) = ret.sample {
             let value = serde_json::from_str::<serde_json::Value>(sample);
-            let fits =
-                value.is_ok_and(|value| convert(ret.kind, &value).is_ok_and(|same| equal(&same, &value)));
-            if !fits {
+            let is_valid =
+                value.is_ok_and(|value| convert(ret.kind, &value).is_ok_and(|converted| equal(&converted, &value)));
+            if !is_valid {
                 defects.push(format!("{location}: the sample {sample} is not JSON of type {}", ret.kind.as_str()));
             }
         }

@@ -110,7 +110,7 @@ pub struct Opt {
     pub choices: &'static [&'static str],
     /// The minimum and maximum of an integer, or of each integer in a list.
     pub range: Option<(i64, i64)>,
-    /// The length limit of a list, if it differs from [`ListLimit::DEFAULT_LINK_FILE`].
+    /// The length limit of a list, if it differs from the default limit.
     pub most: Option<ListLimit>,
     /// Whether the value is a secret, or `None` if the spec does not state this.
     pub no_log: Option<bool>,
@@ -198,8 +198,8 @@ impl Opt {
         Opt { range: Some((*range.start(), *range.end())), ..self }
     }
 
-    /// Returns the range that the documentation states. A range that admits every `u32` is enforced but not stated, because
-    /// it is only the limit of the type.
+    /// Returns the range to show in the documentation. A range that covers every `u32` is enforced but not shown,
+    /// because it is only the limit of the type.
     pub(crate) fn documented_range(&self) -> Option<(i64, i64)> {
         self.range.filter(|range| *range != (0, i64::from(u32::MAX)))
     }

@@ -14,18 +14,18 @@ fn probe() -> &'static Path {
         // Using the features of the whole workspace reuses the dependencies that are already built.
         let command = ["build", "--quiet", "--workspace", "--example", "probe"];
         // A static build has an explicit target, so this test binary is in TARGET/PROFILE/deps.
-        let test = std::env::current_exe().expect("the test binary should have a path");
+        let test_binary = std::env::current_exe().expect("the test binary should have a path");
         let target =
-            test.ancestors().nth(3).and_then(Path::file_name).filter(|_| cfg!(target_feature = "crt-static"));
-        let built = Command::new(env!("CARGO"))
+            test_binary.ancestors().nth(3).and_then(Path::file_name).filter(|_| cfg!(target_feature = "crt-static"));
+        let build_output = Command::new(env!("CARGO"))
             .args(command)
             .args(target.into_iter().flat_map(|target| ["--target".as_ref(), target]))
             .args(["--message-format", "json"])
             .stderr(Stdio::inherit())
             .output()
             .expect("cargo should start");
-        assert!(built.status.success(), "cargo {} failed", command.join(" "));
-        let messages = String::from_utf8(built.stdout).expect("UTF-8");
+        assert!(build_output.status.success(), "cargo {} failed", command.join(" "));
+        let messages = String::from_utf8(build_output.stdout).expect("UTF-8");
         let messages = messages.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
         let mut paths = messages.filter_map(|message| message["executable"].as_str().map(PathBuf::from));
         paths.next_back().expect("cargo should report the executable")
@@ -77,11 +77,11 @@ fn malformed_input_fails_without_being_quoted() {
         (deep.as_bytes(), "JSON nested too deeply at line 1 column 128"),
         (deep_object.as_bytes(), "JSON nested too deeply at line 1 column 636"),
     ];
-    for (input, why) in cases {
+    for (input, reason) in cases {
         let result = single_result(&run_with_input(&["-"], input));
         assert_eq!(
             result["msg"],
-            format!("cannot parse the module arguments from standard input: {why}"),
+            format!("cannot parse the module arguments from standard input: {reason}"),
             "{}",
             String::from_utf8_lossy(&input[..input.len().min(40)])
         );
@@ -158,8 +158,8 @@ fn run_and_signal(action: &str, signal: &str) -> (Value, String) {
     let mut ready = String::new();
     errors.read_line(&mut ready).expect("the module should start");
     assert_eq!(ready, "started\n");
-    let killed = Command::new("kill").args([signal, &child.id().to_string()]).status().expect("kill should start");
-    assert!(killed.success());
+    let kill_status = Command::new("kill").args([signal, &child.id().to_string()]).status().expect("kill should start");
+    assert!(kill_status.success());
     let mut rest = String::new();
     errors.read_to_string(&mut rest).expect("read");
     (single_result(&child.wait_with_output().expect("the probe should exit")), rest)

@@ -115,25 +115,25 @@ proptest! {
             prop_assert!(checked.params.contains_key(option.name));
         }
         if checked.problems.is_empty() {
-            let used = checked.params.iter().filter(|(name, value)| {
+            let set_options = checked.params.iter().filter(|(name, value)| {
                 OPTIONS.iter().any(|option| option.name == name.as_str()) && !value.is_null()
             });
-            let used: Map<String, Value> = used.map(|(name, value)| (name.clone(), value.clone())).collect();
+            let set_options: Map<String, Value> = set_options.map(|(name, value)| (name.clone(), value.clone())).collect();
             // Defaults count as given in the second pass, so the relations could reject them.
-            let again = validate(OPTIONS, &Relations::NONE, used.clone());
-            prop_assert_eq!(again.problems, vec![]);
-            for (name, value) in used {
-                prop_assert_eq!(&again.params[&name], &value);
+            let second_pass = validate(OPTIONS, &Relations::NONE, set_options.clone());
+            prop_assert_eq!(second_pass.problems, vec![]);
+            for (name, value) in set_options {
+                prop_assert_eq!(&second_pass.params[&name], &value);
             }
         }
     }
 
     #[test]
-    fn no_secret_survives_redaction(params in params(), mut secrets in proptest::collection::vec("[a-z0-9]{3,8}", 1..4), around in value()) {
+    fn no_secret_survives_redaction(params in params(), mut secrets in proptest::collection::vec("[a-z0-9]{3,8}", 1..4), surrounding in value()) {
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         let mut value = Value::Array(vec![
             Value::Object(params),
-            around,
+            surrounding,
             Value::from(format!("-{}-", secrets.join(":"))),
             Value::from(secrets.concat()),
         ]);

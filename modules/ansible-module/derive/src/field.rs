@@ -6,8 +6,8 @@ use syn::ext::IdentExt;
 use syn::meta::ParseNestedMeta;
 use syn::{Attribute, Error, Expr, ExprLit, GenericArgument, Ident, Lit, LitStr, PathArguments, Type};
 
-/// A parsed field of type `Option<Vec<T>>` or `OrDefault<Vec<T>>`, in which both the outer wrapper and the `Vec` are
-/// optional.
+/// A parsed struct field. Its type has the form `Option<Vec<T>>` or `OrDefault<Vec<T>>`, where the outer wrapper and
+/// the `Vec` may each be omitted.
 pub struct Field<'a> {
     ident: &'a Ident,
     name: String,
@@ -87,7 +87,7 @@ impl<'a> Field<'a> {
             (.., Some(_)) => Some(quote!(Dict)),
             _ => None,
         };
-        let new = match kind {
+        let constructor = match kind {
             Some(kind) => quote!(new(#name, ::ansible_module::Kind::#kind, &[#(#description),*])),
             None => quote!(of::<#element>(#name, &[#(#description),*])),
         };
@@ -95,7 +95,7 @@ impl<'a> Field<'a> {
         let list = self.is_list.then(|| quote!(.list()));
         let required = (!self.is_optional).then(|| quote!(.required_without_default()));
         quote! {
-            ::ansible_module::Opt::#new #(.choices(&#choices))* #(.options(#options))* #list #(.like(#like))* #(#builder_calls)* #required
+            ::ansible_module::Opt::#constructor #(.choices(&#choices))* #(.options(#options))* #list #(.like(#like))* #(#builder_calls)* #required
         }
     }
 
@@ -120,8 +120,8 @@ impl<'a> Field<'a> {
 /// Returns `(true, T)` if the type is `wrapper<T>`, and otherwise `false` with the unchanged type.
 fn unwrap_type<'a>(outer: &'a Type, wrapper: &str) -> (bool, &'a Type) {
     if let Type::Path(path) = outer
-        && let Some(last) = path.path.segments.last().filter(|last| last.ident == wrapper)
-        && let PathArguments::AngleBracketed(arguments) = &last.arguments
+        && let Some(segment) = path.path.segments.last().filter(|segment| segment.ident == wrapper)
+        && let PathArguments::AngleBracketed(arguments) = &segment.arguments
         && let Some(GenericArgument::Type(inner)) = arguments.args.first()
     {
         return (true, inner);

@@ -29,13 +29,13 @@ fn expand_options(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> 
     let fields = data.fields.iter().map(Field::parse).collect::<syn::Result<Vec<_>>>()?;
     let options = fields.iter().map(Field::option);
     let numbers = fields.iter().map(Field::numbers);
-    let notes = fields.iter().map(Field::note_given);
+    let given_statements = fields.iter().map(Field::note_given);
     Ok(quote! {
         impl ::ansible_module::Options for #name {
             const OPTIONS: &'static [::ansible_module::Opt] = &[#(#options),*];
 
             fn note_given(&mut self, given: &[String]) {
-                #(#notes)*
+                #(#given_statements)*
             }
         }
 
@@ -55,15 +55,15 @@ fn expand_choices(input: &DeriveInput) -> syn::Result<proc_macro2::TokenStream> 
     let Data::Enum(data) = &input.data else {
         return Err(Error::new_spanned(name, "`Choices` can only be derived for an enum"));
     };
-    let mut words: Vec<String> =
+    let mut choice_names: Vec<String> =
         data.variants.iter().map(|variant| snake_case(&variant.ident.to_string())).collect();
     for variant in &data.variants {
-        words.extend(aliases(variant)?);
+        choice_names.extend(aliases(variant)?);
     }
     Ok(quote! {
         impl ::ansible_module::OptionType for #name {
             const KIND: ::ansible_module::Kind = ::ansible_module::Kind::Str;
-            const CHOICES: &'static [&'static str] = &[#(#words),*];
+            const CHOICES: &'static [&'static str] = &[#(#choice_names),*];
         }
     })
 }
@@ -86,11 +86,11 @@ fn aliases(variant: &Variant) -> syn::Result<Vec<String>> {
 
 fn snake_case(name: &str) -> String {
     let mut snake = String::new();
-    for letter in name.chars() {
-        if letter.is_uppercase() && !snake.is_empty() {
+    for character in name.chars() {
+        if character.is_uppercase() && !snake.is_empty() {
             snake.push('_');
         }
-        snake.extend(letter.to_lowercase());
+        snake.extend(character.to_lowercase());
     }
     snake
 }

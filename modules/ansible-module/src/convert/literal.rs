@@ -38,7 +38,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn take(&mut self, c: char) -> bool {
+    fn consume(&mut self, c: char) -> bool {
         self.skip_whitespace();
         match self.rest.strip_prefix(c) {
             Some(rest) => {
@@ -68,7 +68,7 @@ impl<'a> Parser<'a> {
                 if items.len() == 1 && !has_comma { items.pop() } else { Some(Value::Array(items)) }
             }
             '+' | '-' | '.' | '0'..='9' => self.number(),
-            _ => self.word(),
+            _ => self.keyword_or_string(),
         };
         self.depth -= 1;
         value
@@ -79,32 +79,32 @@ impl<'a> Parser<'a> {
         let mut items = Vec::new();
         let mut has_comma = false;
         loop {
-            if self.take(close) {
+            if self.consume(close) {
                 return Some((items, has_comma));
             }
             if !items.is_empty() && !has_comma {
                 return None;
             }
             items.push(self.value()?);
-            let comma = self.take(',');
+            let comma = self.consume(',');
             has_comma |= comma;
             if !comma {
-                return self.take(close).then_some((items, has_comma));
+                return self.consume(close).then_some((items, has_comma));
             }
         }
     }
 
     fn dict_or_set(&mut self) -> Option<Value> {
         self.rest = &self.rest[1..];
-        if self.take('}') {
+        if self.consume('}') {
             return Some(Value::Object(Map::new()));
         }
         let first = self.value()?;
-        if !self.take(':') {
-            let is_last = !self.take(',');
+        if !self.consume(':') {
+            let is_last = !self.consume(',');
             let mut items = vec![first];
             if is_last {
-                return self.take('}').then_some(Value::Array(items));
+                return self.consume('}').then_some(Value::Array(items));
             }
             let (rest, _) = self.items('}')?;
             items.extend(rest);
@@ -115,14 +115,14 @@ impl<'a> Parser<'a> {
         loop {
             let value = self.value()?;
             map.insert(key_text(key)?, value);
-            if !self.take(',') {
-                return self.take('}').then_some(Value::Object(map));
+            if !self.consume(',') {
+                return self.consume('}').then_some(Value::Object(map));
             }
-            if self.take('}') {
+            if self.consume('}') {
                 return Some(Value::Object(map));
             }
             key = self.value()?;
-            if !self.take(':') {
+            if !self.consume(':') {
                 return None;
             }
         }
@@ -154,14 +154,14 @@ impl<'a> Parser<'a> {
         parse_number(token, is_negative)
     }
 
-    fn word(&mut self) -> Option<Value> {
+    fn keyword_or_string(&mut self) -> Option<Value> {
         let end = self.rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(self.rest.len());
-        let (word, rest) = self.rest.split_at(end);
+        let (identifier, rest) = self.rest.split_at(end);
         if rest.starts_with(['\'', '"']) {
             return self.strings().map(Value::String);
         }
         self.rest = rest;
-        match word {
+        match identifier {
             "None" => Some(Value::Null),
             "True" => Some(Value::Bool(true)),
             "False" => Some(Value::Bool(false)),
@@ -225,7 +225,7 @@ impl<'a> Parser<'a> {
 
     fn escape(&mut self, out: &mut String) -> Option<()> {
         let c = self.next()?;
-        let plain = match c {
+        let unescaped = match c {
             '\n' => return Some(()),
             '\\' | '\'' | '"' => c,
             'a' => '\x07',
@@ -256,7 +256,7 @@ impl<'a> Parser<'a> {
                 other
             }
         };
-        out.push(plain);
+        out.push(unescaped);
         Some(())
     }
 
@@ -273,14 +273,14 @@ fn parse_number(token: &str, is_negative: bool) -> Option<Value> {
     if has_stray_underscore {
         return None;
     }
-    let plain = token.replace('_', "").to_ascii_lowercase();
-    let radix = match plain.get(..2) {
+    let normalised = token.replace('_', "").to_ascii_lowercase();
+    let radix = match normalised.get(..2) {
         Some("0x") => 16,
         Some("0o") => 8,
         Some("0b") => 2,
         _ => 10,
     };
-    let digits = if radix == 10 { plain.as_str() } else { &plain[2..] };
+    let digits = if radix == 10 { normalised.as_str() } else { &normalised[2..] };
     let is_integer = !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
     if is_integer {
         // A leading zero is an error in Python, unless the number is zero.
@@ -291,10 +291,10 @@ fn parse_number(token: &str, is_negative: bool) -> Option<Value> {
         let integer = if is_negative { -integer } else { integer };
         return i64::try_from(integer).map(Value::from).or_else(|_| u64::try_from(integer).map(Value::from)).ok();
     }
-    if radix != 10 || !plain.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'+' | b'-')) {
+    if radix != 10 || !normalised.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'+' | b'-')) {
         return None;
     }
-    let float: f64 = plain.parse().ok()?;
+    let float: f64 = normalised.parse().ok()?;
     Number::from_f64(if is_negative { -float } else { float }).map(Value::Number)
 }
 

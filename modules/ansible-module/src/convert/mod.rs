@@ -48,9 +48,9 @@ fn string(value: &Value) -> String {
 /// # Errors
 /// Fails for any other value.
 pub fn boolean(value: &Value) -> Result<bool, String> {
-    let word = match value {
+    let normalised = match value {
         Value::Bool(flag) => return Ok(*flag),
-        Value::String(word) => strip(&word.to_lowercase()).to_owned(),
+        Value::String(normalised) => strip(&normalised.to_lowercase()).to_owned(),
         Value::Number(number) => match number.as_f64() {
             Some(1.0) => "1".to_owned(),
             Some(0.0) => "0".to_owned(),
@@ -58,7 +58,7 @@ pub fn boolean(value: &Value) -> Result<bool, String> {
         },
         _ => String::new(),
     };
-    match word.as_str() {
+    match normalised.as_str() {
         "y" | "yes" | "on" | "1" | "true" | "t" => Ok(true),
         "n" | "no" | "off" | "0" | "false" | "f" => Ok(false),
         // ansible-core prints a set here, so its order varies from run to run.
@@ -73,8 +73,8 @@ pub fn boolean(value: &Value) -> Result<bool, String> {
 fn list(value: &Value) -> Result<Value, String> {
     match value {
         Value::Array(_) => Ok(value.clone()),
-        Value::String(words) => {
-            Ok(Value::Array(words.split(',').map(|word| Value::String(word.to_owned())).collect()))
+        Value::String(joined) => {
+            Ok(Value::Array(joined.split(',').map(|element| Value::String(element.to_owned())).collect()))
         }
         Value::Number(_) | Value::Bool(_) => Ok(Value::Array(vec![Value::String(text(value))])),
         _ => Err(format!("{} cannot be converted to a list", class_name(value))),

@@ -42,34 +42,34 @@ fn int_from_float(float: f64) -> Option<Value> {
 /// Parses the syntax that `Decimal` accepts: a sign, digits, one decimal point and an exponent, with underscores
 /// anywhere. The value must be an integer, but it need not be written as one.
 fn parse_int(text: &str) -> Option<Value> {
-    let plain: String = strip(text).chars().filter(|c| *c != '_').collect();
-    let (negative, rest) = match plain.as_bytes().first()? {
-        b'-' => (true, &plain[1..]),
-        b'+' => (false, &plain[1..]),
-        _ => (false, plain.as_str()),
+    let normalised: String = strip(text).chars().filter(|c| *c != '_').collect();
+    let (is_negative, rest) = match normalised.as_bytes().first()? {
+        b'-' => (true, &normalised[1..]),
+        b'+' => (false, &normalised[1..]),
+        _ => (false, normalised.as_str()),
     };
     let (mantissa, exponent) = match rest.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, parse_exponent(exponent)?),
         None => (rest, 0),
     };
-    let (before, after) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    if before.is_empty() && after.is_empty()
-        || !before.bytes().chain(after.bytes()).all(|b| b.is_ascii_digit())
+    let (integer_part, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    if integer_part.is_empty() && fraction.is_empty()
+        || !integer_part.bytes().chain(fraction.bytes()).all(|b| b.is_ascii_digit())
     {
         return None;
     }
-    let digits = format!("{before}{after}");
+    let digits = format!("{integer_part}{fraction}");
     let digits = digits.trim_start_matches('0');
     let significant = digits.trim_end_matches('0');
     let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
-    let shift = exponent.checked_sub(i64::try_from(after.len()).ok()?)?.checked_add(zeros)?;
+    let shift = exponent.checked_sub(i64::try_from(fraction.len()).ok()?)?.checked_add(zeros)?;
     if significant.is_empty() {
         return Some(Value::from(0));
     }
     // A 64-bit integer has at most 20 digits.
     let zeros = usize::try_from(shift).ok().filter(|zeros| significant.len() + zeros <= 20)?;
     let integer: i128 = format!("{significant}{}", "0".repeat(zeros)).parse().ok()?;
-    let integer = if negative { -integer } else { integer };
+    let integer = if is_negative { -integer } else { integer };
     i64::try_from(integer).map(Value::from).or_else(|_| u64::try_from(integer).map(Value::from)).ok()
 }
 
@@ -90,10 +90,10 @@ fn parse_float(text: &str) -> Option<f64> {
         strip(text)
     };
     let bytes = text.as_bytes();
-    for (at, byte) in bytes.iter().enumerate() {
-        let is_digit = |at: Option<usize>| at.and_then(|at| bytes.get(at)).is_some_and(u8::is_ascii_digit);
+    for (index, byte) in bytes.iter().enumerate() {
+        let is_digit = |index: Option<usize>| index.and_then(|index| bytes.get(index)).is_some_and(u8::is_ascii_digit);
         match byte {
-            b'_' if is_digit(at.checked_sub(1)) && is_digit(Some(at + 1)) => {}
+            b'_' if is_digit(index.checked_sub(1)) && is_digit(Some(index + 1)) => {}
             b'0'..=b'9' | b'.' | b'+' | b'-' | b'e' | b'E' => {}
             _ => return None,
         }

@@ -23,7 +23,7 @@ const HEADER: &str = "\
 from __future__ import annotations
 ";
 
-const INTERNAL: &str =
+const INTERNAL_NOTICE: &str =
     "This module is internal to the collection's roles. Use the roles or their playbooks instead.";
 
 /// Returns the content of `plugins/modules/NAME.py`, which contains only `DOCUMENTATION`, `EXAMPLES` and `RETURN`.
@@ -50,7 +50,7 @@ pub fn documentation(spec: &Spec) -> Value {
     set("module", spec.name.into());
     set("short_description", spec.summary().into());
     set("version_added", spec.version_added.into());
-    let internal = spec.is_internal.then_some(INTERNAL);
+    let internal = spec.is_internal.then_some(INTERNAL_NOTICE);
     set("description", internal.iter().chain(spec.description).copied().collect());
     set("author", spec.author.into());
     if !spec.requirements.is_empty() {
@@ -116,11 +116,11 @@ fn options(options: &[Opt]) -> Value {
 fn option(opt: &Opt) -> Value {
     let mut description: Vec<String> =
         opt.description.iter().map(|&paragraph| paragraph.to_owned()).collect();
-    if let (Some(first), Some((lowest, highest))) = (description.first_mut(), opt.documented_range()) {
-        first.push_str(&format!(" Range: {lowest} to {highest}."));
+    if let (Some(first_paragraph), Some((lowest, highest))) = (description.first_mut(), opt.documented_range()) {
+        first_paragraph.push_str(&format!(" Range: {lowest} to {highest}."));
     }
-    if let (Some(first), Some(most)) = (description.first_mut(), opt.most) {
-        first.push_str(&format!(" At most {} entries.", most.count));
+    if let (Some(first_paragraph), Some(limit)) = (description.first_mut(), opt.most) {
+        first_paragraph.push_str(&format!(" At most {} entries.", limit.count));
     }
     let mut map = Map::from_iter([("description".to_owned(), description.into())]);
     map.extend(shared_attributes(opt));

@@ -66,8 +66,8 @@ fn sequence(out: &mut String, items: &[Value], indent: usize) {
 /// Writes a scalar or an empty collection. A string that is too long for one line is written as a folded block at
 /// `indent`, in which each line break is read back as a space.
 fn leaf(out: &mut String, value: &Value, indent: usize) {
-    let written = flow(value);
-    match value.as_str().filter(|text| indent + written.chars().count() > WIDTH && can_fold(text)) {
+    let rendered = flow(value);
+    match value.as_str().filter(|text| indent + rendered.chars().count() > WIDTH && can_fold(text)) {
         Some(text) => {
             out.push_str(">-");
             let mut column = usize::MAX;
@@ -84,7 +84,7 @@ fn leaf(out: &mut String, value: &Value, indent: usize) {
                 out.push_str(word);
             }
         }
-        None => out.push_str(&written),
+        None => out.push_str(&rendered),
     }
     out.push('\n');
 }
@@ -159,14 +159,14 @@ z: null
     fn text_that_folding_would_change_stays_on_one_line() {
         for text in ["two  blanks ", " a blank first ", "a\nline ", "a\u{a0}hard blank "] {
             let text = text.repeat(20);
-            let written = Value::from(text.as_str()).to_string();
-            assert_eq!(document(&json!({ "a": text })), format!("a: {written}\n"));
+            let rendered = Value::from(text.as_str()).to_string();
+            assert_eq!(document(&json!({ "a": text })), format!("a: {rendered}\n"));
         }
     }
 
     #[test]
     fn ambiguous_text_is_quoted() {
-        for (text, written) in [
+        for (text, rendered) in [
             ("plain text, as O(name) is", "plain text, as O(name) is"),
             ("yes", "\"yes\""),
             ("1.0", "\"1.0\""),
@@ -179,7 +179,7 @@ z: null
             ("ends:", "\"ends:\""),
             ("it's", "it's"),
         ] {
-            assert_eq!(scalar(text), written, "{text:?}");
+            assert_eq!(scalar(text), rendered, "{text:?}");
         }
     }
 }

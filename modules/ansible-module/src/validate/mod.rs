@@ -151,8 +151,8 @@ impl Validator {
         self.check_suboptions(options, params);
     }
 
-    /// Reports all unsupported options in one error. ansible-core lists the options that are supported alongside
-    /// whichever unsupported one its set yields last. This function uses the first one by name.
+    /// Reports all unsupported options in one error. The message lists the options that are supported at the level of
+    /// one unsupported option. ansible-core picks whichever its set yields last; this function picks the first by name.
     fn report_unsupported(&mut self) {
         let mut entries: Vec<(String, &String)> =
             self.supported.iter().map(|(path, supported)| (path.join("."), supported)).collect();

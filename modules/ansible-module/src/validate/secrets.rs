@@ -6,8 +6,8 @@ use crate::convert::dict;
 use crate::python::{class_name, number_text, text};
 use crate::spec::{Kind, Opt};
 
-/// Adds every secret to `secrets`, and stores the error for the first value that cannot be inspected in `error`. The
-/// search continues after an error, whereas ansible-core stops and leaves the remaining secrets unmasked.
+/// Adds every secret to `secrets`. If a value cannot be inspected, the first such failure is stored in `error`. The
+/// search continues after a failure, whereas ansible-core stops and leaves the remaining secrets unmasked.
 pub fn collect(
     options: &[Opt],
     params: &Map<String, Value>,
@@ -32,8 +32,8 @@ pub fn collect(
             let parsed = match element {
                 Value::String(_) => match dict(element) {
                     Ok(parsed) => parsed,
-                    Err(why) => {
-                        error.get_or_insert(why);
+                    Err(reason) => {
+                        error.get_or_insert(reason);
                         continue;
                     }
                 },

@@ -68,10 +68,10 @@ impl Validator {
                     }
                     params.insert(option.name.to_owned(), converted);
                 }
-                Err(why) => {
-                    let found = self.found_in(".");
+                Err(reason) => {
+                    let location = self.found_in(".");
                     let msg = format!(
-                        "argument '{}' is of type {}{found} and we were unable to convert to {}: {why}",
+                        "argument '{}' is of type {}{location} and we were unable to convert to {}: {reason}",
                         option.name,
                         type_name(value),
                         option.kind.as_str()
@@ -87,10 +87,10 @@ impl Validator {
         for item in items {
             match convert(kind, &item) {
                 Ok(value) => converted.push(value),
-                Err(why) => {
-                    let found = self.found_in("");
+                Err(reason) => {
+                    let location = self.found_in("");
                     let msg = format!(
-                        "Elements value for option '{option}'{found} is of type {} and we were unable to convert to {}: {why}",
+                        "Elements value for option '{option}'{location} is of type {} and we were unable to convert to {}: {reason}",
                         type_name(&item),
                         kind.as_str()
                     );
@@ -103,11 +103,11 @@ impl Validator {
 
     /// Returns the "found in" clause for a suboption. ansible-core ends it with a full stop for an option, but not for
     /// a list element.
-    fn found_in(&self, end: &str) -> String {
+    fn found_in(&self, terminator: &str) -> String {
         if self.context.is_empty() {
             String::new()
         } else {
-            format!(" found in '{}'{end}", self.context.join(" -> "))
+            format!(" found in '{}'{terminator}", self.context.join(" -> "))
         }
     }
 
@@ -120,7 +120,7 @@ impl Validator {
             let kind = option.elements.unwrap_or(option.kind);
             let choices: Vec<Value> = option.choices.iter().map(|choice| typed_literal(kind, choice)).collect();
             let is_choice = |value: &Value| choices.iter().any(|choice| equal(choice, value));
-            let listed = || choices.iter().map(text).collect::<Vec<_>>().join(", ");
+            let choice_list = || choices.iter().map(text).collect::<Vec<_>>().join(", ");
             let msg = if let Value::Array(items) = value {
                 let invalid: Vec<String> = items.iter().filter(|item| !is_choice(item)).map(text).collect();
                 if invalid.is_empty() {
@@ -129,7 +129,7 @@ impl Validator {
                 format!(
                     "value of {} must be one or more of: {}. Got no match for: {}",
                     option.name,
-                    listed(),
+                    choice_list(),
                     invalid.join(", ")
                 )
             } else if is_choice(value) {
@@ -138,7 +138,7 @@ impl Validator {
                 params.insert(option.name.to_owned(), intended);
                 continue;
             } else {
-                format!("value of {} must be one of: {}, got: {}", option.name, listed(), text(value))
+                format!("value of {} must be one of: {}, got: {}", option.name, choice_list(), text(value))
             };
             let msg = if self.context.is_empty() {
                 msg
@@ -153,15 +153,15 @@ impl Validator {
 /// Expands plain strings into mappings in lists that have a shorthand. A string that contains `=` or `{` is left alone,
 /// because ansible-core already reads it as a mapping.
 pub fn expand_shorthands(options: &[Opt], params: &mut Map<String, Value>) {
-    let is_word = |text: &str| !text.contains(['=', '{']);
+    let is_shorthand = |text: &str| !text.contains(['=', '{']);
     for option in options {
         let (Some(name), Some(value)) = (option.shorthand, params.get_mut(option.name)) else { continue };
-        if let Some(words) = value.as_str().filter(|text| is_word(text)) {
-            *value = words.split(',').collect();
+        if let Some(joined) = value.as_str().filter(|text| is_shorthand(text)) {
+            *value = joined.split(',').collect();
         }
         for item in value.as_array_mut().into_iter().flatten() {
-            if let Some(word) = item.as_str().filter(|text| is_word(text)) {
-                *item = Value::Object(Map::from_iter([(name.to_owned(), word.trim().into())]));
+            if let Some(shorthand) = item.as_str().filter(|text| is_shorthand(text)) {
+                *item = Value::Object(Map::from_iter([(name.to_owned(), shorthand.trim().into())]));
             }
         }
     }
@@ -176,11 +176,11 @@ fn intended_choice(value: &Value, choices: &[Value]) -> Option<Value> {
         _ => return None,
     };
     // Only exact boolean words count here, not variants with spaces or capital letters.
-    let is_plain = |choice: &Value| {
+    let is_exact_word = |choice: &Value| {
         choice.as_str().is_none_or(|word| word.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit()))
     };
     let mut matching: Vec<&Value> =
-        choices.iter().filter(|choice| is_plain(choice) && boolean(choice) == Ok(is_true)).collect();
+        choices.iter().filter(|choice| is_exact_word(choice) && boolean(choice) == Ok(is_true)).collect();
     matching.dedup();
     if matching.len() == 1 { matching.pop().cloned() } else { None }
 }

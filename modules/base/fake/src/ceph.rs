@@ -22,16 +22,16 @@ pub fn member(release: u32) -> (Fake, Answers) {
     let fake =
         Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
     fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11 10.88.0.12 10.88.0.13\n");
-    for data in ["mon/ceph-pve1", "mgr/ceph-pve1", "osd/ceph-0", "mds/ceph-pve1"] {
-        fake.write(&format!("/var/lib/ceph/{data}/keyring"), "");
+    for data_dir in ["mon/ceph-pve1", "mgr/ceph-pve1", "osd/ceph-0", "mds/ceph-pve1"] {
+        fake.write(&format!("/var/lib/ceph/{data_dir}/keyring"), "");
     }
     let path = format!("{}/ceph/{release}.json", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).expect("the release should have a recording");
     let answers: Answers = Arc::new(Mutex::new(serde_json::from_str(&text).expect("the recording should be valid JSON")));
-    let known = answers.clone();
+    let responses = answers.clone();
     fake.on(move |_, cmd| {
         let command = cmd.args.get(4..).filter(|_| cmd.program == "ceph")?.join(" ");
-        let stdout = known.lock().ok()?.get(command.trim_end_matches(" --format json"))?.to_string();
+        let stdout = responses.lock().ok()?.get(command.trim_end_matches(" --format json"))?.to_string();
         Some(Ok(Output { code: Some(0), stdout, stderr: String::new() }))
     });
     (fake, answers)

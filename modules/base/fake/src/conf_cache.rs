@@ -31,7 +31,7 @@ pub(super) fn parse(text: &str) -> Option<Rc<ParsedConf>> {
         static RECENT: RefCell<Vec<(String, Rc<ParsedConf>)>> = const { RefCell::new(Vec::new()) };
     }
     RECENT.with_borrow_mut(|recent| {
-        if let Some((_, parsed)) = recent.iter().find(|(known, _)| known == text) {
+        if let Some((_, parsed)) = recent.iter().find(|(cached_text, _)| cached_text == text) {
             return Some(parsed.clone());
         }
         let conf = CorosyncConf::parse(text).ok()?;

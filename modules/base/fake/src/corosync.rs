@@ -50,30 +50,30 @@ impl Machine {
         let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Cannot initialize CMAP service\n");
         };
-        let own = parsed.node(&self.hostname);
-        let (verdict, blocked, flags) =
+        let local_node = parsed.node(&self.hostname);
+        let (quorate_text, blocked, flags) =
             if quorum.quorate { ("Yes", " ", "Quorate ") } else { ("No", "Activity blocked", "") };
         let mut text = format!(
             "Quorum information\n------------------\nDate:             Sun Nov 22 15:07:12 2026\nQuorum provider:  \
              corosync_votequorum\nNodes:            {}\nNode ID:          {}\nRing ID:          1.d\nQuorate:          \
-             {verdict}\n\nVotequorum information\n----------------------\nExpected votes:   {}\nHighest expected: \
+             {quorate_text}\n\nVotequorum information\n----------------------\nExpected votes:   {}\nHighest expected: \
              {}\nTotal votes:      {}\nQuorum:           {} {blocked}\nFlags:            {flags}\n\nMembership \
              information\n----------------------\n    Nodeid      Votes Name\n",
             quorum.members.len(),
-            own.nodeid,
+            local_node.nodeid,
             quorum.expected_votes,
             quorum.expected_votes,
             quorum.total_votes,
             quorum.quorum,
         );
-        let daemons = self.device_flags(&parsed.conf);
+        let flags_of = self.device_flags(&parsed.conf);
         for node in parsed.nodes.iter().filter(|node| quorum.members.contains(&node.nodeid)) {
             let local = if node.name == self.hostname { " (local)" } else { "" };
             let device =
-                daemons.as_ref().map(|daemons| format!("{:>10} ", daemons(&node.name))).unwrap_or_default();
+                flags_of.as_ref().map(|flags_of| format!("{:>10} ", flags_of(&node.name))).unwrap_or_default();
             let _ = writeln!(text, "{:>10} {:>10} {device}{}{local}", node.nodeid, node.votes, node.name);
         }
-        if daemons.is_some() {
+        if flags_of.is_some() {
             let device_votes = if self.is_device_voting() { parsed.conf.qdevice_votes() } else { 0 };
             let _ = writeln!(text, "{:>10} {device_votes:>10}            Qdevice", 0);
         }
@@ -101,13 +101,13 @@ impl Machine {
         let Some((quorum, parsed)) = self.running_corosync() else {
             return Err("Could not initialize corosync configuration API error 2\n");
         };
-        let own = parsed.node(name);
-        let mut text = format!("Local node ID {}, transport knet\n", own.nodeid);
-        for (number, address) in &own.links {
+        let local_node = parsed.node(name);
+        let mut text = format!("Local node ID {}, transport knet\n", local_node.nodeid);
+        for (number, address) in &local_node.links {
             let _ = writeln!(text, "LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:");
             for node in &parsed.nodes {
-                let up = quorum.members.contains(&node.nodeid) && !self.down_links.contains(&(*number, node.nodeid));
-                let state = match (node.nodeid == own.nodeid, up) {
+                let is_up = quorum.members.contains(&node.nodeid) && !self.down_links.contains(&(*number, node.nodeid));
+                let state = match (node.nodeid == local_node.nodeid, is_up) {
                     (true, _) => "localhost",
                     (false, true) => "connected",
                     (false, false) => "disconnected",

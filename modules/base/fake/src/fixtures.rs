@@ -117,7 +117,7 @@ pub fn killed_at(
         let read_only_programs =
             ["corosync-quorumtool", "corosync-cfgtool", "corosync-cmapctl", "getent", "ip", "journalctl"];
         let is_read_only = read_only_programs.contains(&cmd.program.as_str())
-            || cmd.args.first().is_some_and(|word| word == "show" || word == "is-active");
+            || cmd.args.first().is_some_and(|subcommand| subcommand == "show" || subcommand == "is-active");
         if !is_read_only && count.load(Ordering::SeqCst) > 0 && count.fetch_sub(1, Ordering::SeqCst) == 1 {
             panic!("{KILLED} {}", cmd.line());
         }

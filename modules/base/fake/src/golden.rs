@@ -25,17 +25,17 @@ pub fn file_in(case: &str) -> String {
     let text = stdout(case);
     // corosync.conf ends with a closing brace and an empty line, and that sequence never occurs in the output after it.
     match text.rfind("}\n\n") {
-        Some(at) => text[..at + 3].to_owned(),
+        Some(position) => text[..position + 3].to_owned(),
         None => text,
     }
 }
 
 fn section(case: &str, name: &str) -> String {
     let text = text(case);
-    let head = format!("===== {name} =====\n");
-    let start = text.find(&head).unwrap_or_else(|| panic!("{case} has no {name} section")) + head.len();
+    let heading = format!("===== {name} =====\n");
+    let start = text.find(&heading).unwrap_or_else(|| panic!("{case} has no {name} section")) + heading.len();
     let rest = &text[start..];
-    let body = &rest[..rest.find("\n===== ").map_or(rest.len(), |at| at + 1)];
+    let body = &rest[..rest.find("\n===== ").map_or(rest.len(), |position| position + 1)];
     let body = if rest.starts_with("===== ") { "" } else { body };
     body.strip_suffix("\n\\ no newline at end\n").unwrap_or(body).to_owned()
 }

@@ -84,17 +84,17 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Output> {
             Some(success(String::new()))
         }
         ("ssh", [.., "qm" | "pct", "status", vmid]) => {
-            let is_off = machine.guests.unstartable_elsewhere.iter().any(|id| id.to_string() == *vmid);
+            let is_stopped = machine.guests.unstartable_elsewhere.iter().any(|id| id.to_string() == *vmid);
             let is_paused = machine.guests.paused.contains(&vmid.parse().ok()?);
             let state = if is_paused { "paused" } else { "running" };
-            Some(success(format!("status: {}\n", if is_off { "stopped" } else { state })))
+            Some(success(format!("status: {}\n", if is_stopped { "stopped" } else { state })))
         }
         ("ssh", [.., "qm", "resume", vmid]) => {
             machine.guests.paused.retain(|id| id.to_string() != *vmid);
             Some(success(String::new()))
         }
-        ("ssh", [.., program @ ("qm" | "pct"), "migrate", vmid, to]) => {
-            machine.update_vmlist(vmid.parse().ok()?, if *program == "pct" { "lxc" } else { "qemu" }, to);
+        ("ssh", [.., program @ ("qm" | "pct"), "migrate", vmid, target]) => {
+            machine.update_vmlist(vmid.parse().ok()?, if *program == "pct" { "lxc" } else { "qemu" }, target);
             Some(success(String::new()))
         }
         _ => None,
@@ -135,7 +135,7 @@ fn ha_status(machine: &mut Machine) -> String {
 fn guest_command(machine: &mut Machine, is_container: bool, verb: &str, args: &[&str]) -> Output {
     let vmid: u32 = args.first().and_then(|id| id.parse().ok()).unwrap_or_default();
     let is_running = machine.guests.running.contains(&vmid);
-    let refused = |text: &str| Output { code: Some(255), stdout: String::new(), stderr: text.to_owned() };
+    let failure = |text: &str| Output { code: Some(255), stdout: String::new(), stderr: text.to_owned() };
     let directory = if is_container { "lxc" } else { "qemu-server" };
     let file = format!("/etc/pve/nodes/{}/{directory}/{vmid}.conf", machine.hostname);
     let config = machine.read(&file);
@@ -153,7 +153,7 @@ fn guest_command(machine: &mut Machine, is_container: bool, verb: &str, args: &[
             machine.guests.paused.retain(|paused| *paused != vmid);
             success(String::new())
         }
-        "start" | "shutdown" | "stop" if lock.is_some_and(|lock| lock != "suspended") => refused(&format!(
+        "start" | "shutdown" | "stop" if lock.is_some_and(|lock| lock != "suspended") => failure(&format!(
             "{} is locked ({})\n",
             if is_container { "CT" } else { "VM" },
             lock.unwrap_or_default()
@@ -172,21 +172,21 @@ fn guest_command(machine: &mut Machine, is_container: bool, verb: &str, args: &[
             };
             let kind = if is_container { "lxc" } else { "qemu" };
             let list: Value = serde_json::from_str(&machine.read(VMLIST)).unwrap_or_default();
-            let own =
+            let matching =
                 machine.guests.running.iter().filter(|vmid| list["ids"][vmid.to_string()]["type"] == kind);
-            success(own.map(row).collect())
+            success(matching.map(row).collect())
         }
-        "migrate" if machine.guests.stuck.contains(&vmid) => refused("migration aborted\n"),
+        "migrate" if machine.guests.stuck.contains(&vmid) => failure("migration aborted\n"),
         "migrate" => {
             let target = args.get(1).copied().unwrap_or_default();
             machine.update_vmlist(vmid, if is_container { "lxc" } else { "qemu" }, target);
             machine.guests.running.retain(|running| *running != vmid);
             match machine.guests.unstartable_elsewhere.contains(&vmid) {
-                true => refused("start container on target node\nmigration problems\n"),
+                true => failure("start container on target node\nmigration problems\n"),
                 false => success(String::new()),
             }
         }
-        "shutdown" if machine.guests.paused.contains(&vmid) => refused("VM is paused - cannot shutdown\n"),
+        "shutdown" if machine.guests.paused.contains(&vmid) => failure("VM is paused - cannot shutdown\n"),
         "shutdown" | "stop" => {
             machine.guests.running.retain(|running| *running != vmid);
             success(String::new())
@@ -195,6 +195,6 @@ fn guest_command(machine: &mut Machine, is_container: bool, verb: &str, args: &[
             machine.guests.running.push(vmid);
             success(String::new())
         }
-        _ => refused("invalid command for this guest\n"),
+        _ => failure("invalid command for this guest\n"),
     }
 }

@@ -16,7 +16,8 @@ pub fn invocation(module: &Module, args: Value) -> Invocation {
     call
 }
 
-/// Runs a module's function. If a number is out of range, it fails as the entry point would instead.
+/// Runs a module's function. If a number is out of range, returns the same failure as the entry point without running
+/// the function.
 pub fn run_module<A: Options>(
     run: fn(&Node, A, bool) -> Result<Outcome, Failure>,
     node: &Node,
@@ -31,11 +32,11 @@ pub fn run_module<A: Options>(
 /// Returns the result fields that Ansible would receive. A failure includes `failed`.
 pub fn fields(result: Result<Outcome, Failure>) -> Map<String, Value> {
     let mut fields = Map::new();
-    let (state, msg, data, warnings) = match result {
+    let (flag, msg, data, warnings) = match result {
         Ok(outcome) => (("changed", outcome.changed), outcome.msg, outcome.data, outcome.warnings),
         Err(failure) => (("failed", true), failure.msg, failure.data, failure.warnings),
     };
-    fields.insert(state.0.to_owned(), state.1.into());
+    fields.insert(flag.0.to_owned(), flag.1.into());
     fields.insert("msg".to_owned(), msg.into());
     if !warnings.is_empty() {
         fields.insert("warnings".to_owned(), warnings.into());
@@ -46,14 +47,14 @@ pub fn fields(result: Result<Outcome, Failure>) -> Map<String, Value> {
 
 /// Reads every file under a directory, so that a test can detect changes.
 pub fn read_tree(dir: &std::path::Path) -> std::collections::BTreeMap<std::path::PathBuf, Vec<u8>> {
-    let mut found = std::collections::BTreeMap::new();
+    let mut files = std::collections::BTreeMap::new();
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() && !path.is_symlink() {
-            found.extend(read_tree(&path));
+            files.extend(read_tree(&path));
         } else {
-            found.insert(path.clone(), std::fs::read(&path).unwrap_or_default());
+            files.insert(path.clone(), std::fs::read(&path).unwrap_or_default());
         }
     }
-    found
+    files
 }

@@ -18,18 +18,18 @@ pub(super) fn run(machine: &Machine, is_ipv6: bool, args: &[&str]) -> Output {
     if is_loaded {
         text.push_str("-N SDDC-PVE\n-A INPUT -j SDDC-PVE\n");
         let unit = machine.read(&format!("/etc/systemd/system/{UNIT}"));
-        let (family, length) = if is_ipv6 { ("-6 ", 128) } else { ("-4 ", 32) };
+        let (family, prefix_length) = if is_ipv6 { ("-6 ", 128) } else { ("-4 ", 32) };
         let rules =
             unit.lines().filter_map(|line| line.strip_prefix("StandardInputText=")?.strip_prefix(family));
         for rule in rules {
-            let Some((start, (sources, end))) =
-                rule.split_once(" -s ").and_then(|(start, rest)| Some((start, rest.split_once(' ')?)))
+            let Some((chain_args, (sources, match_args))) =
+                rule.split_once(" -s ").and_then(|(chain_args, rest)| Some((chain_args, rest.split_once(' ')?)))
             else {
                 continue;
             };
             for source in sources.split(',') {
-                let length = if source.contains('/') { String::new() } else { format!("/{length}") };
-                text.push_str(&format!("{start} -s {source}{length} {end}\n"));
+                let prefix_length = if source.contains('/') { String::new() } else { format!("/{prefix_length}") };
+                text.push_str(&format!("{chain_args} -s {source}{prefix_length} {match_args}\n"));
             }
         }
     }

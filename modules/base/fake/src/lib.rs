@@ -150,28 +150,28 @@ impl Host for FakeHost {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
         machine.calls.push(cmd.line());
         for hook in self.0.hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
-            if let Some(answer) = hook(&mut machine, cmd) {
+            if let Some(result) = hook(&mut machine, cmd) {
                 machine.sync_pmxcfs();
-                return answer;
+                return result;
             }
         }
-        let answer = programs::run(&mut machine, cmd);
+        let result = programs::run(&mut machine, cmd);
         machine.sync_pmxcfs();
-        answer
+        result
     }
 
-    fn run_interactive(&self, cmd: &Cmd, partner: &mut PromptResponder<'_>) -> Result<Output, RunError> {
+    fn run_interactive(&self, cmd: &Cmd, responder: &mut PromptResponder<'_>) -> Result<Output, RunError> {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
         machine.calls.push(cmd.line());
         for hook in self.0.hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
-            if let Some(answer) = hook(&mut machine, cmd) {
+            if let Some(result) = hook(&mut machine, cmd) {
                 machine.sync_pmxcfs();
-                return answer;
+                return result;
             }
         }
-        let answer = pve::converse(&mut machine, cmd, partner);
+        let result = pve::run_interactive(&mut machine, cmd, responder);
         machine.sync_pmxcfs();
-        answer
+        result
     }
 
     fn connect(&self, address: SocketAddr, timeout: Duration) -> std::io::Result<Duration> {
@@ -189,11 +189,11 @@ impl Host for FakeHost {
     fn https(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
         let mut machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
         for hook in self.0.https_hooks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
-            if let Some(answer) = hook(&mut machine, exchange) {
-                return answer;
+            if let Some(result) = hook(&mut machine, exchange) {
+                return result;
             }
         }
-        machine.own_api(exchange)
+        machine.serve_local_api(exchange)
     }
 
     fn current_exe(&self) -> Option<PathBuf> {

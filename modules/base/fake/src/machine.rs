@@ -68,7 +68,7 @@ pub struct Machine {
     /// The guests and the HA state.
     pub guests: super::Guests,
     pub(super) corosync_started: Option<Duration>,
-    databases: u32,
+    database_count: u32,
 }
 
 /// The state of a systemd unit.
@@ -148,7 +148,7 @@ impl Machine {
             passwords: Vec::new(),
             guests: super::Guests::default(),
             corosync_started: None,
-            databases: 0,
+            database_count: 0,
         }
     }
 
@@ -164,17 +164,17 @@ impl Machine {
     }
 
     fn replace(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let old = fs::symlink_metadata(path).ok();
-        if old.as_ref().is_some_and(fs::Metadata::is_symlink) {
+        let old_metadata = fs::symlink_metadata(path).ok();
+        if old_metadata.as_ref().is_some_and(fs::Metadata::is_symlink) {
             return self.replace(&path.with_file_name(fs::read_link(path)?), content);
         }
         // The temporary file is outside every directory that the product lists. A fixed name is safe, because writers
         // hold the machine's lock.
         let temporary = self.root.join(".draft");
         fs::write(&temporary, content)?;
-        if let Some(old) = old {
-            chown(&temporary, Some(old.uid()), Some(old.gid()))?;
-            fs::set_permissions(&temporary, old.permissions())?;
+        if let Some(old_metadata) = old_metadata {
+            chown(&temporary, Some(old_metadata.uid()), Some(old_metadata.gid()))?;
+            fs::set_permissions(&temporary, old_metadata.permissions())?;
         }
         fs::rename(&temporary, path).or_else(|_| {
             fs::create_dir_all(path.parent().unwrap_or(&self.root))?;
@@ -228,13 +228,13 @@ impl Machine {
 
     /// Creates the files that pmxcfs and the first `pvecm updatecerts` generate from an empty database.
     fn fill_pmxcfs(&mut self) {
-        let own = format!("/etc/pve/nodes/{}", self.hostname);
+        let node_dir = format!("/etc/pve/nodes/{}", self.hostname);
         self.write("/etc/pve/pve-root-ca.pem", certificate("ca of", &self.hostname));
-        self.write(&format!("{own}/pve-ssl.pem"), certificate("node", &self.hostname));
-        self.write(&format!("{own}/pve-ssl.key"), "key");
+        self.write(&format!("{node_dir}/pve-ssl.pem"), certificate("node", &self.hostname));
+        self.write(&format!("{node_dir}/pve-ssl.key"), "key");
         self.write("/etc/pve/priv/pve-root-ca.key", "key");
         self.write(
-            &format!("{own}/lrm_status"),
+            &format!("{node_dir}/lrm_status"),
             r#"{"mode":"active","results":{},"state":"wait_for_agent_lock"}"#,
         );
         fs::create_dir_all(self.path("/etc/pve/priv/lock")).expect("the fake root should be writable");
@@ -246,7 +246,7 @@ impl Machine {
         let names: Vec<String> =
             entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
         self.units.retain(|unit, _| !unit.starts_with("sddc-") || names.contains(unit));
-        let is_unit = |name: &String| [".service", ".socket", ".timer"].iter().any(|end| name.ends_with(end));
+        let is_unit = |name: &String| [".service", ".socket", ".timer"].iter().any(|suffix| name.ends_with(suffix));
         for name in names.into_iter().filter(is_unit) {
             let unit = FakeUnit { active: "inactive".to_owned(), enabled: "disabled".to_owned() };
             self.units.entry(name).or_insert(unit);
@@ -310,14 +310,14 @@ impl Machine {
     }
 
     /// Simulates this node's pveproxy. Only the certificate that it presents is modelled.
-    pub(super) fn own_api(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
-        let is_own = self.addresses.iter().any(|own| own.address == exchange.address.ip().to_string());
+    pub(super) fn serve_local_api(&self, exchange: &Exchange) -> Result<Reply, HttpsError> {
+        let is_local = self.addresses.iter().any(|assigned| assigned.address == exchange.address.ip().to_string());
         let served = self.served_fingerprint.clone().unwrap_or_else(|| {
             let pem = self.read(&format!("/etc/pve/nodes/{}/pve-ssl.pem", self.hostname));
             formats::certificate::fingerprint_of_pem(&pem).unwrap_or_default()
         });
         match served.parse() {
-            Ok(certificate) if is_own && self.is_active("pveproxy.service") => {
+            Ok(certificate) if is_local && self.is_active("pveproxy.service") => {
                 Ok(Reply { certificate, status: None, date: None, body: String::new() })
             }
             _ => Err(HttpsError::Unreachable { address: exchange.address, reason: "refused".to_owned() }),
@@ -359,8 +359,8 @@ impl Machine {
             fs::rename(self.stored_files_dir(), self.path("/etc/pve")).expect("the fake root should be writable");
             return;
         }
-        self.databases += 1;
-        self.write(DATABASE, format!("sqlite{}", self.databases));
+        self.database_count += 1;
+        self.write(DATABASE, format!("sqlite{}", self.database_count));
         if self.is_active("corosync.service") || self.path("/etc/corosync/corosync.conf").exists() {
             for (path, content) in self.cluster_files.clone() {
                 self.write(&path, content);
@@ -394,13 +394,13 @@ impl Machine {
         let needs_update =
             !shared_text.is_empty() && shared_text != local_text && version(&local) <= version(&shared);
         if needs_update && quorum.as_ref().is_none_or(|quorum| quorum.quorate) {
-            let listed =
+            let nodes_of =
                 |conf: &Option<Rc<ParsedConf>>| conf.as_ref().map(|conf| conf.nodes.clone()).unwrap_or_default();
             // Nodes that were already configured stay online, but a new node is not up yet.
-            let before = listed(&local);
-            let is_new = |node: &ConfNode| before.iter().all(|listed| listed.nodeid != node.nodeid);
-            if !before.is_empty() && listed(&shared).iter().any(is_new) {
-                self.online.get_or_insert(before.into_iter().map(|node| node.name).collect());
+            let previous_nodes = nodes_of(&local);
+            let is_new = |node: &ConfNode| previous_nodes.iter().all(|previous| previous.nodeid != node.nodeid);
+            if !previous_nodes.is_empty() && nodes_of(&shared).iter().any(is_new) {
+                self.online.get_or_insert(previous_nodes.into_iter().map(|node| node.name).collect());
             }
             self.write(LOCAL_CONF, &shared_text);
         }
@@ -421,7 +421,7 @@ impl Machine {
 }
 
 /// Returns a PEM block with unique content. It is not a valid certificate, but it is enough to compute a fingerprint.
-pub(super) fn certificate(what: &str, name: &str) -> String {
-    let body = formats::base64::encode(format!("{what} {name}").as_bytes());
+pub(super) fn certificate(subject: &str, name: &str) -> String {
+    let body = formats::base64::encode(format!("{subject} {name}").as_bytes());
     format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")
 }

@@ -18,9 +18,9 @@ impl Fake {
         self.write(LOADED, text);
         self.on(|machine, cmd| {
             let line = cmd.line();
-            let words: Vec<&str> = line.split(' ').collect();
+            let args: Vec<&str> = line.split(' ').collect();
             let loaded = || Interfaces::parse(&machine.read(LOADED)).expect("the loaded interfaces file should be valid");
-            let stdout = match words[..] {
+            let stdout = match args[..] {
                 ["ip", "-json", "-details", "address"] => links(&loaded()).to_string(),
                 ["ip", "-json", "route", "get", _] => {
                     let file = loaded();
@@ -60,22 +60,22 @@ fn load(machine: &Machine) -> String {
 }
 
 fn links(file: &Interfaces) -> Value {
-    let mut all = file.by_name.clone();
-    all.remove("lo");
+    let mut interfaces_by_name = file.by_name.clone();
+    interfaces_by_name.remove("lo");
     let members = file.by_name.values().flat_map(Interface::members);
-    members.chain(NICS).for_each(|name| _ = all.entry(name.to_owned()).or_default());
+    members.chain(NICS).for_each(|name| _ = interfaces_by_name.entry(name.to_owned()).or_default());
     let link = |(index, (name, interface)): (usize, (&String, &Interface))| {
         let kind = [(Kind::Bond, "bond"), (Kind::Bridge, "bridge"), (Kind::Vlan, "vlan")];
-        let kind = kind.into_iter().find(|(kind, _)| *kind == interface.kind(name)).map(|(_, word)| word);
+        let kind = kind.into_iter().find(|(kind, _)| *kind == interface.kind(name)).map(|(_, kind_name)| kind_name);
         let addresses = interface.addresses.iter().flatten();
-        let addresses = addresses.map(|own| json!({"local": own.addr(), "prefixlen": own.prefix_len()}));
+        let addresses = addresses.map(|address| json!({"local": address.addr(), "prefixlen": address.prefix_len()}));
         json!({
             "ifname": name, "link_type": "ether", "address": format!("52:54:00:00:00:{index:02}"), "flags": ["UP"],
             "mtu": interface.mtu().unwrap_or(1500), "master": file.master(name), "addr_info": Value::from_iter(addresses),
             "linkinfo": {"info_kind": kind, "info_data": {"mode": interface.settings.get("bond-mode")}},
         })
     };
-    all.iter().enumerate().map(link).collect()
+    interfaces_by_name.iter().enumerate().map(link).collect()
 }
 
 fn routes(file: &Interfaces, family: usize) -> Value {

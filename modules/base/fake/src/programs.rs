@@ -48,8 +48,8 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         }
         ("iptables-save" | "ip6tables-save", _) => Ok(success(NO_RULES.to_owned())),
         ("timedatectl", ["show", ..]) if machine.synchronised.is_some() => {
-            let yes = if machine.synchronised == Some(true) { "yes" } else { "no" };
-            Ok(success(format!("NTP=yes\nNTPSynchronized={yes}\n")))
+            let value = if machine.synchronised == Some(true) { "yes" } else { "no" };
+            Ok(success(format!("NTP=yes\nNTPSynchronized={value}\n")))
         }
         ("certutil" | "corosync-qdevice-net-certutil" | "corosync-qnetd-certutil", args) => {
             super::qdevice::run(machine, cmd.program.as_str(), args)
@@ -63,8 +63,8 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
     }
 }
 
-fn to_output(answer: Result<String, &str>) -> Output {
-    match answer {
+fn to_output(result: Result<String, &str>) -> Output {
+    match result {
         Ok(text) => success(text),
         Err(text) => Output { code: Some(1), stdout: String::new(), stderr: text.to_owned() },
     }
@@ -98,11 +98,11 @@ fn files(machine: &Machine, directories: &[&str]) -> String {
 fn ip_json(machine: &Machine) -> String {
     let loopback = serde_json::json!({"ifname": "lo", "flags": ["LOOPBACK", "UP"], "operstate": "UNKNOWN",
         "addr_info": [{"family": "inet", "local": "127.0.0.1", "prefixlen": 8, "scope": "host"}]});
-    let own = machine.addresses.iter().map(|address| {
+    let interfaces = machine.addresses.iter().map(|address| {
         serde_json::json!({"ifname": address.interface, "flags": ["BROADCAST", "UP"], "operstate": "UP", "mtu": address.mtu,
             "addr_info": [{"family": "inet", "local": address.address, "prefixlen": address.prefix, "scope": "global"}]})
     });
-    serde_json::Value::Array(std::iter::once(loopback).chain(own).collect()).to_string()
+    serde_json::Value::Array(std::iter::once(loopback).chain(interfaces).collect()).to_string()
 }
 
 /// Returns the output of `chronyc -c tracking` (chrony 4): ID, address, stratum, reference time, offset, …, leap

@@ -61,27 +61,27 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, Run
 
 /// Simulates an interactive `pvecm add`, which prompts for the password, shows the peer's fingerprint and asks for
 /// confirmation.
-pub(super) fn converse(
+pub(super) fn run_interactive(
     machine: &mut Machine,
     cmd: &Cmd,
-    partner: &mut PromptResponder<'_>,
+    responder: &mut PromptResponder<'_>,
 ) -> Result<Output, RunError> {
     let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
     let ("pvecm", ["add", peer, options @ ..]) = (cmd.program.as_str(), args.as_slice()) else {
         return Err(RunError::NotFound { program: cmd.program.clone() });
     };
-    let mut ask = |shown: &str| match partner(shown, true) {
+    let mut prompt_for = |displayed_text: &str| match responder(displayed_text, true) {
         PromptAction::Answer(text) => Some(text),
         PromptAction::Wait | PromptAction::Kill => None,
     };
     let killed = Ok(Output::default());
-    let question = format!("Please enter superuser (root) password for '{peer}': ");
-    let Some(password) = ask(&question) else { return killed };
-    let shown = machine.peer_certificate.clone();
-    let question = format!(
-        "X509 SHA256 key fingerprint is {shown}.\nAre you sure you want to continue connecting (yes/no)? "
+    let prompt = format!("Please enter superuser (root) password for '{peer}': ");
+    let Some(password) = prompt_for(&prompt) else { return killed };
+    let displayed_text = machine.peer_certificate.clone();
+    let prompt = format!(
+        "X509 SHA256 key fingerprint is {displayed_text}.\nAre you sure you want to continue connecting (yes/no)? "
     );
-    let Some(answer) = ask(&question) else { return killed };
+    let Some(answer) = prompt_for(&prompt) else { return killed };
     assert_eq!(secrecy::ExposeSecret::expose_secret(&answer), "yes");
     let password = format!("{}\n", secrecy::ExposeSecret::expose_secret(&password));
     Ok(success(add(machine, options, &password)))
@@ -103,8 +103,8 @@ fn links(options: &[&str]) -> Vec<LinkAddress> {
 }
 
 fn numeric_option(options: &[&str], name: &str) -> Option<u32> {
-    let at = options.iter().position(|option| *option == name)?;
-    options.get(at + 1)?.parse().ok()
+    let index = options.iter().position(|option| *option == name)?;
+    options.get(index + 1)?.parse().ok()
 }
 
 fn create(machine: &mut Machine, name: &str, options: &[&str]) -> String {
@@ -127,9 +127,9 @@ fn create(machine: &mut Machine, name: &str, options: &[&str]) -> String {
 fn admit(machine: &mut Machine, path: &str, options: &[&str]) -> Option<String> {
     let name = path.strip_prefix("/cluster/config/nodes/")?;
     let mut conf = CorosyncConf::parse(&machine.read(SHARED)).ok()?;
-    let listed = conf.nodes().into_iter().map(|node| node.name);
+    let configured_names = conf.nodes().into_iter().map(|node| node.name);
     // Nodes that were already configured stay online, but the new node is not up yet.
-    machine.online = Some(machine.online.take().unwrap_or_else(|| listed.collect()));
+    machine.online = Some(machine.online.take().unwrap_or_else(|| configured_names.collect()));
     conf.upsert_node(&ConfNode {
         name: name.to_owned(),
         nodeid: numeric_option(options, "--nodeid").unwrap_or_else(|| conf.free_nodeid()),
@@ -165,18 +165,18 @@ fn add(machine: &mut Machine, _options: &[&str], password: &str) -> String {
 }
 
 fn updatecerts(machine: &mut Machine, is_forced: bool) -> String {
-    let own = format!("/etc/pve/nodes/{}", machine.hostname);
+    let node_dir = format!("/etc/pve/nodes/{}", machine.hostname);
     let name = machine.hostname.clone();
-    if is_forced || !machine.path(&format!("{own}/pve-ssl.pem")).exists() {
-        machine.write(&format!("{own}/pve-ssl.pem"), certificate("node of the cluster", &name));
+    if is_forced || !machine.path(&format!("{node_dir}/pve-ssl.pem")).exists() {
+        machine.write(&format!("{node_dir}/pve-ssl.pem"), certificate("node of the cluster", &name));
     }
-    if !machine.path(&format!("{own}/pve-ssl.key")).exists() {
-        machine.write(&format!("{own}/pve-ssl.key"), "key");
+    if !machine.path(&format!("{node_dir}/pve-ssl.key")).exists() {
+        machine.write(&format!("{node_dir}/pve-ssl.key"), "key");
     }
     share_root_keys(machine, &name);
     let host_key = machine.read("/etc/ssh/ssh_host_ed25519_key.pub");
     let host_key: Vec<&str> = host_key.split_whitespace().take(2).collect();
-    machine.write(&format!("{own}/ssh_known_hosts"), format!("{name} {}", host_key.join(" ")));
+    machine.write(&format!("{node_dir}/ssh_known_hosts"), format!("{name} {}", host_key.join(" ")));
     if !is_forced {
         return String::new();
     }
@@ -186,8 +186,8 @@ fn updatecerts(machine: &mut Machine, is_forced: bool) -> String {
 /// Creates root's key and the link to the cluster's authorised keys, and adds the key to that file.
 fn share_root_keys(machine: &mut Machine, name: &str) {
     const SHARED_KEYS: &str = "/etc/pve/priv/authorized_keys";
-    let public = machine.path("/root/.ssh/id_rsa.pub");
-    if !public.exists() {
+    let public_key_path = machine.path("/root/.ssh/id_rsa.pub");
+    if !public_key_path.exists() {
         machine.write("/root/.ssh/id_rsa.pub", format!("ssh-rsa AAAAroot{name} root@{name}\n"));
     }
     let link = machine.path("/root/.ssh/authorized_keys");
@@ -197,9 +197,9 @@ fn share_root_keys(machine: &mut Machine, name: &str) {
     }
     let mut keys = machine.read(SHARED_KEYS) + &machine.read("/root/.ssh/authorized_keys.org");
     let _ = fs::remove_file(machine.path("/root/.ssh/authorized_keys.org"));
-    let own = machine.read("/root/.ssh/id_rsa.pub");
-    if !keys.contains(own.trim()) {
-        keys.push_str(&own);
+    let root_key = machine.read("/root/.ssh/id_rsa.pub");
+    if !keys.contains(root_key.trim()) {
+        keys.push_str(&root_key);
     }
     machine.write(SHARED_KEYS, keys);
 }

@@ -30,14 +30,14 @@ impl Machine {
     /// Returns a function that gives a node's `Qdevice` column in quorumtool, or `None` if no member has registered a
     /// device.
     pub(super) fn device_flags(&self, conf: &CorosyncConf) -> Option<impl Fn(&str) -> &'static str> {
-        let is_own = self.is_active("corosync-qdevice.service") && conf.qdevice_votes() > 0;
-        (is_own || !self.qdevice_members.is_empty()).then(|| {
-            let (own, voting, others) =
+        let is_registered_locally = self.is_active("corosync-qdevice.service") && conf.qdevice_votes() > 0;
+        (is_registered_locally || !self.qdevice_members.is_empty()).then(|| {
+            let (own_name, is_voting, registered_peers) =
                 (self.hostname.clone(), self.is_device_voting(), self.qdevice_members.clone());
-            move |name: &str| match (name == own, is_own) {
-                (true, true) if voting => "A,V,NMW",
+            move |name: &str| match (name == own_name, is_registered_locally) {
+                (true, true) if is_voting => "A,V,NMW",
                 (true, true) => "A,NV,NMW",
-                (false, _) if others.contains(name) => "A,V,NMW",
+                (false, _) if registered_peers.contains(name) => "A,V,NMW",
                 _ => "NR",
             }
         })

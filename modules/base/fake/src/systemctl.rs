@@ -23,13 +23,13 @@ pub(super) fn run(machine: &mut Machine, args: &[&str]) -> Output {
         "reset-failed" => return success(String::new()),
         _ => {}
     }
-    let mut failed = String::new();
+    let mut errors = String::new();
     for unit in &units {
         if !machine.units.contains_key(unit) {
-            failed.push_str(&format!("Failed to {verb} {unit}: Unit {unit} not found.\n"));
+            errors.push_str(&format!("Failed to {verb} {unit}: Unit {unit} not found.\n"));
             continue;
         }
-        let started = match verb {
+        let has_succeeded = match verb {
             "start" | "restart" | "reload-or-restart" | "try-restart" | "try-reload-or-restart" => {
                 if verb == "restart" {
                     machine.stop(unit);
@@ -55,12 +55,12 @@ pub(super) fn run(machine: &mut Machine, args: &[&str]) -> Output {
             }
             _ => true,
         };
-        if !started {
-            failed.push_str(&format!("Job for {unit} failed.\n"));
+        if !has_succeeded {
+            errors.push_str(&format!("Job for {unit} failed.\n"));
         }
     }
-    let code = i32::from(!failed.is_empty());
-    Output { code: Some(code), stdout: String::new(), stderr: failed }
+    let code = i32::from(!errors.is_empty());
+    Output { code: Some(code), stdout: String::new(), stderr: errors }
 }
 
 /// Prints one block per unit, in the requested order and separated by empty lines.

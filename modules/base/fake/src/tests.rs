@@ -37,9 +37,9 @@ fn member_output_matches_the_recorded_output() {
             .collect::<Vec<_>>()
             .join("\n")
     };
-    let own = run(&fake, "corosync-quorumtool -s").stdout;
-    let own: Vec<&str> = own.lines().filter(|line| !line.starts_with("Date:")).map(str::trim_end).collect();
-    assert_eq!(own.join("\n"), text("12-three-nodes/pve1/quorumtool-s"));
+    let simulated = run(&fake, "corosync-quorumtool -s").stdout;
+    let simulated: Vec<&str> = simulated.lines().filter(|line| !line.starts_with("Date:")).map(str::trim_end).collect();
+    assert_eq!(simulated.join("\n"), text("12-three-nodes/pve1/quorumtool-s"));
     assert_eq!(run(&fake, "corosync-cfgtool -s").stdout, golden::stdout("12-three-nodes/pve1/cfgtool-s"));
 }
 
@@ -106,8 +106,8 @@ fn replaced_file_keeps_its_mode_and_symlinks() {
 #[test]
 fn parallel_work_runs_sequentially_on_the_calling_thread() {
     let fake = Fake::standalone("pve1", "10.88.0.11");
-    let threads = fake.node().parallel_map(&["a", "b", "c"], 3, |word| {
-        run(&fake, &format!("logger {word}"));
+    let threads = fake.node().parallel_map(&["a", "b", "c"], 3, |message| {
+        run(&fake, &format!("logger {message}"));
         std::thread::current().id()
     });
     assert_eq!(threads, [std::thread::current().id(); 3]);
