@@ -250,7 +250,7 @@ fn unshare_cloud_init_blocks(run: &mut Run<'_>) -> anyhow::Result<()> {
     }
     let keys: Vec<String> = blocking_lines.iter().map(|line| line.key.to_owned()).collect();
     run.step("keep cloud-init's refusals of root to this node", |run| {
-        authorized_keys::drop_refusals_in(run, &keys)?;
+        authorized_keys::remove_cloud_init_blocks_in(run, &keys)?;
         Ok(((), format!("moved from {} to {}", root_keys::SHARED, sshd::OWN_KEYS)))
     })
 }

@@ -28,27 +28,27 @@ fn with_units(
     fake.write("/opt/pve", b"\x7fELF of this program");
     let program = fake.path("/opt/pve");
     fake.machine().own_program = Some(program);
-    let lines = Arc::new(Mutex::new(Vec::new()));
-    let (observed, start) = (lines.clone(), Mutex::new(start));
+    let command_lines = Arc::new(Mutex::new(Vec::new()));
+    let (observed, start) = (command_lines.clone(), Mutex::new(start));
     fake.on(move |machine, cmd| {
-        let answer = |stdout: &str| {
+        let success = |stdout: &str| {
             Some(Ok(Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() }))
         };
         match cmd.program.as_str() {
             "systemd-run" => {
                 observed.lock().unwrap().push(cmd.line());
                 start.lock().unwrap()(cmd.args.last().unwrap());
-                answer("")
+                success("")
             }
             "systemctl" if cmd.args == ["is-active", UNIT] => {
                 // Advance the clock. Otherwise a unit that never finishes would be polled thousands of times.
                 machine.clock += Duration::from_secs(10);
-                answer(state)
+                success(state)
             }
             _ => None,
         }
     });
-    (fake, lines)
+    (fake, command_lines)
 }
 
 fn join_request() -> Request {
@@ -101,9 +101,9 @@ fn unfinished_join(fake: &Fake) -> Journal {
 
 #[test]
 fn unit_runs_an_installed_copy_and_keeps_secrets_off_the_command_line() {
-    let (fake, lines) = with_units(|_| {}, "active");
+    let (fake, command_lines) = with_units(|_| {}, "active");
     let _ = perform(&fake.node(), join_request(), Duration::from_secs(60));
-    let line = lines.lock().unwrap()[0].clone();
+    let line = command_lines.lock().unwrap()[0].clone();
     let program = "/usr/local/lib/sddc-pve/0.1.0/pve";
     assert!(line.starts_with("systemd-run --unit=sddc-pve-operation.service"), "{line}");
     assert!(
@@ -121,10 +121,10 @@ fn unit_runs_an_installed_copy_and_keeps_secrets_off_the_command_line() {
 
 #[test]
 fn unit_consumes_its_assignment_once_and_closes_its_journal() {
-    let (fake, lines) = with_units(|_| {}, "active");
+    let (fake, command_lines) = with_units(|_| {}, "active");
     let node = fake.node();
     let _ = perform(&node, join_request(), Duration::from_secs(60));
-    let id = lines.lock().unwrap()[0].rsplit(' ').next().unwrap().to_owned();
+    let id = command_lines.lock().unwrap()[0].rsplit(' ').next().unwrap().to_owned();
     let sent = Arc::new(Mutex::new(String::new()));
     let recorded = sent.clone();
     fake.on_https(move |_, exchange| {
@@ -153,8 +153,8 @@ fn interrupted_operation_stays_unfinished_when_no_unit_can_be_started() {
         (cmd.program == "systemd-run").then_some(Ok(output))
     });
     let step = Step { name: "stop pve-cluster".into(), status: "running".into(), ..Step::default() };
-    let begun = Journal { steps: vec![step], ..unfinished_join(&fake) };
-    begun.save(&fake.node()).unwrap();
+    let in_progress = Journal { steps: vec![step], ..unfinished_join(&fake) };
+    in_progress.save(&fake.node()).unwrap();
     let timeout = Duration::from_secs(60);
     let error = recover_previous(&fake.node(), "join", "pve2 into \"oracle\"", timeout, false).unwrap_err();
     assert!(format!("{error:#}").contains("Failed to connect to bus"), "{error:#}");
@@ -165,14 +165,14 @@ fn interrupted_operation_stays_unfinished_when_no_unit_can_be_started() {
 fn rerun_attaches_to_the_same_operation_and_returns_its_outcome() {
     let (fake, _) = with_units(|_| {}, "active");
     unfinished_join(&fake);
-    let (node, other) = (fake.node(), fake.node());
+    let (node, unit_node) = (fake.node(), fake.node());
     // The operation finishes once this run has seen it in progress.
     fake.on(move |_, cmd| {
         if cmd.line().starts_with("systemctl is-active") {
-            let mut journal = Journal::load(&other, "1-join").unwrap().unwrap();
+            let mut journal = Journal::load(&unit_node, "1-join").unwrap().unwrap();
             journal.state = State::Succeeded;
             journal.result = serde_json::json!({"members": ["pve1", "pve2"]});
-            journal.save(&other).unwrap();
+            journal.save(&unit_node).unwrap();
         }
         None
     });
@@ -186,14 +186,14 @@ fn rerun_attaches_to_the_same_operation_and_returns_its_outcome() {
 fn waiting_continues_when_systemd_does_not_respond() {
     let (fake, _) = with_units(|_| {}, "active");
     unfinished_join(&fake);
-    let (node, other, polls) = (fake.node(), fake.node(), AtomicUsize::new(0));
+    let (node, unit_node, polls) = (fake.node(), fake.node(), AtomicUsize::new(0));
     fake.on(move |_, cmd| {
         if !cmd.line().starts_with("systemctl is-active") || polls.fetch_add(1, Ordering::Relaxed) == 0 {
             return None;
         }
-        let mut journal = Journal::load(&other, "1-join").unwrap().unwrap();
+        let mut journal = Journal::load(&unit_node, "1-join").unwrap().unwrap();
         journal.state = State::Succeeded;
-        journal.save(&other).unwrap();
+        journal.save(&unit_node).unwrap();
         Some(Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
     let outcome = recover_previous(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false);
@@ -202,39 +202,39 @@ fn waiting_continues_when_systemd_does_not_respond() {
 
 #[test]
 fn operation_is_not_considered_dead_while_systemd_restarts() {
-    let (fake, lines) = with_units(|_| {}, "");
+    let (fake, command_lines) = with_units(|_| {}, "");
     unfinished_join(&fake);
     fake.write(&format!("/run/systemd/transient/{UNIT}"), "");
     let error = recover_previous(&fake.node(), "create", "x", Duration::from_secs(60), false).unwrap_err();
-    assert!(error.to_string().contains("is in progress") && lines.lock().unwrap().is_empty(), "{error}");
+    assert!(error.to_string().contains("is in progress") && command_lines.lock().unwrap().is_empty(), "{error}");
 }
 
 #[test]
 fn operation_is_refused_while_another_is_running() {
-    let (fake, lines) = with_units(|_| {}, "active");
+    let (fake, command_lines) = with_units(|_| {}, "active");
     unfinished_join(&fake);
     let node = fake.node();
     let error = recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err().to_string();
     assert!(error.contains("join of pve2 into \"oracle\" (operation 1-join) is in progress"), "{error}");
     assert!(perform(&node, create_request(), Duration::from_secs(60)).is_err());
-    assert!(lines.lock().unwrap().is_empty());
+    assert!(command_lines.lock().unwrap().is_empty());
 }
 
 #[test]
 fn killed_operation_is_rolled_back_first_and_only_reported_in_check_mode() {
-    let (fake, lines) = with_units(|_| {}, "inactive");
+    let (fake, command_lines) = with_units(|_| {}, "inactive");
     unfinished_join(&fake);
     let node = fake.node();
     let recover = |is_check| recover_previous(&node, "join", "x", Duration::from_secs(60), is_check);
     let PreviousOperation::Unfinished(message) = recover(true).unwrap() else { panic!() };
     assert!(
-        message.contains("would first finish or undo it") && lines.lock().unwrap().is_empty(),
+        message.contains("would first finish or undo it") && command_lines.lock().unwrap().is_empty(),
         "{message}"
     );
     // The unit that should roll back the operation is killed as well.
     let error = recover(false).unwrap_err().to_string();
     assert!(error.contains("was interrupted and can't be undone"), "{error}");
-    let id = lines.lock().unwrap()[0].rsplit(' ').next().unwrap().to_owned();
+    let id = command_lines.lock().unwrap()[0].rsplit(' ').next().unwrap().to_owned();
     assert_eq!(id, "1-join");
     run_unit(&node, &id).unwrap();
     assert_eq!(Journal::load(&node, &id).unwrap().unwrap().state, State::RolledBack);
@@ -260,7 +260,7 @@ fn unit_that_cannot_be_started_leaves_no_assignment_and_a_closed_journal() {
 
 #[test]
 fn partial_rollback_is_retried_by_the_next_run_only() {
-    let (fake, lines) = with_units(|_| {}, "inactive");
+    let (fake, command_lines) = with_units(|_| {}, "inactive");
     let node = fake.node();
     let mut partial = Journal { state: State::Failed, ..unfinished_join(&fake) };
     partial.marks.insert(journal::ROLLBACK_MARK.to_owned(), journal::ROLLBACK_FAILED_ONCE.to_owned());
@@ -268,7 +268,7 @@ fn partial_rollback_is_retried_by_the_next_run_only() {
     // The rollback unit does nothing here, so the journal still shows the operation as unfinished.
     let error = recover_previous(&node, "create", "x", Duration::from_secs(60), false).unwrap_err();
     assert!(format!("{error:#}").contains("ended in the middle"), "{error:#}");
-    assert_eq!(lines.lock().unwrap().len(), 1);
+    assert_eq!(command_lines.lock().unwrap().len(), 1);
     run_unit(&node, "1-join").unwrap();
     assert_eq!(Journal::load(&node, "1-join").unwrap().unwrap().state, State::RolledBack);
     assert!(unfinished(&node).unwrap().is_none(), "an operation that was finally rolled back still blocks new operations");
@@ -318,11 +318,11 @@ fn operation_is_rolled_back_even_if_the_journal_cannot_be_written() {
 
 #[test]
 fn operation_waits_for_a_unit_that_systemd_still_has_loaded() {
-    let (fake, lines) = with_units(|_| (), "inactive");
+    let (fake, command_lines) = with_units(|_| (), "inactive");
     fake.write("/run/systemd/transient/sddc-pve-operation.service", "[Unit]");
     let error = format!("{:#}", perform(&fake.node(), join_request(), Duration::from_secs(60)).unwrap_err());
     assert!(error.contains("systemd still has sddc-pve-operation.service"), "{error}");
-    assert!(lines.lock().unwrap().is_empty(), "a second unit with the same name was started");
+    assert!(command_lines.lock().unwrap().is_empty(), "a second unit with the same name was started");
     assert!(unfinished(&fake.node()).unwrap().is_none());
 }
 

@@ -14,7 +14,7 @@ use host::{Cmd, Node};
 use machines::{debian, network};
 use membership::answer;
 use membership::answer::pvecm::{self, Response};
-use membership::credential::{password, question};
+use membership::credential::{password, protocol};
 use membership::modules::pve_cluster_join::{self, token_file};
 use preparation::link_probe;
 use preparation::prepare::firewall::trial;
@@ -58,7 +58,7 @@ fn main() -> ExitCode {
             exit_code(address::ensure_eligible(&Node::real(), cluster))
         }
         [_, command, cluster] if command == address::RENEW_COMMAND => exit_code(address::renew(&Node::real(), cluster)),
-        [_, command, id] if command == question::COMMAND => match pvecm::serve(&Node::real(), id) {
+        [_, command, id] if command == protocol::COMMAND => match pvecm::serve(&Node::real(), id) {
             None => send_reply(&answer::respond_to_token_request(&Node::real(), id, &read_request())),
             Some(served) => serve(served),
         },
@@ -97,7 +97,7 @@ fn read_request() -> String {
     read.map(|_| question).unwrap_or_default()
 }
 
-fn send_reply(reply: &question::Reply) -> ExitCode {
+fn send_reply(reply: &protocol::Reply) -> ExitCode {
     println!("{}", serde_json::json!(reply));
     ExitCode::from(u8::from(!reply.ok))
 }

@@ -21,8 +21,8 @@ use tools::names;
 
 use crate::admission::join_lock::retry_until_quorate;
 use crate::admission::{self, Decision, NewNode};
-use crate::credential::question::{Action, Question, Reply};
-use crate::credential::registry::{self, Registered, TokenState};
+use crate::credential::protocol::{Action, PeerRequest, Reply};
+use crate::credential::registry::{self, RegisteredToken, TokenState};
 use crate::credential::unix_time;
 use crate::leave::withdrawal;
 
@@ -59,7 +59,7 @@ pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
         ensure!(name == requested_name, "this member is in cluster {name:?}, not {requested_name:?}");
         crate::credential::seal::parse_public_key(&request.public_key)?;
         match request.action {
-            Action::Look => precheck(node, request),
+            Action::Precheck => precheck(node, request),
             Action::Join => join(node, None, request),
             Action::Withdraw => withdraw(node, request, &ensure_same_requester),
         }
@@ -69,7 +69,7 @@ pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
 /// Ensures that the request was made with the same public key as the node's admission. All nodes share the dedicated
 /// user's SSH key, so the SSH key alone must not be enough to remove a node that is about to come up by falsely
 /// reporting it as stopped.
-fn ensure_same_requester(node: &Node, request: &Question) -> anyhow::Result<()> {
+fn ensure_same_requester(node: &Node, request: &PeerRequest) -> anyhow::Result<()> {
     let name = &request.node;
     ensure!(
         admission::was_requested_by(node, name, &request.public_key)?,
@@ -79,10 +79,10 @@ fn ensure_same_requester(node: &Node, request: &Question) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn parse_and_handle(request: &str, handle: &dyn Fn(&Question) -> anyhow::Result<Reply>) -> Reply {
+fn parse_and_handle(request: &str, handle: &dyn Fn(&PeerRequest) -> anyhow::Result<Reply>) -> Reply {
     let outcome = serde_json::from_str(request)
         .map_err(|_| anyhow::anyhow!("this SSH key only accepts requests from pve_cluster_join"))
-        .and_then(|request: Question| {
+        .and_then(|request: PeerRequest| {
             validate(&request)?;
             handle(&request)
         });
@@ -94,7 +94,7 @@ fn parse_and_handle(request: &str, handle: &dyn Fn(&Question) -> anyhow::Result<
 }
 
 /// Validates the values that end up in command lines, journals and corosync.conf, before any of them is used.
-fn validate(request: &Question) -> anyhow::Result<()> {
+fn validate(request: &PeerRequest) -> anyhow::Result<()> {
     let name = &request.node;
     ensure!(name.len() <= MAX_NAME_LENGTH && is_node_name(name), "the request does not contain a valid node name");
     for link in &request.links {
@@ -109,7 +109,7 @@ fn validate(request: &Question) -> anyhow::Result<()> {
 #[error("{0}")]
 struct Busy(String);
 
-fn handle_token_request(node: &Node, id: &str, request: &Question) -> anyhow::Result<Reply> {
+fn handle_token_request(node: &Node, id: &str, request: &PeerRequest) -> anyhow::Result<Reply> {
     let token = find_token(node, id)?;
     ensure_token_applies(node, &token, request)?;
     if let TokenState::Spent(_) | TokenState::HalfSpent = registry::state(node, id)? {
@@ -121,13 +121,13 @@ fn handle_token_request(node: &Node, id: &str, request: &Question) -> anyhow::Re
         return Ok(Reply { ok: true, ..Reply::default() });
     }
     match request.action {
-        Action::Look if request.lists_for_pvecm && token.for_pvecm => {
+        Action::Precheck if request.admit_for_pvecm && token.for_pvecm => {
             let key = token.public_key.as_str();
             let Admitted { node_count, warnings } =
                 admit(node, &token.cluster_name, requested_node(request), key, Some((&token, key)))?;
             Ok(Reply { ok: true, nodes: node_count, warnings, ..Reply::default() })
         }
-        Action::Look => precheck(node, request),
+        Action::Precheck => precheck(node, request),
         Action::Join => {
             ensure!(!token.for_pvecm, "key {id} is only valid for \"pvecm add\": use a token to request join data");
             join(node, Some(&token), request)
@@ -138,7 +138,7 @@ fn handle_token_request(node: &Node, id: &str, request: &Question) -> anyhow::Re
 }
 
 /// Looks up a token by its ID on this member.
-pub(super) fn find_token(node: &Node, id: &str) -> anyhow::Result<Registered> {
+pub(super) fn find_token(node: &Node, id: &str) -> anyhow::Result<RegisteredToken> {
     names::ensure_root(node)?;
     registry::find(node, id)?.with_context(|| {
         format!("token {id} is unknown on this member: it was revoked, or it belongs to another cluster")
@@ -147,13 +147,13 @@ pub(super) fn find_token(node: &Node, id: &str) -> anyhow::Result<Registered> {
 
 /// Returns the public key that identifies the user of a token. For pvecm this is the token's own key, because pvecm has
 /// no key for which join data could be encrypted.
-fn spender_key<'a>(token: &'a Registered, request: &'a Question) -> &'a str {
+fn spender_key<'a>(token: &'a RegisteredToken, request: &'a PeerRequest) -> &'a str {
     if token.for_pvecm { &token.public_key } else { &request.public_key }
 }
 
 /// Checks whether the node would be admitted, without changing anything. A node that merely has to wait for the join
 /// lock passes.
-fn precheck(node: &Node, request: &Question) -> anyhow::Result<Reply> {
+fn precheck(node: &Node, request: &PeerRequest) -> anyhow::Result<Reply> {
     let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
     let outcome = retry_until_quorate(node, || decide(node, &requested_node(request))).and_then(|(decision, _)| {
         ensure!(decision.online.is_empty(), "node {:?} is already a member", request.node);
@@ -169,7 +169,7 @@ fn precheck(node: &Node, request: &Question) -> anyhow::Result<Reply> {
 }
 
 /// Checks that the token has not expired and is valid for the requesting node and its cluster.
-fn ensure_token_applies(node: &Node, token: &Registered, request: &Question) -> anyhow::Result<()> {
+fn ensure_token_applies(node: &Node, token: &RegisteredToken, request: &PeerRequest) -> anyhow::Result<()> {
     let id = &token.id;
     ensure_not_expired(node, token)?;
     ensure!(
@@ -188,13 +188,13 @@ fn ensure_token_applies(node: &Node, token: &Registered, request: &Question) -> 
     crate::credential::seal::parse_public_key(&request.public_key).map(drop)
 }
 
-pub(super) fn ensure_not_expired(node: &Node, token: &Registered) -> anyhow::Result<()> {
+pub(super) fn ensure_not_expired(node: &Node, token: &RegisteredToken) -> anyhow::Result<()> {
     let (id, expiry) = (&token.id, audit::format_utc(token.expires));
     ensure!(unix_time(node) < token.expires, "token {id} expired at {expiry}: issue another token");
     Ok(())
 }
 
-fn requested_node(request: &Question) -> NewNode {
+fn requested_node(request: &PeerRequest) -> NewNode {
     NewNode {
         name: request.node.clone(),
         links: by_number(&request.links),
@@ -220,7 +220,7 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
     Ok((decision, membership.nodes.len()))
 }
 
-fn join(node: &Node, token: Option<&Registered>, request: &Question) -> anyhow::Result<Reply> {
+fn join(node: &Node, token: Option<&RegisteredToken>, request: &PeerRequest) -> anyhow::Result<Reply> {
     let spender = token.map(|token| (token, request.public_key.as_str()));
     let requested_by = &request.public_key;
     let Admitted { node_count, warnings } =
@@ -235,7 +235,7 @@ pub(super) fn admit(
     cluster_name: &str,
     new_node: NewNode,
     requested_by: &str,
-    spender: Option<(&Registered, &str)>,
+    spender: Option<(&RegisteredToken, &str)>,
 ) -> anyhow::Result<Admitted> {
     // The lock serialises concurrent requests, so later requests see the first request's node in the node list.
     node.create_private_dir(RUNTIME_DIR)?;
@@ -255,7 +255,7 @@ fn admit_locked(
     cluster_name: &str,
     new_node: NewNode,
     requested_by: &str,
-    spender: Option<(&Registered, &str)>,
+    spender: Option<(&RegisteredToken, &str)>,
 ) -> anyhow::Result<Admitted> {
     let name = new_node.name.clone();
     let operation_request = admission::Request {
@@ -319,7 +319,7 @@ fn ensure_not_offline_member(node: &Node, decision: &Decision) -> anyhow::Result
 
 /// Ensures that the audit log is writable, unless the token makes it optional. The token's issuer decides this, not the
 /// joining node.
-fn ensure_audited(node: &Node, token: Option<&Registered>) -> anyhow::Result<()> {
+fn ensure_audited(node: &Node, token: Option<&RegisteredToken>) -> anyhow::Result<()> {
     match token {
         Some(token) if token.is_audit_optional => Ok(()),
         Some(_) => {
@@ -340,8 +340,8 @@ fn perform(node: &Node, member_operation: impl Operation) -> anyhow::Result<Repo
 
 fn withdraw(
     node: &Node,
-    peer_request: &Question,
-    ensure_allowed: &dyn Fn(&Node, &Question) -> anyhow::Result<()>,
+    peer_request: &PeerRequest,
+    ensure_allowed: &dyn Fn(&Node, &PeerRequest) -> anyhow::Result<()>,
 ) -> anyhow::Result<Reply> {
     let operation_request = withdrawal::Request {
         cluster_name: peer_request.cluster_name.clone(),

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use super::token::{Member, Token};
 use super::{host_key, unix_time};
-use crate::credential::question::{Question, Reply};
+use crate::credential::protocol::{PeerRequest, Reply};
 
 /// Exit code for a failure of `ssh` itself, as opposed to the remote command (ssh(1)).
 const SSH_FAILED: i32 = 255;
@@ -70,7 +70,7 @@ pub fn problems(node: &Node, token: &Token, cluster_name: &str, name: &str) -> V
     if context.cluster != cluster_name {
         problems.push(format!("the token is for cluster {:?}, not {cluster_name:?}", context.cluster));
     }
-    if context.node.as_ref().is_some_and(|bound| !bound.eq_ignore_ascii_case(name)) {
+    if context.node.as_ref().is_some_and(|bound_node| !bound_node.eq_ignore_ascii_case(name)) {
         problems.push(format!(
             "the token is for node {:?} only, but this is {name:?}",
             context.node.as_deref().unwrap_or_default()
@@ -92,9 +92,9 @@ pub struct Refused {
 }
 
 /// Sends a request until a member accepts it. If all members refuse, the error lists the reason for each.
-pub fn send(node: &Node, access: &SshAccess, question: &Question, deadline: Deadline) -> anyhow::Result<Reply> {
-    let mut request = PendingRequest::begin(node, access, question)?;
-    deadline.wait(node, "a member to respond", RETRY_INTERVAL, || request.try_members(deadline))
+pub fn send(node: &Node, access: &SshAccess, peer_request: &PeerRequest, deadline: Deadline) -> anyhow::Result<Reply> {
+    let mut pending = PendingRequest::begin(node, access, peer_request)?;
+    deadline.wait(node, "a member to respond", RETRY_INTERVAL, || pending.try_members(deadline))
 }
 
 /// A request in progress, with the state that is kept between attempts.
@@ -102,7 +102,7 @@ pub struct PendingRequest<'a> {
     node: &'a Node,
     access: &'a SshAccess,
     files: SshFiles<'a>,
-    text: String,
+    request_json: String,
     /// The number of consecutive rounds in which a connection was dropped and no member accepted the request or
     /// reported being busy.
     dropped_rounds: u32,
@@ -112,23 +112,23 @@ pub struct PendingRequest<'a> {
 
 impl<'a> PendingRequest<'a> {
     /// Prepares the request and writes the files that `ssh` needs.
-    pub fn begin(node: &'a Node, access: &'a SshAccess, question: &Question) -> anyhow::Result<Self> {
-        let text = serde_json::to_string(question).context("cannot serialise the request")?;
-        let busy = "sshd on the members is dropping connections".to_owned();
-        Ok(Self { node, access, files: SshFiles::write(node, "token", access)?, text, dropped_rounds: 0, retry_reason: busy })
+    pub fn begin(node: &'a Node, access: &'a SshAccess, peer_request: &PeerRequest) -> anyhow::Result<Self> {
+        let request_json = serde_json::to_string(peer_request).context("cannot serialise the request")?;
+        let retry_reason = "sshd on the members is dropping connections".to_owned();
+        Ok(Self { node, access, files: SshFiles::write(node, "token", access)?, request_json, dropped_rounds: 0, retry_reason })
     }
 
     /// Tries each member once, stopping at the first that accepts the request. A pending result carries the reason
     /// given by the first busy member.
     pub fn try_members(&mut self, deadline: Deadline) -> anyhow::Result<Progress<Reply>> {
-        let (mut reasons, mut links, mut busy) = (Vec::new(), BTreeMap::new(), None);
+        let (mut reasons, mut links, mut busy_reason) = (Vec::new(), BTreeMap::new(), None);
         for member in &self.access.members {
             // A failure, such as a full disk, may affect only this member, so the next one is still tried.
-            let reason = match send_to_member(self.node, &mut self.files, self.access, member, &self.text, deadline) {
+            let reason = match send_to_member(self.node, &mut self.files, self.access, member, &self.request_json, deadline) {
                 Ok(reply) if reply.ok => return Ok(Progress::Done(reply)),
                 Ok(reply) => {
                     links.extend(links.is_empty().then_some(reply.links).into_iter().flatten());
-                    busy = busy.or(reply.error.clone().filter(|_| reply.is_busy));
+                    busy_reason = busy_reason.or(reply.error.clone().filter(|_| reply.is_busy));
                     reply.error.unwrap_or_default()
                 }
                 Err(reason) => format!("{reason:#}"),
@@ -136,8 +136,8 @@ impl<'a> PendingRequest<'a> {
             reasons.push(format!("{}: {reason}", member.address));
         }
         let reasons = reasons.join("; ");
-        match busy {
-            Some(busy) => (self.retry_reason, self.dropped_rounds) = (busy, 0),
+        match busy_reason {
+            Some(busy_reason) => (self.retry_reason, self.dropped_rounds) = (busy_reason, 0),
             None if reasons.contains(CONNECTION_DROPPED) && self.dropped_rounds < MAX_DROPPED_ROUNDS => self.dropped_rounds += 1,
             None => return Err(Refused { reasons, links }.into()),
         }
@@ -150,7 +150,7 @@ fn send_to_member(
     files: &mut SshFiles<'_>,
     access: &SshAccess,
     member: &Member,
-    question: &str,
+    peer_request: &str,
     deadline: Deadline,
 ) -> anyhow::Result<Reply> {
     files.trust_member(member)?;
@@ -159,7 +159,7 @@ fn send_to_member(
     args.extend(files.options().into_iter().flat_map(|option| ["-o".to_owned(), option]));
     args.extend(["--".to_owned(), format!("{}@{}", access.account, member.address), access.command.clone()]);
     let timeout = deadline.remaining(node).max(Duration::from_secs(1));
-    let output = node.run(&Cmd::new("ssh", args, timeout).stdin(question.to_owned().into()))?;
+    let output = node.run(&Cmd::new("ssh", args, timeout).stdin(peer_request.to_owned().into()))?;
     if let Some(reply) = output.stdout.lines().find_map(|line| serde_json::from_str(line).ok()) {
         return Ok(reply);
     }
@@ -184,10 +184,10 @@ fn send_to_member(
 /// The identity file and known-hosts file for `ssh`. Temporary files are removed on drop.
 pub struct SshFiles<'a> {
     node: &'a Node,
-    key: String,
-    hosts: String,
+    key_path: String,
+    known_hosts_path: String,
     is_key_temporary: bool,
-    known: Vec<String>,
+    known_host_lines: Vec<String>,
 }
 
 impl<'a> SshFiles<'a> {
@@ -196,17 +196,17 @@ impl<'a> SshFiles<'a> {
         use secrecy::ExposeSecret;
         node.create_private_dir(RUNTIME_DIR)?;
         let path = |extension: &str| format!("{RUNTIME_DIR}/{name}-{}.{extension}", std::process::id());
-        let (key, text) = match &access.key {
+        let (key_path, text) = match &access.key {
             Key::Text(text) => (path("key"), Some(Zeroizing::new(text.expose_secret().to_owned()))),
             Key::File(file) => match ssh_keys::repaired_private_key(node, file)? {
                 Some(text) => (path("key"), Some(text)),
                 None => (file.clone(), None),
             },
         };
-        let files = Self { node, key, hosts: path("hosts"), is_key_temporary: text.is_some(), known: Vec::new() };
-        node.write(&files.hosts, b"", FileMode::Private)?;
+        let files = Self { node, key_path, known_hosts_path: path("hosts"), is_key_temporary: text.is_some(), known_host_lines: Vec::new() };
+        node.write(&files.known_hosts_path, b"", FileMode::Private)?;
         if let Some(text) = text {
-            node.write(&files.key, text.as_bytes(), FileMode::Private)?;
+            node.write(&files.key_path, text.as_bytes(), FileMode::Private)?;
         }
         Ok(files)
     }
@@ -218,18 +218,18 @@ impl<'a> SshFiles<'a> {
             Some(port) => format!("[{}]:{port} ", member.address),
             None => format!("{} ", member.address),
         };
-        if self.known.iter().any(|line| line.starts_with(&host)) {
+        if self.known_host_lines.iter().any(|line| line.starts_with(&host)) {
             return Ok(());
         }
         let keys = host_key::pinned_keys(self.node, member)?;
-        self.known.extend(keys.iter().map(|key| format!("{host}{key}\n")));
-        self.node.write(&self.hosts, self.known.concat().as_bytes(), FileMode::Private).map(drop)
+        self.known_host_lines.extend(keys.iter().map(|key| format!("{host}{key}\n")));
+        self.node.write(&self.known_hosts_path, self.known_host_lines.concat().as_bytes(), FileMode::Private).map(drop)
     }
 
     /// Returns the options for ssh(1), in a form that is valid both on the command line and in ssh_config(5).
     pub fn options(&self) -> Vec<String> {
-        let files = [format!("IdentityFile={}", self.key), format!("UserKnownHostsFile={}", self.hosts)];
-        let fixed = [
+        let files = [format!("IdentityFile={}", self.key_path), format!("UserKnownHostsFile={}", self.known_hosts_path)];
+        let fixed_options = [
             "GlobalKnownHostsFile=/dev/null",
             "StrictHostKeyChecking=yes",
             "UpdateHostKeys=no",
@@ -240,16 +240,16 @@ impl<'a> SshFiles<'a> {
             "ConnectTimeout=10",
             "ServerAliveInterval=15",
         ];
-        files.into_iter().chain(fixed.map(str::to_owned)).collect()
+        files.into_iter().chain(fixed_options.map(str::to_owned)).collect()
     }
 }
 
 impl Drop for SshFiles<'_> {
     fn drop(&mut self) {
         // Errors can be ignored because the files are under /run, which is cleared at the next boot.
-        let _ = self.node.remove(&self.hosts);
+        let _ = self.node.remove(&self.known_hosts_path);
         if self.is_key_temporary {
-            let _ = self.node.remove(&self.key);
+            let _ = self.node.remove(&self.key_path);
         }
     }
 }

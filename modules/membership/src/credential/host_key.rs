@@ -65,25 +65,25 @@ mod tests {
 
     use super::*;
 
-    fn blob(algorithm: &str, letter: u8) -> String {
+    fn blob(algorithm: &str, key_byte: u8) -> String {
         let mut blob = u32::try_from(algorithm.len()).unwrap().to_be_bytes().to_vec();
         blob.extend(algorithm.as_bytes());
-        blob.extend([0, 0, 0, 1, letter]);
+        blob.extend([0, 0, 0, 1, key_byte]);
         format!("{algorithm} {}", base64::encode(&blob))
     }
 
     fn pin(key: &str) -> Pin {
-        Pin::of(&ssh_keys::parse(key).unwrap()).unwrap()
+        Pin::shortest(&ssh_keys::parse(key).unwrap()).unwrap()
     }
 
     /// Returns a fake node on which a scan of port 2222 finds these host keys, one of each type.
-    fn offering(keys: &[String]) -> Fake {
+    fn fake_with_host_keys(keys: &[String]) -> Fake {
         let (fake, keys) = (Fake::standalone("pve4", "10.88.0.14"), keys.to_vec());
         fake.on(move |_, cmd| {
             let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
             let ["-T", _, "-p", "2222", "-t", family, "fd00::11"] = args[..] else { return None };
-            let shown = keys.iter().filter(|key| key.split(' ').next().unwrap().contains(family));
-            let stdout = shown.map(|key| format!("# banner\n[fd00::11]:2222 {key}\n")).collect();
+            let matching = keys.iter().filter(|key| key.split(' ').next().unwrap().contains(family));
+            let stdout = matching.map(|key| format!("# banner\n[fd00::11]:2222 {key}\n")).collect();
             (cmd.program == "ssh-keyscan").then_some(Ok(Output {
                 code: Some(0),
                 stdout,
@@ -96,19 +96,19 @@ mod tests {
     #[test]
     fn only_a_key_that_matches_a_pinned_fingerprint_is_accepted() {
         let [rsa, ecdsa, other] = [("ssh-rsa", 1), ("ecdsa-sha2-nistp256", 2), ("ssh-rsa", 3)]
-            .map(|(algorithm, letter)| blob(algorithm, letter));
+            .map(|(algorithm, key_byte)| blob(algorithm, key_byte));
         let member = |pins: Vec<Pin>| Member { address: "fd00::11".parse().unwrap(), port: Some(2222), pins };
-        let both = member(vec![pin(&ecdsa), pin(&rsa)]);
-        let known = |fake: &Fake, member: &Member| {
+        let with_both_pins = member(vec![pin(&ecdsa), pin(&rsa)]);
+        let fetch = |fake: &Fake, member: &Member| {
             pinned_keys(&fake.node(), member).map(|keys| keys.concat()).map_err(|error| error.to_string())
         };
-        assert_eq!(known(&offering(&[rsa.clone(), ecdsa.clone()]), &both), Ok(ecdsa.clone()));
+        assert_eq!(fetch(&fake_with_host_keys(&[rsa.clone(), ecdsa.clone()]), &with_both_pins), Ok(ecdsa.clone()));
         // sshd no longer offers one of the pinned key types.
-        assert_eq!(known(&offering(std::slice::from_ref(&rsa)), &both), Ok(rsa.clone()));
+        assert_eq!(fetch(&fake_with_host_keys(std::slice::from_ref(&rsa)), &with_both_pins), Ok(rsa.clone()));
         let error = "it presented another host key instead of the pinned one, so nothing was sent to it";
-        assert_eq!(known(&offering(&[other, ecdsa]), &member(vec![pin(&rsa)])), Err(error.to_owned()));
-        assert_eq!(known(&offering(&[]), &both), Err("its sshd presented no host key on port 2222".to_owned()));
+        assert_eq!(fetch(&fake_with_host_keys(&[other, ecdsa]), &member(vec![pin(&rsa)])), Err(error.to_owned()));
+        assert_eq!(fetch(&fake_with_host_keys(&[]), &with_both_pins), Err("its sshd presented no host key on port 2222".to_owned()));
         // No scan is needed when a complete key is pinned.
-        assert_eq!(known(&offering(&[]), &member(vec![Pin::Key(rsa.clone())])), Ok(rsa));
+        assert_eq!(fetch(&fake_with_host_keys(&[]), &member(vec![Pin::Key(rsa.clone())])), Ok(rsa));
     }
 }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use tools::{names, ssh_keys, sshd};
 
 use super::issuing::{self, PendingToken};
-use super::registry::{self, Registered, Spender, TokenState};
+use super::registry::{self, RegisteredToken, Spender, TokenState};
 use super::token::pin::Pin;
 use super::token::{Context, Member, Token};
 use super::{authorized_keys, unix_time};
@@ -41,7 +41,7 @@ pub struct TokenOptions {
     pub is_audit_optional: bool,
 }
 
-/// A newly issued token. It counts as undelivered until [`Issued::hand_over`] is called.
+/// A newly issued token. It counts as undelivered until [`Issued::mark_delivered`] is called.
 pub struct Issued<'a> {
     /// The token ID.
     pub id: String,
@@ -54,7 +54,7 @@ pub struct Issued<'a> {
 
 impl Issued<'_> {
     /// Marks the token as delivered to the caller, so that a later run does not revoke it as a leftover.
-    pub fn hand_over(self) -> anyhow::Result<()> {
+    pub fn mark_delivered(self) -> anyhow::Result<()> {
         self.pending.finish()
     }
 
@@ -89,20 +89,20 @@ pub struct TokenInfo {
 /// Returns the problems that would prevent the token from working on this member.
 pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
-    let own = sshd::own_address(node);
+    let own_address = sshd::own_address(node);
     let mut refused = Vec::new();
-    let origins = source_addresses(node, options, &own)?;
-    for from in &origins {
-        match sshd::settings(node, from, &own)? {
+    let sources = source_addresses(node, options, &own_address)?;
+    for source in &sources {
+        match sshd::settings(node, source, &own_address)? {
             None => {
                 return Ok(vec!["sshd is not installed on this member, but a token requires SSH".to_owned()]);
             }
-            Some(settings) if settings.root_login == "no" => refused.push(from.as_str()),
+            Some(settings) if settings.root_login == "no" => refused.push(source.as_str()),
             Some(_) => {}
         }
     }
     // The joining node may connect from any of the addresses, so one permitted address is enough.
-    if refused.len() == origins.len() {
+    if refused.len() == sources.len() {
         problems.push(format!(
             "sshd on this member refuses root login from {} (PermitRootLogin no), which a token requires: set the \
              option to forced-commands-only or prohibit-password, at least for the nodes (Match Address)",
@@ -114,7 +114,8 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
         && version < MIN_OPENSSH_VERSION
     {
         problems.push(format!(
-            "OpenSSH {}.{} on this member does not support expiry times in UTC (added in 9.1): use method brokered",
+            "OpenSSH {}.{} on this member does not support expiry times in UTC (added in 9.1): use the join method \
+             \"brokered\"",
             version.0, version.1
         ));
     }
@@ -123,17 +124,17 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
 
 /// Returns the addresses from which the token is likely to be used: the addresses it is restricted to, otherwise those
 /// of its node, otherwise this member's own address as a representative of its network.
-fn source_addresses(node: &Node, options: &TokenOptions, own: &str) -> anyhow::Result<Vec<String>> {
+fn source_addresses(node: &Node, options: &TokenOptions, own_address: &str) -> anyhow::Result<Vec<String>> {
     if !options.from.is_empty() {
         return Ok(options.from.clone());
     }
     let resolved = options.node.as_ref().map(|name| names::resolve(node, name, Duration::from_secs(10)));
-    Ok(resolved.transpose()?.filter(|found| !found.is_empty()).unwrap_or_else(|| vec![own.to_owned()]))
+    Ok(resolved.transpose()?.filter(|addresses| !addresses.is_empty()).unwrap_or_else(|| vec![own_address.to_owned()]))
 }
 
 /// Creates a token, registers it in the cluster and authorises its key.
 pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issued<'a>> {
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let program = operation::install(node)?;
     let issued = unix_time(node);
     let expires = issued + options.ttl;
@@ -141,14 +142,14 @@ pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issue
         cluster: options.cluster_name.clone(),
         expires,
         node: options.node.clone(),
-        members: members(node, &own)?,
+        members: members(node, &own_name)?,
     });
     let mut text = token.render()?;
     while text.expose_secret().len() > MAX_TOKEN_LENGTH && token.context.members.len() > 1 {
         token.context.members.pop();
         text = token.render()?;
     }
-    let registered = Registered {
+    let registered = RegisteredToken {
         id: token.id.clone(),
         cluster_name: options.cluster_name.clone(),
         public_key: token.public_key(),
@@ -156,7 +157,7 @@ pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issue
         from: options.from.clone(),
         issued,
         expires,
-        issued_on: own,
+        issued_on: own_name,
         for_pvecm: options.for_pvecm,
         is_audit_optional: options.is_audit_optional,
     };
@@ -186,14 +187,14 @@ fn revoke_undelivered(node: &Node, pending: PendingToken<'_>, error: anyhow::Err
 
 /// Revokes tokens whose issuing process was killed, and calls `on_revoked` for each one that had been registered or
 /// authorised.
-pub fn revoke_leftovers(node: &Node, mut on_revoked: impl FnMut(Registered)) -> anyhow::Result<()> {
+pub fn revoke_leftovers(node: &Node, mut on_revoked: impl FnMut(RegisteredToken)) -> anyhow::Result<()> {
     for pending in issuing::leftovers(node)? {
         let id = pending.id().to_owned();
-        let known = registry::find(node, &id)?;
+        let registration = registry::find(node, &id)?;
         let revoked = revoke(node, std::slice::from_ref(&id))?;
         pending.finish()?;
         if !revoked.is_empty() {
-            on_revoked(known.unwrap_or(Registered { id, ..Registered::default() }));
+            on_revoked(registration.unwrap_or(RegisteredToken { id, ..RegisteredToken::default() }));
         }
     }
     Ok(())
@@ -207,22 +208,22 @@ pub fn list(node: &Node) -> anyhow::Result<Vec<TokenInfo>> {
     let now = unix_time(node);
     let mut tokens = Vec::new();
     for id in ids {
-        let known = registry::find(node, &id)?.unwrap_or_default();
+        let registration = registry::find(node, &id)?.unwrap_or_default();
         let (mut state, spender) = match registry::state(node, &id)? {
             TokenState::Unspent => ("unspent", None),
             TokenState::HalfSpent => ("half_spent", None),
             TokenState::Spent(Spender { node, .. }) => ("spent", Some(node)),
         };
-        if known.expires <= now {
+        if registration.expires <= now {
             state = "expired";
         }
         tokens.push(TokenInfo {
             is_authorised: authorised.contains(&id),
             id,
-            node: known.node,
-            issued: operation::audit::format_utc(known.issued),
-            expires: operation::audit::format_utc(known.expires),
-            issued_on: known.issued_on,
+            node: registration.node,
+            issued: operation::audit::format_utc(registration.issued),
+            expires: operation::audit::format_utc(registration.expires),
+            issued_on: registration.issued_on,
             state,
             spent_by: spender,
         });
@@ -257,7 +258,7 @@ fn unregister(node: &Node, ids: &[String], authorised: &[String]) -> anyhow::Res
 }
 
 /// Returns the members to list in a token, with their host keys. This member comes first.
-fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
+fn members(node: &Node, own_name: &str) -> anyhow::Result<Vec<Member>> {
     let address = sshd::own_address(node);
     let settings = sshd::settings(node, &address, &address)?.unwrap_or_default();
     let pins = pins(&ssh_keys::served_keys(node, &settings)?);
@@ -265,24 +266,24 @@ fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
     // The SSH port of the other members is unknown. Members are configured alike, so this member's port is assumed for
     // all.
     let port = settings.ports.first().copied().filter(|_| !settings.ports.contains(&22));
-    let listed = tools::pmxcfs::members(node)?;
+    let pmxcfs_members = tools::pmxcfs::members(node)?;
     let address_of =
-        |name: &str| listed.nodelist.get(name).and_then(|member| member.ip.as_ref()?.parse().ok());
-    let own_address = match address_of(own) {
+        |name: &str| pmxcfs_members.nodelist.get(name).and_then(|member| member.ip.as_ref()?.parse().ok());
+    let own_address = match address_of(own_name) {
         Some(address) => address,
         None => names::own_address(node)?,
     };
     let mut members = vec![Member { address: own_address, port, pins }];
-    let known = node.read(KNOWN_HOSTS)?.unwrap_or_default();
-    for name in listed.online().iter().filter(|name| *name != own) {
+    let known_hosts = node.read(KNOWN_HOSTS)?.unwrap_or_default();
+    for name in pmxcfs_members.online().iter().filter(|name| *name != own_name) {
         // pmxcfs stores one host key per node, as `<name> <algorithm> <key>` (updatecerts).
         let published = node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default();
         let mut keys = keys_of(&published, name);
-        let all = keys_of(&known, name);
-        // If the file contains the published key, its entries are not left over from an earlier installation of that
-        // node.
-        if all.iter().any(|key| keys.contains(key)) {
-            keys = all;
+        let all_keys = keys_of(&known_hosts, name);
+        // If the known-hosts file contains the published key, its entries are current rather than left over from an
+        // earlier installation of that node.
+        if all_keys.iter().any(|key| keys.contains(key)) {
+            keys = all_keys;
         }
         let pins = self::pins(&keys);
         if let Some(address) = address_of(name)
@@ -297,8 +298,8 @@ fn members(node: &Node, own: &str) -> anyhow::Result<Vec<Member>> {
 /// Extracts the keys of one host from text in known_hosts format.
 fn keys_of(text: &str, name: &str) -> Vec<HostKey> {
     let lines = text.lines().filter_map(|line| line.trim().split_once(' '));
-    let own = lines.filter(|(hosts, _)| hosts.split(',').any(|host| host == name));
-    own.filter_map(|(_, key)| ssh_keys::parse(key)).collect()
+    let host_lines = lines.filter(|(hosts, _)| hosts.split(',').any(|host| host == name));
+    host_lines.filter_map(|(_, key)| ssh_keys::parse(key)).collect()
 }
 
 /// Selects the host keys to pin in a token. If there is an ed25519 key, only that key is pinned: it is the shortest,
@@ -306,7 +307,7 @@ fn keys_of(text: &str, name: &str) -> Vec<HostKey> {
 fn pins(keys: &[HostKey]) -> Vec<Pin> {
     let mut pins: Vec<Pin> = keys.iter().filter_map(Pin::complete).collect();
     match pins.iter().position(Pin::is_short) {
-        Some(at) => vec![pins.swap_remove(at)],
+        Some(index) => vec![pins.swap_remove(index)],
         None => pins,
     }
 }

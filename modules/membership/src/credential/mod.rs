@@ -9,7 +9,7 @@ mod host_key;
 pub mod issue;
 mod issuing;
 pub mod password;
-pub mod question;
+pub mod protocol;
 pub mod registry;
 pub mod seal;
 pub mod ticket;
@@ -32,7 +32,7 @@ pub enum Kind {
     Token,
     /// An SSH key that can only run the commands that `pvecm add --use_ssh` needs to join one specific node.
     SshKey,
-    /// An API ticket for root. Proxmox VE lets it expire after two hours.
+    /// An API ticket for root. It expires after two hours, as set by Proxmox VE.
     Ticket,
     /// A root password that is set for the duration of one join.
     TemporaryPassword,
@@ -96,8 +96,8 @@ impl Handover {
 
     /// Encrypts the handover for the joining node's public key.
     pub fn seal(&self, public_key: &str) -> anyhow::Result<String> {
-        let plain = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the credential")?);
-        seal::seal_bytes(public_key, &plain)
+        let plaintext = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the credential")?);
+        seal::seal_bytes(public_key, &plaintext)
     }
 }
 
@@ -109,10 +109,10 @@ pub fn open(node: &Node, kind: Kind, cluster_name: &str, name: &str, sealed: &st
         "create a new join request on this node (pve_cluster_join state=requested) and issue another {kind_name} for it \
          with pve_join_credential"
     );
-    let plain = seal::open_bytes(node, "the credential", sealed)
+    let plaintext = seal::open_bytes(node, "the credential", sealed)
         .map_err(|error| anyhow::anyhow!("{error:#}: {remedy}"))?;
     let handover: Option<Handover> =
-        std::str::from_utf8(&plain).ok().and_then(|text| serde_json::from_str(text).ok());
+        std::str::from_utf8(&plaintext).ok().and_then(|text| serde_json::from_str(text).ok());
     let handover = handover.filter(|handover| handover.version == 1);
     let handover = handover
         .with_context(|| format!("the credential has an unsupported format: {remedy}"))?;

@@ -16,7 +16,7 @@ use super::{Kind, is_same_secret, unix_time};
 /// A token's entry in the registry.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct Registered {
+pub struct RegisteredToken {
     /// The token ID.
     pub id: String,
     /// The name of the cluster.
@@ -39,7 +39,7 @@ pub struct Registered {
     pub is_audit_optional: bool,
 }
 
-impl Registered {
+impl RegisteredToken {
     /// Returns the kind of credential, as it appears in options and in the audit log.
     pub fn kind(&self) -> Kind {
         if self.for_pvecm { Kind::SshKey } else { Kind::Token }
@@ -70,14 +70,14 @@ pub enum TokenState {
 }
 
 /// Adds a token to the registry.
-pub fn register(node: &Node, token: &Registered) -> anyhow::Result<()> {
+pub fn register(node: &Node, token: &RegisteredToken) -> anyhow::Result<()> {
     node.create_private_dir(&dir(&token.id)?)?;
     let text = serde_json::to_vec(token).context("cannot serialise the token")?;
     node.write(&format!("{}/token.json", dir(&token.id)?), &text, FileMode::Private).map(|_| ())
 }
 
 /// Looks up a token by ID. Returns `None` if it is not registered.
-pub fn find(node: &Node, id: &str) -> anyhow::Result<Option<Registered>> {
+pub fn find(node: &Node, id: &str) -> anyhow::Result<Option<RegisteredToken>> {
     let text = node.pmxcfs().read(&format!("{}/token.json", dir(id)?))?;
     Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
 }
@@ -91,11 +91,11 @@ pub fn ids(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Returns whether a token has been spent, and by which node.
 pub fn state(node: &Node, id: &str) -> anyhow::Result<TokenState> {
-    let spent = format!("{}/spent", dir(id)?);
-    if !node.exists(&spent) {
+    let spent_dir = format!("{}/spent", dir(id)?);
+    if !node.exists(&spent_dir) {
         return Ok(TokenState::Unspent);
     }
-    let text = node.read(&format!("{spent}/by.json"))?;
+    let text = node.read(&format!("{spent_dir}/by.json"))?;
     Ok(match text.and_then(|text| serde_json::from_str(&text).ok()) {
         Some(spender) => TokenState::Spent(spender),
         None => TokenState::HalfSpent,
@@ -104,13 +104,13 @@ pub fn state(node: &Node, id: &str) -> anyhow::Result<TokenState> {
 
 /// Spends a token for a node and its public key. Repeating the call with the same node and key succeeds.
 pub fn spend(node: &Node, id: &str, name: &str, public_key: &str) -> anyhow::Result<()> {
-    let spent = format!("{}/spent", dir(id)?);
-    match fs::create_dir(node.path(&spent)) {
+    let spent_dir = format!("{}/spent", dir(id)?);
+    match fs::create_dir(node.path(&spent_dir)) {
         Ok(()) => {
             let spender =
                 Spender { node: name.to_owned(), public_key: public_key.to_owned(), time: unix_time(node) };
             let text = serde_json::to_vec(&spender).context("cannot serialise the record of the token's use")?;
-            node.write(&format!("{spent}/by.json"), &text, FileMode::Private).map(|_| ())
+            node.write(&format!("{spent_dir}/by.json"), &text, FileMode::Private).map(|_| ())
         }
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             ensure_spent_by(node, id, name, public_key)

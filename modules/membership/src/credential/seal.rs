@@ -77,7 +77,7 @@ struct KeyFile {
     expires: Option<u64>,
     /// What the key was generated for, such as a token ID.
     #[serde(default)]
-    of: Option<String>,
+    #[serde(rename = "of")] purpose: Option<String>,
 }
 
 impl AuthKey {
@@ -142,17 +142,17 @@ impl JoinData {
 
     /// Encrypts the data for the joining node's public key, so that only that node can read it.
     pub fn seal(&self, public_key: &str) -> anyhow::Result<String> {
-        let plain = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the join data")?);
-        seal_bytes(public_key, &plain)
+        let plaintext = Zeroizing::new(serde_json::to_vec(self).context("cannot serialise the join data")?);
+        seal_bytes(public_key, &plaintext)
     }
 
     /// Decrypts join data with this node's join key. Fails if it is intended for a different node or has expired.
     pub fn open(node: &Node, name: &str, sealed: &str) -> anyhow::Result<Self> {
         let remedy = "create a new join request on this node and obtain new join data from pve_cluster_member";
-        let plain = open_bytes(node, "the join data", sealed)
+        let plaintext = open_bytes(node, "the join data", sealed)
             .map_err(|error| anyhow::anyhow!("{error:#}: {remedy}"))?;
         let data: Option<Self> =
-            std::str::from_utf8(&plain).ok().and_then(|text| serde_json::from_str(text).ok());
+            std::str::from_utf8(&plaintext).ok().and_then(|text| serde_json::from_str(text).ok());
         let data = data.ok_or_else(|| {
             anyhow::anyhow!("the join data has an unsupported format: {remedy}")
         })?;
@@ -178,27 +178,27 @@ pub fn is_fresh(node: &Node, created: u64, expires: u64) -> bool {
 }
 
 /// Encrypts bytes for a public key and returns the sealed box in base64.
-pub fn seal_bytes(public_key: &str, plain: &[u8]) -> anyhow::Result<String> {
-    let sealed = parse_public_key(public_key)?.seal(&mut OsRng, plain);
+pub fn seal_bytes(public_key: &str, plaintext: &[u8]) -> anyhow::Result<String> {
+    let sealed = parse_public_key(public_key)?.seal(&mut OsRng, plaintext);
     Ok(base64::encode(&sealed.map_err(|_| anyhow::anyhow!("encryption for this public key failed"))?))
 }
 
-/// Decrypts a sealed box with one of this node's join keys. `what` describes the content in error messages.
-pub fn open_bytes(node: &Node, what: &str, sealed: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+/// Decrypts a sealed box with one of this node's join keys. `description` identifies the content in error messages.
+pub fn open_bytes(node: &Node, description: &str, sealed: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let keys = read_keys(node)?;
     ensure!(
         !keys.is_empty(),
-        "this node has no join key in {KEY_PATH:?} to decrypt {what} (the key was used, has expired or was lost in a \
+        "this node has no join key in {KEY_PATH:?} to decrypt {description} (the key was used, has expired or was lost in a \
          reboot)"
     );
     let bytes =
-        base64::decode(&pasted_text::keep_characters(sealed, "+/=")).with_context(|| format!("{what} is truncated"))?;
+        base64::decode(&pasted_text::keep_characters(sealed, "+/=")).with_context(|| format!("{description} is truncated"))?;
     for key in &keys {
-        if let Ok(plain) = secret_key(key)?.unseal(&bytes) {
-            return Ok(Zeroizing::new(plain));
+        if let Ok(plaintext) = secret_key(key)?.unseal(&bytes) {
+            return Ok(Zeroizing::new(plaintext));
         }
     }
-    bail!("{what} was not encrypted for this node's join key")
+    bail!("{description} was not encrypted for this node's join key")
 }
 
 /// Returns a join request for this node. The existing join key is reused if less than half of its lifetime has passed.
@@ -230,17 +230,17 @@ pub fn persistent_request(
     authentication: &Authentication<'_>,
     is_check: bool,
 ) -> anyhow::Result<JoinRequest> {
-    let (path, of, expires) = match *authentication {
+    let (path, purpose, expires) = match *authentication {
         Authentication::Token(id, expires) => (TOKEN_KEY_PATH, Some(id), expires),
         Authentication::User => (USER_KEY_PATH, None, unix_time(node.now()) + USER_KEY_LIFETIME.as_secs()),
     };
     let key = read_key(node, path)?;
-    match key.filter(|key| key.node == name && key.of.as_deref() == of) {
+    match key.filter(|key| key.node == name && key.purpose.as_deref() == purpose) {
         Some(key) => Ok(request_for_key(name, &secret_key(&key)?)),
         None if is_check => Ok(request_for_key(name, &SecretKey::generate(&mut OsRng))),
         None => {
             node.create_private_dir(STATE_DIR)?;
-            generate_key(node, path, name, of, Some(expires + CLOCK_LEEWAY))
+            generate_key(node, path, name, purpose, Some(expires + CLOCK_LEEWAY))
         }
     }
 }
@@ -249,7 +249,7 @@ fn generate_key(
     node: &Node,
     path: &str,
     name: &str,
-    of: Option<&str>,
+    purpose: Option<&str>,
     expires: Option<u64>,
 ) -> anyhow::Result<JoinRequest> {
     let secret = SecretKey::generate(&mut OsRng);
@@ -258,7 +258,7 @@ fn generate_key(
         secret: Zeroizing::new(base64::encode(Zeroizing::new(secret.to_bytes()).as_slice())),
         created: unix_time(node.now()),
         expires,
-        of: of.map(str::to_owned),
+        purpose: purpose.map(str::to_owned),
     };
     let text = Zeroizing::new(serde_json::to_vec(&file).context("cannot serialise the join key")?);
     node.write(path, &text, FileMode::Private)?;

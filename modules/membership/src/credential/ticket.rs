@@ -14,7 +14,8 @@ use tools::root_access;
 /// The lifetime of a ticket, in seconds. A ticket cannot be revoked earlier.
 pub const LIFETIME_SECS: u64 = 7200;
 /// The remedy to suggest if root@pam cannot log in to the API.
-pub const ENABLE_ROOT: &str = "use method brokered, which does not need that account, or run \"pveum user modify root@pam --enable 1 --expire 0\" on a member";
+pub const ENABLE_ROOT: &str = "use the join method \"brokered\", which does not need that account, or run \"pveum user modify root@pam \
+     --enable 1 --expire 0\" on a member";
 const PERL_SCRIPT: &str = r#"print PVE::AccessControl::assemble_ticket("root\@pam")"#;
 
 /// An API ticket for root, with its ID.
@@ -74,8 +75,8 @@ fn root_factors(node: &Node) -> anyhow::Result<Vec<String>> {
     let config: serde_json::Value =
         serde_json::from_str(&text).context("cannot read \"/etc/pve/priv/tfa.cfg\"")?;
     let kinds = config["users"]["root@pam"].as_object().into_iter().flatten();
-    let used = kinds.filter(|(_, entries)| entries.as_array().is_none_or(|list| !list.is_empty()));
-    Ok(used.map(|(kind, _)| kind.clone()).collect())
+    let configured = kinds.filter(|(_, entries)| entries.as_array().is_none_or(|list| !list.is_empty()));
+    Ok(configured.map(|(kind, _)| kind.clone()).collect())
 }
 
 #[cfg(test)]

@@ -53,8 +53,8 @@ impl ClusterResources {
     /// Reads the resources from this node's `/etc/pve`.
     pub fn read(node: &Node, scope: Scope<'_>) -> anyhow::Result<Self> {
         let mut guests = BTreeMap::new();
-        for (name, own) in observe::all_guests(node)? {
-            guests.extend(own.into_iter().map(|guest| (guest.vmid, name.clone())));
+        for (name, node_guests) in observe::all_guests(node)? {
+            guests.extend(node_guests.into_iter().map(|guest| (guest.vmid, name.clone())));
         }
         let definitions = definitions::read_all(node, scope)?.into_iter();
         Ok(Self {
@@ -74,10 +74,10 @@ impl ClusterResources {
     /// Adds a node's import to the resources, skipping anything that conflicts or is already present.
     pub fn add(&mut self, import: &GuestImport) -> Assessment {
         let name = &import.node;
-        let (mut conflicts, mut warnings) = (import.faults.clone(), Vec::from_iter(import.warnings.clone()));
+        let (mut conflicts, mut warnings) = (import.problems.clone(), Vec::from_iter(import.warnings.clone()));
         for vmid in import.guests.keys() {
-            conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|other| {
-                format!("the ID of its guest {vmid} is in use on {other}: back up one of the two guests and restore it \
+            conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|owner| {
+                format!("the ID of its guest {vmid} is in use on {owner}: back up one of the two guests and restore it \
                      under a free ID")
             }));
             conflicts.extend(self.orphans.get(vmid).into_iter().flatten().map(|orphan| {
@@ -102,7 +102,7 @@ impl ClusterResources {
             let mismatch = definitions::mismatch(object, dependency, self.definitions.get(object), name);
             if dependency.is_advisory { warnings.extend(mismatch) } else { conflicts.extend(mismatch) }
         }
-        for (object, vmid) in &import.names {
+        for (object, vmid) in &import.legacy_dependencies {
             if !definitions::has_legacy_name(&self.definitions, object) {
                 conflicts.push(format!(
                     "its guest {vmid} depends on {object}, which the cluster does not have: define it there, or change the guest"
@@ -140,45 +140,45 @@ impl ClusterResources {
 /// Returns the settings that refer to a guest ID but are stored outside the guest's configuration, as pairs of ID and
 /// description.
 fn guest_settings(node: &Node) -> anyhow::Result<Vec<(String, String)>> {
-    let mut found = Vec::new();
+    let mut entries = Vec::new();
     for resource in formats::ha_config::parse(read(node, "/etc/pve/ha/resources.cfg")?.as_bytes()) {
-        found.push((resource.id.clone(), format!("the HA resource {}:{}", resource.kind, resource.id)));
+        entries.push((resource.id.clone(), format!("the HA resource {}:{}", resource.kind, resource.id)));
     }
     for job in sections(&read(node, "/etc/pve/replication.cfg")?) {
         let vmid = job.id.split('-').next().unwrap_or_default();
-        found.push((vmid.to_owned(), format!("the replication job {}", job.id)));
+        entries.push((vmid.to_owned(), format!("the replication job {}", job.id)));
     }
     for file in node.pmxcfs().list("/etc/pve/firewall")? {
         let description = format!("the file /etc/pve/firewall/{file}");
-        found.extend(file.strip_suffix(".fw").map(|vmid| (vmid.to_owned(), description)));
+        entries.extend(file.strip_suffix(".fw").map(|vmid| (vmid.to_owned(), description)));
     }
-    Ok(found)
+    Ok(entries)
 }
 
 /// Returns the permissions and pool memberships in `user.cfg`, as pairs of guest ID and description.
-fn grants(users: &str) -> Vec<(String, String)> {
-    let mut found = Vec::new();
-    for line in users.lines() {
+fn grants(user_config: &str) -> Vec<(String, String)> {
+    let mut entries = Vec::new();
+    for line in user_config.lines() {
         let (ids, description) = match Vec::from_iter(line.split(':'))[..] {
             ["acl", _, paths, grantee, ..] => (paths, format!("permission for {grantee}")),
             ["pool", pool, _, ids, ..] => (ids, format!("pool {pool}")),
             _ => continue,
         };
         let ids = properties::items(ids).map(|id| id.trim_start_matches("/vms/").to_owned());
-        found.extend(ids.map(|id| (id, description.clone())));
+        entries.extend(ids.map(|id| (id, description.clone())));
     }
-    found
+    entries
 }
 
 fn by_unused_id(
     settings: Vec<(String, String)>,
     guests: &BTreeMap<u32, String>,
 ) -> BTreeMap<u32, Vec<String>> {
-    let mut found = BTreeMap::<u32, Vec<String>>::new();
+    let mut by_id = BTreeMap::<u32, Vec<String>>::new();
     for (id, description) in settings {
         if let Some(vmid) = id.parse().ok().filter(|vmid| !guests.contains_key(vmid)) {
-            found.entry(vmid).or_default().push(description);
+            by_id.entry(vmid).or_default().push(description);
         }
     }
-    found
+    by_id
 }

@@ -66,7 +66,7 @@ pub(super) struct Definition {
 #[serde(default)]
 pub(super) struct Dependency {
     /// A description of what refers to the object, such as `its guest 100`.
-    pub user: String,
+    #[serde(rename = "user")] pub referrer: String,
     /// The object's definition on the joining node. A name that has no definition there, such as that of a plain
     /// bridge, must be undefined in the cluster too.
     pub definition: Option<Properties>,
@@ -76,30 +76,30 @@ pub(super) struct Dependency {
 
 /// Reads all objects that are defined on this node or in its cluster.
 pub(super) fn read_all(node: &Node, scope: Scope<'_>) -> anyhow::Result<Definitions> {
-    let mut all = firewall::definitions(&read(node, pve_firewall::PATH)?);
+    let mut definitions = firewall::definitions(&read(node, pve_firewall::PATH)?);
     for (_, kind, path) in MAPPINGS {
-        add_mappings(&mut all, kind, &read(node, path)?);
+        add_mappings(&mut definitions, kind, &read(node, path)?);
     }
     for model in sections(&read(node, "/etc/pve/virtual-guest/cpu-models.conf")?) {
-        let definition = all.entry(format!("the CPU model custom-{}", model.id)).or_default();
-        definition.properties = canonical(properties::of_section(model.text), scope);
+        let definition = definitions.entry(format!("the CPU model custom-{}", model.id)).or_default();
+        definition.properties = canonical(properties::parse_section(model.text), scope);
     }
-    add_sdn(&mut all, node, scope)?;
-    Ok(all)
+    add_sdn(&mut definitions, node, scope)?;
+    Ok(definitions)
 }
 
 /// Returns the names of the objects that one section of a guest's configuration refers to.
 pub(super) fn references<'c>(settings: impl Iterator<Item = (&'c str, &'c str)>) -> BTreeSet<String> {
     let name = |(key, value): (&str, &str)| {
         let option = |name: &str| properties::option(value, name);
-        let bare = value.split(',').find(|part| !part.contains('='));
-        let key = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
-        let mapping = || Some(MAPPINGS.iter().find(|(of, ..)| *of == key)?.1);
+        let unnamed_value = value.split(',').find(|part| !part.contains('='));
+        let key = key.trim_end_matches(|character: char| character.is_ascii_digit());
+        let mapping = || Some(MAPPINGS.iter().find(|(mapping_key, ..)| *mapping_key == key)?.1);
         let (kind, id) = match key {
             "net" => ("the VNet", option("bridge")?),
             raw if raw.starts_with("lxc.net.") && raw.ends_with(".link") => ("the VNet", value.trim()),
-            "cpu" => ("the CPU model", option("cputype").or(bare).filter(|id| id.starts_with("custom-"))?),
-            "virtiofs" => (mapping()?, option("dirid").or(bare)?),
+            "cpu" => ("the CPU model", option("cputype").or(unnamed_value).filter(|id| id.starts_with("custom-"))?),
+            "virtiofs" => (mapping()?, option("dirid").or(unnamed_value)?),
             _ => (mapping()?, option("mapping")?),
         };
         Some(format!("{kind} {id}"))
@@ -119,9 +119,9 @@ pub(super) fn mismatch(
         (None, None) => return None,
         (Some(_), None) => "which the cluster does not have: define it there as on this node".to_owned(),
         (None, Some(_)) => "which only the cluster defines: remove or rename it there".to_owned(),
-        (Some(own), Some(cluster)) => difference(name, own, cluster, node)?,
+        (Some(own_definition), Some(cluster)) => difference(name, own_definition, cluster, node)?,
     };
-    Some(format!("{} depends on {name}, {problem}, or change the guest", dependency.user))
+    Some(format!("{} depends on {name}, {problem}, or change the guest", dependency.referrer))
 }
 
 /// Returns whether the cluster has an object that matches a name in the format stored by 1.1.0.
@@ -136,9 +136,9 @@ pub(super) fn has_legacy_name(cluster: &BTreeMap<String, Properties>, name: &str
     cluster.contains_key(name)
 }
 
-fn difference(name: &str, own: &Properties, cluster: &Properties, node: &str) -> Option<String> {
+fn difference(name: &str, own_definition: &Properties, cluster: &Properties, node: &str) -> Option<String> {
     let own_entry = format!("map {node}");
-    if let (Some(entries), None) = (own.get(&own_entry), cluster.get(&own_entry))
+    if let (Some(entries), None) = (own_definition.get(&own_entry), cluster.get(&own_entry))
         && let Some((.., path)) = MAPPINGS.iter().find(|(_, kind, _)| name.starts_with(kind))
     {
         let lines = Vec::from_iter(entries.lines().map(|entry| format!("\"map {entry}\""))).join(" and ");
@@ -148,7 +148,7 @@ fn difference(name: &str, own: &Properties, cluster: &Properties, node: &str) ->
         ));
     }
     let is_node_list = |key: &str| key.trim_end_matches(APPLIED) == "nodes";
-    let mut differences = properties::differences(own, cluster);
+    let mut differences = properties::differences(own_definition, cluster);
     differences
         .retain(|difference| !is_node_list(difference.key) && (!difference.key.starts_with("map ") || difference.key == own_entry));
     if !differences.is_empty() {
@@ -163,8 +163,8 @@ fn difference(name: &str, own: &Properties, cluster: &Properties, node: &str) ->
         ));
     }
     // A guest does not start in a zone that excludes its node (PVE/Network/SDN/Zones.pm, `tap_plug`).
-    let mut lists = cluster.iter().filter(|(key, _)| is_node_list(key));
-    lists.any(|(_, nodes)| !properties::items(nodes).any(|difference| difference == node)).then(|| {
+    let mut node_lists = cluster.iter().filter(|(key, _)| is_node_list(key));
+    node_lists.any(|(_, nodes)| !properties::items(nodes).any(|name| name == node)).then(|| {
         format!(
             "which the cluster restricts to other nodes: add {node} to the zone's nodes in the cluster's \
              /etc/pve/sdn/zones.cfg and apply the SDN configuration"
@@ -174,14 +174,14 @@ fn difference(name: &str, own: &Properties, cluster: &Properties, node: &str) ->
 
 /// Adds the mappings defined in one file. A mapping's heading is its bare name. Each node's entries become the property
 /// `map NODE`.
-fn add_mappings(all: &mut Definitions, kind: &str, file: &str) {
+fn add_mappings(definitions: &mut Definitions, kind: &str, file: &str) {
     let mut name = String::new();
     for line in file.lines() {
-        if line.starts_with(|letter: char| letter.is_alphanumeric() || letter == '_') {
+        if line.starts_with(|character: char| character.is_alphanumeric() || character == '_') {
             name = format!("{kind} {}", line.trim());
-            all.entry(name.clone()).or_default();
+            definitions.entry(name.clone()).or_default();
         }
-        let (Some((key, value)), Some(mapping)) = (properties::entry(line), all.get_mut(&name)) else {
+        let (Some((key, value)), Some(mapping)) = (properties::entry(line), definitions.get_mut(&name)) else {
             continue;
         };
         if key == "map" {
@@ -201,27 +201,27 @@ fn add_mappings(all: &mut Definitions, kind: &str, file: &str) {
 
 /// Adds the SDN objects. Guests use the running configuration now and the pending one after the next apply, so both are
 /// compared.
-fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Result<()> {
+fn add_sdn(definitions: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Result<()> {
     let running: Value =
         serde_json::from_str(&read(node, "/etc/pve/sdn/.running-config")?).unwrap_or_default();
     let own_name = tools::names::own_name(node)?;
     for (file, kind, _) in SDN {
         let text = read(node, &format!("/etc/pve/sdn/{file}.cfg"))?;
         let pending = sections(&text).map(|section| {
-            let mut settings = properties::of_section(section.text);
+            let mut settings = properties::parse_section(section.text);
             settings.insert("type".to_owned(), section.kind.to_owned());
             (section.id, settings, "")
         });
         let applied = running[file]["ids"].as_object().into_iter().flatten().map(|(id, settings)| {
             let settings = settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
-            (id.as_str(), settings.map(|(key, value)| (key.clone(), text_of(key, value))).collect(), APPLIED)
+            (id.as_str(), settings.map(|(key, value)| (key.clone(), value_to_text(key, value))).collect(), APPLIED)
         });
         for (id, settings, suffix) in pending.chain(applied) {
             let (id, prefix) = match settings.get("vnet").filter(|_| file == "subnets") {
                 Some(vnet) => (vnet.clone(), format!("subnet {id} ")),
                 None => (id.to_owned(), String::new()),
             };
-            let definition = all.entry(format!("{kind} {id}")).or_default();
+            let definition = definitions.entry(format!("{kind} {id}")).or_default();
             for (key, value) in canonical(settings, scope) {
                 if let Some((_, kind, _)) = SDN.iter().find(|(.., keys)| keys.contains(&key.as_str())) {
                     definition.references.insert(format!("{kind} {value}"));
@@ -234,10 +234,10 @@ fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Resu
         }
     }
     // The built-in IPAM exists even if it is missing from the file (PVE/Network/SDN/Ipams.pm, `config`).
-    all.entry("the IPAM pve".to_owned()).or_default().properties =
+    definitions.entry("the IPAM pve".to_owned()).or_default().properties =
         Properties::from([("type".to_owned(), "pve".to_owned())]);
     for file in node.pmxcfs().list("/etc/pve/sdn/firewall")? {
-        let vnet = file.strip_suffix(".fw").and_then(|id| all.get_mut(&format!("the VNet {id}")));
+        let vnet = file.strip_suffix(".fw").and_then(|id| definitions.get_mut(&format!("the VNet {id}")));
         let Some(vnet) = vnet else { continue };
         let rules = read(node, &format!("/etc/pve/sdn/firewall/{file}"))?;
         let settings = firewall::properties(&rules).into_iter();
@@ -249,13 +249,13 @@ fn add_sdn(all: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyhow::Resu
 }
 
 /// Converts a value from the running configuration to text. Node lists are stored there as JSON objects.
-fn text_of(key: &str, value: &Value) -> String {
+fn value_to_text(key: &str, value: &Value) -> String {
     let parts: Vec<String> = match value {
         Value::String(text) => return text.clone(),
-        Value::Array(items) => items.iter().map(|item| text_of(key, item)).collect(),
+        Value::Array(items) => items.iter().map(|item| value_to_text(key, item)).collect(),
         Value::Object(nodes) if key.ends_with("nodes") => nodes.keys().cloned().collect(),
         Value::Object(parts) => {
-            parts.iter().map(|(key, part)| format!("{key}={}", text_of(key, part))).collect()
+            parts.iter().map(|(key, part)| format!("{key}={}", value_to_text(key, part))).collect()
         }
         other => return other.to_string(),
     };
@@ -279,7 +279,8 @@ fn is_compared(key: &str, value: &str) -> bool {
     !DESCRIPTIONS.contains(&key) && !DEFAULTS.contains(&(key, properties::boolean(value)))
 }
 
-/// IPAM and DNS plugins store their API credentials among their properties.
+/// Returns whether a property may hold a secret. IPAM and DNS plugins store their API credentials among their
+/// properties.
 fn is_secret(key: &str) -> bool {
-    ["key", "token", "pass", "secret"].iter().any(|word| key.contains(word))
+    ["key", "token", "pass", "secret"].iter().any(|keyword| key.contains(keyword))
 }

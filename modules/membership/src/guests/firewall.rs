@@ -18,24 +18,24 @@ const VNET_SETS: [&str; 4] = ["-all", "-no-gateway", "-gateway", "-dhcp"];
 
 /// Returns the objects that `cluster.fw` defines.
 pub(super) fn definitions(file: &str) -> Definitions {
-    let mut all = objects(file);
+    let mut definitions = objects(file);
     let enable = if is_enabled(file) { "1" } else { "0" };
-    all.entry(DATACENTER.to_owned()).or_default().properties.insert("enable".to_owned(), enable.to_owned());
-    let forwarding = &mut all.entry(FORWARDING.to_owned()).or_default().properties;
+    definitions.entry(DATACENTER.to_owned()).or_default().properties.insert("enable".to_owned(), enable.to_owned());
+    let forwarding = &mut definitions.entry(FORWARDING.to_owned()).or_default().properties;
     for (key, default) in [("ebtables", "1"), ("policy_forward", "accept")] {
         forwarding.insert(key.to_owned(), pve_firewall::option(file, key).unwrap_or(default).to_lowercase());
     }
     forwarding.extend(numbered(rules(file).into_iter().filter(|rule| rule.starts_with("forward "))));
-    all
+    definitions
 }
 
 /// Returns the datacenter-level objects that the firewall file of a guest, host or VNet refers to.
 pub(crate) fn references(file: &str) -> BTreeSet<String> {
-    let own = objects(file);
+    let own_objects = objects(file);
     let mut names = BTreeSet::new();
     for (heading, lines) in sections(file) {
         for line in &lines {
-            names.extend(references_in(&heading, line.trim_start_matches('|'), &own));
+            names.extend(references_in(&heading, line.trim_start_matches('|'), &own_objects));
         }
     }
     names
@@ -55,22 +55,22 @@ pub(super) fn is_enabled(file: &str) -> bool {
 
 /// Groups the lines of a file by section heading, in lower case and without comments.
 fn sections(file: &str) -> BTreeMap<String, Vec<String>> {
-    let (mut parts, mut heading) = (BTreeMap::<String, Vec<String>>::new(), String::new());
+    let (mut by_heading, mut heading) = (BTreeMap::<String, Vec<String>>::new(), String::new());
     for line in file.lines() {
         let words = line.split('#').next().unwrap_or_default().split_whitespace();
         let line = Vec::from_iter(words).join(" ").to_lowercase();
         if line.starts_with('[') {
             line.trim_matches(['[', ']', ' ']).clone_into(&mut heading);
-            parts.entry(heading.clone()).or_default();
+            by_heading.entry(heading.clone()).or_default();
         } else if !line.is_empty() {
-            parts.entry(heading.clone()).or_default().push(line);
+            by_heading.entry(heading.clone()).or_default().push(line);
         }
     }
-    parts
+    by_heading
 }
 
 fn objects(file: &str) -> Definitions {
-    let mut all = Definitions::new();
+    let mut definitions = Definitions::new();
     for (heading, lines) in sections(file) {
         let enabled = || lines.iter().filter(|line| !line.starts_with('|'));
         let (name, properties) = match heading.split_once(' ') {
@@ -85,7 +85,7 @@ fn objects(file: &str) -> Definitions {
             _ if heading == "aliases" => {
                 for (id, address) in lines.iter().filter_map(|line| line.split_once(' ')) {
                     let properties = Properties::from([("address".to_owned(), address.to_owned())]);
-                    all.insert(format!("the alias {id}"), Definition { properties, ..Definition::default() });
+                    definitions.insert(format!("the alias {id}"), Definition { properties, ..Definition::default() });
                 }
                 continue;
             }
@@ -93,14 +93,14 @@ fn objects(file: &str) -> Definitions {
         };
         let references =
             enabled().flat_map(|line| references_in(&heading, line, &Definitions::new())).collect();
-        all.insert(name, Definition { properties, references });
+        definitions.insert(name, Definition { properties, references });
     }
-    all
+    definitions
 }
 
 fn rules(file: &str) -> Vec<String> {
-    let all = sections(file).remove("rules").unwrap_or_default();
-    all.iter().filter(|rule| !rule.starts_with('|')).map(|rule| canonical(rule)).collect()
+    let lines = sections(file).remove("rules").unwrap_or_default();
+    lines.iter().filter(|rule| !rule.starts_with('|')).map(|rule| canonical(rule)).collect()
 }
 
 fn numbered(rules: impl IntoIterator<Item = String>) -> Properties {
@@ -118,7 +118,7 @@ fn canonical(rule: &str) -> String {
 
 /// Returns the objects that one line refers to. An unscoped name resolves to the file's own object if there is one, and
 /// is then omitted.
-fn references_in(heading: &str, line: &str, own: &Definitions) -> Vec<String> {
+fn references_in(heading: &str, line: &str, own_objects: &Definitions) -> Vec<String> {
     let words = Vec::from_iter(line.split_whitespace());
     let (mut names, mut addresses) = (Vec::new(), Vec::new());
     if heading.starts_with("ipset ") {
@@ -137,7 +137,7 @@ fn references_in(heading: &str, line: &str, own: &Definitions) -> Vec<String> {
         let (scope, id) = scoped.split_once('/').unwrap_or(("", scoped));
         let name = format!("{kind} {id}");
         let is_name = id.starts_with(char::is_alphabetic) && !id.contains([':', '.']);
-        if !is_name || scope == "guest" || scope.is_empty() && own.contains_key(&name) {
+        if !is_name || scope == "guest" || scope.is_empty() && own_objects.contains_key(&name) {
             continue;
         }
         let vnet = VNET_SETS.iter().find_map(|suffix| id.strip_suffix(suffix));

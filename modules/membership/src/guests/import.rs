@@ -41,12 +41,12 @@ pub struct GuestImport {
     pub(super) dependencies: BTreeMap<String, Dependency>,
     /// The form in which 1.1.0 stored the dependencies: only their names, each with the ID of a guest that uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) names: BTreeMap<String, u32>,
+    #[serde(rename = "names")] pub(super) legacy_dependencies: BTreeMap<String, u32>,
     pub(super) leases: Vec<Lease>,
     /// The guests' entries in SDN's MAC address cache.
     pub(super) cached_macs: BTreeMap<String, Value>,
     /// Problems that prevent the node from importing its guests into any cluster.
-    pub faults: Vec<String>,
+    #[serde(rename = "faults")] pub problems: Vec<String>,
     /// Warnings that apply regardless of which cluster the node joins.
     pub warnings: BTreeSet<String>,
 }
@@ -81,7 +81,7 @@ impl GuestImport {
         let mut reader = Reader {
             import: Self {
                 node: name.to_owned(),
-                faults: obstacles::of_node(node, name, &tasks)?,
+                problems: obstacles::node_obstacles(node, name, &tasks)?,
                 vzdump_defaults: jobs::defaults(&defaults),
                 ..Self::default()
             },
@@ -117,14 +117,14 @@ impl GuestImport {
     }
 
     /// Returns the subset of `settings` that is not imported.
-    pub fn left_behind(&self, settings: &Settings) -> Settings {
+    pub fn not_imported(&self, settings: &Settings) -> Settings {
         let mut imported = BTreeSet::from_iter(self.files().map(|path| format!("file {path}")));
         imported.extend(self.storages.keys().map(|id| format!("storage {id}")));
         imported.extend(self.jobs.keys().map(|id| format!("job {id}")));
         imported.extend(self.cron_line_numbers.iter().copied().map(local_config::cron_job));
-        let mut left = settings.clone();
-        left.retain(|name, _| !imported.contains(name));
-        left
+        let mut remaining = settings.clone();
+        remaining.retain(|name, _| !imported.contains(name));
+        remaining
     }
 }
 
@@ -137,26 +137,26 @@ impl Reader {
         tasks: &[obstacles::Task],
     ) -> anyhow::Result<()> {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", self.import.node, kind.directory());
-        let (text, user) = (read(node, &path)?, format!("its guest {vmid}"));
+        let (text, referrer) = (read(node, &path)?, format!("its guest {vmid}"));
         let lock = guest_config::parse(&text).lock;
-        self.import.faults.extend(lock.and_then(|lock| obstacles::of_lock(vmid, kind, &lock, tasks)));
+        self.import.problems.extend(lock.and_then(|lock| obstacles::lock_obstacle(vmid, kind, &lock, tasks)));
         for (heading, section) in config_sections(&text) {
             let names = definitions::references(settings(section));
             match heading {
-                "" | "PENDING" | "pve:pending" => self.depend_on(names, &user, false),
+                "" | "PENDING" | "pve:pending" => self.depend_on(names, &referrer, false),
                 special if special.starts_with("special:") => continue,
                 // A snapshot cannot be edited and matters only after a rollback, so a mismatch is only a warning.
-                snapshot => self.depend_on(names, &format!("the snapshot {snapshot} of {user}"), true),
+                snapshot => self.depend_on(names, &format!("the snapshot {snapshot} of {referrer}"), true),
             }
             self.add_volumes(kind, section);
-            self.add_paths(section, &user);
+            self.add_paths(section, &referrer);
         }
         let firewall = format!("/etc/pve/firewall/{vmid}.fw");
         let rules = read(node, &firewall)?;
-        self.depend_on(firewall::references(&rules), &user, false);
+        self.depend_on(firewall::references(&rules), &referrer, false);
         if firewall::is_enabled(&rules) {
-            self.depend_on([firewall::DATACENTER.to_owned()], &user, false);
-            self.depend_on(firewall::IMPLICIT.map(str::to_owned), &user, true);
+            self.depend_on([firewall::DATACENTER.to_owned()], &referrer, false);
+            self.depend_on(firewall::IMPLICIT.map(str::to_owned), &referrer, true);
         }
         let firewall = node.pmxcfs().exists(&firewall)?.then_some(firewall);
         self.import.guests.insert(vmid, firewall.into_iter().chain([path]).collect());
@@ -166,9 +166,9 @@ impl Reader {
     /// Adds the storages and MAC addresses that one section of a guest's configuration uses.
     fn add_volumes(&mut self, kind: Kind, section: &str) {
         let config = guest_config::parse(section);
-        let disks = if kind == Kind::Lxc { "rootdir" } else { "images" };
+        let disk_content = if kind == Kind::Lxc { "rootdir" } else { "images" };
         for Volume { storage, is_image, .. } in config.volumes.iter().chain(&config.inactive_volumes) {
-            self.require(storage, Some(if *is_image { "iso" } else { disks }));
+            self.require(storage, Some(if *is_image { "iso" } else { disk_content }));
         }
         let storage_of = |volume: &'_ str| volume.split(':').next().unwrap_or_default().to_owned();
         for file in config.snippets.iter().chain(&config.hook_script) {
@@ -181,9 +181,9 @@ impl Reader {
     }
 
     fn add_jobs(&mut self, node: &Node, defaults_file: &str) -> anyhow::Result<()> {
-        let (mut all, defaults) =
+        let (mut job_settings, defaults) =
             (jobs::collect(node, &mut self.import)?, self.import.vzdump_defaults.clone());
-        if !all.is_empty() && !read(node, "/etc/pve/notifications.cfg")?.trim().is_empty() {
+        if !job_settings.is_empty() && !read(node, "/etc/pve/notifications.cfg")?.trim().is_empty() {
             self.import.warnings.insert(
                 "its backup jobs will use the cluster's notification targets and matchers instead of this node's: \
                  check them under Datacenter, Notifications"
@@ -191,8 +191,8 @@ impl Reader {
             );
         }
         // Manual backups use the defaults too.
-        all.extend(defaults.contains_key("storage").then(|| defaults.clone()));
-        for job in all {
+        job_settings.extend(defaults.contains_key("storage").then(|| defaults.clone()));
+        for job in job_settings {
             for (id, content) in jobs::storages_of(&job, &defaults) {
                 self.require(&id, Some(content));
             }
@@ -204,23 +204,23 @@ impl Reader {
 
     /// Checks the paths in a configuration, such as bind mounts. A path on a storage that Proxmox VE mounts makes that
     /// storage required, and a path in `/etc/pve` causes a warning.
-    fn add_paths(&mut self, text: &str, user: &str) {
+    fn add_paths(&mut self, text: &str, referrer: &str) {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let words = lines.flat_map(|line| line.split([' ', '\t', ',', '=', ':', '"', '\'']));
         for path in words.filter(|word| word.starts_with('/')).map(std::path::Path::new) {
             if path.starts_with("/etc/pve") {
                 let path = path.display();
                 self.import.warnings.insert(format!(
-                    "{user} refers to {path}, but the join replaces /etc/pve with the cluster's: copy the required \
+                    "{referrer} refers to {path}, but the join replaces /etc/pve with the cluster's: copy the required \
                      files there afterwards"
                 ));
             }
             let ids = sections(&self.storage_list).map(|storage| storage.id.to_owned());
-            let is_below = |id: &String| {
+            let contains_path = |id: &String| {
                 let mounts = formats::storages::mounts(&self.storage_list, std::slice::from_ref(id));
                 mounts.iter().any(|mount| path.starts_with(mount))
             };
-            for id in Vec::from_iter(ids.filter(is_below)) {
+            for id in Vec::from_iter(ids.filter(contains_path)) {
                 self.require(&id, None);
             }
         }
@@ -238,7 +238,7 @@ impl Reader {
                 contents: BTreeSet::new(),
                 secrets: secrets.keys().cloned().collect(),
             };
-            let settings = properties::of_section(section.text);
+            let settings = properties::parse_section(section.text);
             self.import.storages.insert(id.to_owned(), storage);
             self.import.secrets.extend(secrets);
             if let Some((base, _)) = settings.get("base").and_then(|volume| volume.split_once(':')) {
@@ -252,21 +252,21 @@ impl Reader {
     }
 
     /// Adds objects as dependencies, along with the objects that they refer to.
-    fn depend_on(&mut self, names: impl IntoIterator<Item = String>, user: &str, is_advisory: bool) {
+    fn depend_on(&mut self, names: impl IntoIterator<Item = String>, referrer: &str, is_advisory: bool) {
         let mut pending = Vec::from_iter(names);
         while let Some(name) = pending.pop() {
-            if self.import.dependencies.get(&name).is_some_and(|known| is_advisory || !known.is_advisory) {
+            if self.import.dependencies.get(&name).is_some_and(|existing| is_advisory || !existing.is_advisory) {
                 continue;
             }
-            let found = self.definitions.get(&name);
-            pending.extend(found.into_iter().flat_map(|definition| definition.references.clone()));
-            let definition = found.map(|definition| definition.properties.clone());
+            let local_definition = self.definitions.get(&name);
+            pending.extend(local_definition.into_iter().flat_map(|definition| definition.references.clone()));
+            let definition = local_definition.map(|definition| definition.properties.clone());
             // The entry of a directory mapping contains a path, which may require a storage.
             let entry = definition.as_ref().and_then(|properties| properties.get(&format!("map {}", self.import.node)));
             self.add_paths(entry.map_or("", String::as_str), &name);
             self.import
                 .dependencies
-                .insert(name, Dependency { user: user.to_owned(), definition, is_advisory });
+                .insert(name, Dependency { referrer: referrer.to_owned(), definition, is_advisory });
         }
     }
 }
@@ -274,16 +274,16 @@ impl Reader {
 /// Splits a guest's configuration into pairs of heading and section: the current settings (with an empty heading),
 /// pending changes, and snapshots.
 fn config_sections(text: &str) -> Vec<(&str, &str)> {
-    let (mut found, mut heading, mut start, mut end) = (Vec::new(), "", 0, 0);
+    let (mut parts, mut heading, mut start, mut end) = (Vec::new(), "", 0, 0);
     for line in text.split_inclusive('\n') {
         if line.starts_with('[') {
-            found.push((heading, &text[start..end]));
+            parts.push((heading, &text[start..end]));
             (heading, start) = (line.trim().trim_matches(['[', ']']), end + line.len());
         }
         end += line.len();
     }
-    found.push((heading, &text[start..]));
-    found
+    parts.push((heading, &text[start..]));
+    parts
 }
 
 fn settings(section: &str) -> impl Iterator<Item = (&str, &str)> {

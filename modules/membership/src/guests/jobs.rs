@@ -18,8 +18,8 @@ const KEEP_ALL: &str = "keep-all=1";
 /// `read_vzdump_defaults`).
 pub(super) fn defaults(text: &str) -> Properties {
     let keys = ["storage", "dumpdir", "fleecing", "prune-backups", "maxfiles", "remove"];
-    let all = text.lines().filter_map(|line| line.split_once(':'));
-    let relevant = all.filter(|(key, _)| keys.contains(&key.trim()));
+    let entries = text.lines().filter_map(|line| line.split_once(':'));
+    let relevant = entries.filter(|(key, _)| keys.contains(&key.trim()));
     relevant.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
 }
 
@@ -38,33 +38,33 @@ pub(super) fn retention(sources: &[&Properties]) -> String {
 pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(String, &'static str)> {
     let fleecing = job.get("fleecing").or(defaults.get("fleecing"));
     let fleecing = fleecing.and_then(|value| properties::option(value, "storage"));
-    let all = [(target(job, defaults), "backup"), (fleecing, "images")];
-    all.into_iter().filter_map(|(id, content)| Some((id?.to_owned(), content))).collect()
+    let entries = [(target_storage(job, defaults), "backup"), (fleecing, "images")];
+    entries.into_iter().filter_map(|(id, content)| Some((id?.to_owned(), content))).collect()
 }
 
 /// Adds the node's jobs to the import and returns their properties. A job that covers none of the node's guests is not
 /// imported.
 pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<Vec<Properties>> {
     let pools = UserConfig::parse(&read(node, "/etc/pve/user.cfg")?).pools;
-    let own = BTreeSet::from_iter(import.guests.keys().map(u32::to_string));
+    let own_guests = BTreeSet::from_iter(import.guests.keys().map(u32::to_string));
     // Pools are not imported, so they are expanded to guest IDs. IDs that are unused on this node are dropped, because
     // they may belong to other guests in the cluster.
     let selection = |job: &Properties| {
         let ids = match job.get("pool") {
-            _ if is_for_all(job) => return None,
+            _ if covers_all_guests(job) => return None,
             Some(pool) => Vec::from_iter(pools.get(pool).into_iter().flatten().map(String::as_str)),
             None => properties::items(job.get("vmid")?).collect(),
         };
-        Some(Vec::from_iter(ids.into_iter().filter(|id| own.contains(*id))).join(","))
+        Some(Vec::from_iter(ids.into_iter().filter(|id| own_guests.contains(*id))).join(","))
     };
-    let runs_here = |job: &Properties| {
+    let applies_to_node = |job: &Properties| {
         job.get("node").is_none_or(|name| *name == import.node)
             && selection(job).is_none_or(|ids| !ids.is_empty())
     };
-    let mut found = Vec::new();
+    let mut collected = Vec::new();
     for section in sections(&read(node, JOBS)?).filter(|section| section.kind == "vzdump") {
-        let job = properties::of_section(section.text);
-        if !runs_here(&job) {
+        let job = properties::parse_section(section.text);
+        if !applies_to_node(&job) {
             continue;
         }
         let text = match selection(&job) {
@@ -73,10 +73,10 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
             None => with_value(section.text, "node", Some(&import.node)),
         };
         import.jobs.insert(section.id.to_owned(), text);
-        found.push(job);
+        collected.push(job);
     }
     for (index, line) in read(node, CRON)?.lines().enumerate() {
-        let Some(job) = parse_cron_line(line).filter(runs_here) else { continue };
+        let Some(job) = parse_cron_line(line).filter(applies_to_node) else { continue };
         let mut line = line.to_owned();
         if let (Some(pool), Some(ids)) = (job.get("pool"), selection(&job)) {
             let spellings = [' ', '='].into_iter().flat_map(|separator| {
@@ -88,9 +88,9 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
         }
         import.cron.push(line);
         import.cron_line_numbers.push(index + 1);
-        found.push(job);
+        collected.push(job);
     }
-    Ok(found)
+    Ok(collected)
 }
 
 /// Adds the node's jobs to the cluster's, unless they are already present. Jobs that use a storage in `conflicting` are
@@ -101,12 +101,12 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
     };
     let mut disabled = Vec::new();
     for (id, text) in &import.jobs {
-        let job = properties::of_section(text);
+        let job = properties::parse_section(text);
         let renamed = format!("{id}-{}", import.node);
         let mut ids =
             [id.clone(), renamed.clone()].into_iter().chain((2_u32..).map(|n| format!("{renamed}-{n}")));
         let is_usable = |id: &String| {
-            find(&cluster.jobs, id).is_none_or(|other| is_same(&properties::of_section(other.text), &job))
+            find(&cluster.jobs, id).is_none_or(|other| is_same_job(&properties::parse_section(other.text), &job))
         };
         let new_id = ids.find(is_usable).expect("a finite file cannot contain every candidate ID");
         let text = text.replacen(&format!("vzdump: {id}"), &format!("vzdump: {new_id}"), 1);
@@ -131,25 +131,25 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
 
 /// Returns a warning for each cluster job that will also cover the node's guests and prune their backups.
 pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport) -> Vec<String> {
-    let own = Vec::from_iter(import.jobs.values().map(|text| properties::of_section(text)));
-    let listed = sections(&cluster.jobs).filter(|section| section.kind == "vzdump");
-    let listed = listed.map(|section| (section.id, properties::of_section(section.text)));
-    let cron = cluster.cron.lines().filter(|line| !import.cron.iter().any(|own| own == line));
-    let jobs = listed.chain(cron.filter_map(|line| Some(("in vzdump.cron", parse_cron_line(line)?))));
+    let own_jobs = Vec::from_iter(import.jobs.values().map(|text| properties::parse_section(text)));
+    let cluster_jobs = sections(&cluster.jobs).filter(|section| section.kind == "vzdump");
+    let cluster_jobs = cluster_jobs.map(|section| (section.id, properties::parse_section(section.text)));
+    let cron = cluster.cron.lines().filter(|line| !import.cron.iter().any(|own_line| own_line == line));
+    let jobs = cluster_jobs.chain(cron.filter_map(|line| Some(("in vzdump.cron", parse_cron_line(line)?))));
     let warning = |(name, job): (&str, Properties)| {
         let defaults = &import.vzdump_defaults;
         let is_off =
-            |key: &str| job.get(key).or(defaults.get(key)).is_some_and(|on| properties::boolean(on) == "0");
-        let lists = |key: &str, vmid: &u32| {
+            |key: &str| job.get(key).or(defaults.get(key)).is_some_and(|value| properties::boolean(value) == "0");
+        let lists_guest = |key: &str, vmid: &u32| {
             job.get(key).is_some_and(|list| properties::items(list).any(|id| id == vmid.to_string()))
         };
-        let covers = |vmid: &u32| lists("vmid", vmid) || is_for_all(&job) && !lists("exclude", vmid);
+        let covers = |vmid: &u32| lists_guest("vmid", vmid) || covers_all_guests(&job) && !lists_guest("exclude", vmid);
         let applies = job.get("node").is_none_or(|node| *node == import.node)
             && import.guests.keys().any(covers)
-            && !own.iter().any(|own| is_same(own, &job));
-        let id = target(&job, defaults);
+            && !own_jobs.iter().any(|own_job| is_same_job(own_job, &job));
+        let id = target_storage(&job, defaults);
         let storage = id.and_then(|id| storages::section(&cluster.storages, id));
-        let storage = storage.map(|section| properties::of_section(section.text)).unwrap_or_default();
+        let storage = storage.map(|section| properties::parse_section(section.text)).unwrap_or_default();
         let retention = retention(&[&job, &storage, defaults]);
         (applies && !is_off("enabled") && !is_off("remove") && retention != KEEP_ALL).then(|| {
             format!(
@@ -163,20 +163,20 @@ pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport)
 }
 
 /// Returns the storage that a job writes to, or `None` if it writes to a directory (PVE/VZDump.pm, `new`).
-fn target<'p>(job: &'p Properties, defaults: &'p Properties) -> Option<&'p str> {
-    match [job, defaults].into_iter().find(|one| one.contains_key("storage") || one.contains_key("dumpdir")) {
+fn target_storage<'p>(job: &'p Properties, defaults: &'p Properties) -> Option<&'p str> {
+    match [job, defaults].into_iter().find(|settings| settings.contains_key("storage") || settings.contains_key("dumpdir")) {
         Some(source) => source.get("storage").map(String::as_str),
         None => Some("local"),
     }
 }
 
-fn is_for_all(job: &Properties) -> bool {
-    job.get("all").is_some_and(|all| properties::boolean(all) == "1")
+fn covers_all_guests(job: &Properties) -> bool {
+    job.get("all").is_some_and(|value| properties::boolean(value) == "1")
         || !job.contains_key("vmid") && !job.contains_key("pool")
 }
 
-fn is_same(one: &Properties, other: &Properties) -> bool {
-    properties::differences(one, other).iter().all(|difference| difference.key == "enabled")
+fn is_same_job(first: &Properties, second: &Properties) -> bool {
+    properties::differences(first, second).iter().all(|difference| difference.key == "enabled")
 }
 
 /// Parses the options of a job in `vzdump.cron`. Returns `None` if the line is not an enabled job.

@@ -31,8 +31,8 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<Str
             continue;
         }
         for (subnet, leases) in entries(&subnets["subnets"]) {
-            let own = entries(&leases["ips"]).filter(|(_, entry)| macs.contains(&mac_of(entry)));
-            import.leases.extend(own.map(|(address, entry)| Lease {
+            let own_entries = entries(&leases["ips"]).filter(|(_, entry)| macs.contains(&mac_of(entry)));
+            import.leases.extend(own_entries.map(|(address, entry)| Lease {
                 zone: zone.clone(),
                 subnet: subnet.clone(),
                 address: address.clone(),
@@ -42,17 +42,17 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<Str
     }
     // With an external IPAM, this cache is the only state stored in /etc/pve.
     let cache: Value = serde_json::from_str(&read(node, MAC_CACHE)?).unwrap_or_default();
-    let own = entries(&cache["macs"]).filter(|(mac, _)| macs.contains(&mac.to_lowercase()));
-    import.cached_macs = own.map(|(mac, addresses)| (mac.clone(), addresses.clone())).collect();
+    let own_entries = entries(&cache["macs"]).filter(|(mac, _)| macs.contains(&mac.to_lowercase()));
+    import.cached_macs = own_entries.map(|(mac, addresses)| (mac.clone(), addresses.clone())).collect();
     Ok(())
 }
 
 /// Adds the leases to the cluster's, and returns the conflicts.
 pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport) -> Vec<String> {
-    let (mut conflicts, mut refused) = (Vec::new(), BTreeSet::new());
+    let (mut conflicts, mut conflicting_macs) = (Vec::new(), BTreeSet::new());
     for Lease { zone, subnet, address, entry } in &import.leases {
         match insert(&mut cluster.ipam, &["zones", zone, "subnets", subnet, "ips", address], entry) {
-            Some(present) if mac_of(&present) == mac_of(entry) => continue,
+            Some(existing) if mac_of(&existing) == mac_of(entry) => continue,
             Some(_) => conflicts.push(format!(
                 "the address {address} of its guest with MAC address {} is already assigned in the cluster's SDN \
                  zone {zone}: change one of the two addresses under Datacenter, SDN, IPAM",
@@ -60,13 +60,13 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport) -> Vec<S
             )),
             None => conflicts.push(format!("the cluster's {IPAM} is damaged: repair it")),
         }
-        refused.insert(mac_of(entry));
+        conflicting_macs.insert(mac_of(entry));
     }
     for (mac, addresses) in
-        import.cached_macs.iter().filter(|(mac, _)| !refused.contains(&mac.to_lowercase()))
+        import.cached_macs.iter().filter(|(mac, _)| !conflicting_macs.contains(&mac.to_lowercase()))
     {
         match insert(&mut cluster.mac_cache, &["macs", mac], addresses) {
-            Some(present) if present == *addresses => {}
+            Some(existing) if existing == *addresses => {}
             Some(_) => conflicts.push(format!(
                 "the cluster's SDN has another lease for the MAC address {mac}: remove it under Datacenter, SDN, IPAM, or give \
                  the guest a new MAC address"
@@ -86,8 +86,8 @@ fn insert(file: &mut String, path: &[&str], value: &Value) -> Option<Value> {
     for key in parents {
         parent = parent.entry(*key).or_insert(json!({})).as_object_mut()?;
     }
-    if let Some(present) = parent.get(*last) {
-        return Some(present.clone());
+    if let Some(existing) = parent.get(*last) {
+        return Some(existing.clone());
     }
     parent.insert((*last).to_owned(), value.clone());
     *file = root.to_string();

@@ -30,7 +30,7 @@ pub(super) fn tasks(node: &Node) -> anyhow::Result<Vec<Task>> {
 }
 
 /// Returns the obstacles that affect the node as a whole: running tasks, HA and Ceph.
-pub(super) fn of_node(node: &Node, name: &str, tasks: &[Task]) -> anyhow::Result<Vec<String>> {
+pub(super) fn node_obstacles(node: &Node, name: &str, tasks: &[Task]) -> anyhow::Result<Vec<String>> {
     let mut obstacles = Vec::from_iter(tasks.iter().map(|(kind, id)| {
         format!("its task {} is running: wait until it has finished", format!("{kind} {id}").trim_end())
     }));
@@ -54,7 +54,7 @@ pub(super) fn of_node(node: &Node, name: &str, tasks: &[Task]) -> anyhow::Result
 
 /// Returns the obstacle that a lock in a guest's configuration represents, if any. The lock of a hibernated VM is
 /// permanent and harmless.
-pub(super) fn of_lock(vmid: u32, kind: Kind, lock: &str, tasks: &[Task]) -> Option<String> {
+pub(super) fn lock_obstacle(vmid: u32, kind: Kind, lock: &str, tasks: &[Task]) -> Option<String> {
     let locked = format!("guest {vmid} is locked ({lock})");
     match lock {
         "suspended" => None,

@@ -35,12 +35,12 @@ impl Difference<'_> {
 /// Returns the differences across all keys that occur on either side.
 pub(super) fn differences<'p>(own: &'p Properties, cluster: &'p Properties) -> Vec<Difference<'p>> {
     let keys = BTreeSet::from_iter(own.keys().chain(cluster.keys()));
-    let all = keys.into_iter().map(|key| Difference {
+    let candidates = keys.into_iter().map(|key| Difference {
         key,
         own: own.get(key).map(String::as_str),
         cluster: cluster.get(key).map(String::as_str),
     });
-    all.filter(|difference| difference.own != difference.cluster).collect()
+    candidates.filter(|difference| difference.own != difference.cluster).collect()
 }
 
 /// Joins descriptions of differences for a message.
@@ -59,7 +59,7 @@ pub(super) fn entry(line: &str) -> Option<(&str, &str)> {
 }
 
 /// Parses the properties of a section.
-pub(super) fn of_section(section: &str) -> Properties {
+pub(super) fn parse_section(section: &str) -> Properties {
     let mut properties = Properties::new();
     section.lines().filter_map(entry).for_each(|(key, value)| append(&mut properties, key, value));
     properties

@@ -26,11 +26,11 @@ struct Guest {
 
 /// Returns the IDs of the node's running guests, or `None` if `qm` or `pct` fails.
 pub(super) fn running(node: &Node, kinds: &[Kind]) -> Option<Vec<u32>> {
-    let mut all = Vec::new();
+    let mut vmids = Vec::new();
     for kind in [Kind::Qemu, Kind::Lxc].into_iter().filter(|kind| kinds.contains(kind)) {
-        all.extend(guests::running(node, kind, LIST_TIMEOUT).ok()?);
+        vmids.extend(guests::running(node, kind, LIST_TIMEOUT).ok()?);
     }
-    Some(all)
+    Some(vmids)
 }
 
 /// Records in the journal which guests a reboot has stopped. If `running` is `None`, all imported guests are recorded.
@@ -72,8 +72,8 @@ pub(crate) fn after_reboot(run: &mut Run<'_>) {
 fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let (node, name) = (run.node, tools::names::own_name(run.node)?);
     let kinds = Vec::from_iter(recorded.iter().map(|guest| guest.kind));
-    let list = || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
-    let (before, mut stopped) = (list()?, Vec::new());
+    let list_running = || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
+    let (before, mut stopped) = (list_running()?, Vec::new());
     for guest in recorded.iter().filter(|guest| !before.contains(&guest.vmid)) {
         let config = guests::config(node, &name, guest.kind, guest.vmid)?;
         if guest.was_running || config.starts_on_boot {
@@ -97,11 +97,11 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
         let _ = guests::start(node, guest.kind, guest.vmid, run.deadline.remaining(node));
         delay = Deadline::after(node, Duration::from_secs(config.startup.up));
     }
-    let after = list()?;
+    let after = list_running()?;
     let ids = |is_running: bool| {
-        let all =
+        let vmids =
             stopped.iter().map(|(guest, _)| guest.vmid).filter(|vmid| after.contains(vmid) == is_running);
-        Some(Vec::from_iter(all.map(|vmid| vmid.to_string())).join(", ")).filter(|ids| !ids.is_empty())
+        Some(Vec::from_iter(vmids.map(|vmid| vmid.to_string())).join(", ")).filter(|ids| !ids.is_empty())
     };
     let parts = [
         ids(true).map(|ids| format!("guests {ids} were started")),

@@ -35,13 +35,13 @@ struct Staged {
     /// The content of each file in base64, by path.
     files: BTreeMap<String, String>,
     /// Whether part of the import may already have been written to the cluster.
-    is_arriving: bool,
+    #[serde(rename = "is_arriving")] has_started: bool,
     /// The guests that were running, if that is known.
     #[serde(default)]
     running: Option<Vec<u32>>,
     /// The settings that are not imported. They are stored for the final report, which a later run may have to produce.
     #[serde(default)]
-    left_behind: Settings,
+    #[serde(rename = "left_behind")] not_imported: Settings,
     #[serde(default)]
     references: References,
 }
@@ -76,17 +76,17 @@ impl Staged {
     /// written yet, and a warning otherwise.
     fn merge(&mut self, run: &mut Run<'_>, before: &ClusterResources) -> anyhow::Result<ClusterResources> {
         let (mut after, name) = (before.clone(), self.import.node.clone());
-        if self.is_arriving {
+        if self.has_started {
             // These guests and firewall files may have been written by the previous attempt.
             after.guests.clear();
             after.orphans.values_mut().for_each(|orphans| orphans.retain(|orphan| !orphan.ends_with(".fw")));
         }
         let assessment = after.add(&self.import);
-        if !self.is_arriving {
+        if !self.has_started {
             ensure!(assessment.conflicts.is_empty(), "{}", assessment.conflicts.join("; "));
         }
         run.mark(IMPORT_STARTED, "arriving")?;
-        self.is_arriving = true;
+        self.has_started = true;
         self.save(run.node)?;
         for conflict in assessment.conflicts {
             run.warn(format!(
@@ -133,11 +133,11 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
     run.step("pack the guests' configurations", |run| {
         let node = run.node;
         // The running guests are listed first because that takes several seconds.
-        let own = observe::all_guests(node)?.remove(name).unwrap_or_default();
-        let running = restart::running(node, &Vec::from_iter(own.iter().map(|guest| Kind::from_vmlist(&guest.kind))));
+        let own_guests = observe::all_guests(node)?.remove(name).unwrap_or_default();
+        let running = restart::running(node, &Vec::from_iter(own_guests.iter().map(|guest| Kind::from_vmlist(&guest.kind))));
         let settings = local_config::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
-        ensure!(import.faults.is_empty(), "{}", import.faults.join("; "));
+        ensure!(import.problems.is_empty(), "{}", import.problems.join("; "));
         // The snapshot also contains the node's own files, but it is discarded if the join fails after the import has
         // started.
         let own_files = local_config::own_files(name);
@@ -146,11 +146,11 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
                 node.read_bytes(path)?.with_context(|| format!("{path:?} no longer exists: run this again"))?;
             files.insert(path.clone(), base64::encode(&content));
         }
-        let (detail, left_behind) = (import.describe(), import.left_behind(&settings));
+        let (detail, not_imported) = (import.describe(), import.not_imported(&settings));
         let references = local_config::references(node)?;
         node.create_private_dir(host::paths::RUNTIME_DIR)?;
         node.write(BOOT_MARKER, b"", FileMode::Private)?;
-        Staged { version: 1, import, files, is_arriving: false, running, left_behind, references }
+        Staged { version: 1, import, files, has_started: false, running, not_imported, references }
             .save(node)?;
         Ok(((), detail))
     })
@@ -177,8 +177,8 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         }
         // Storages and leases are written before the guests that need them, and jobs are written last.
         let changed = after.files().into_iter().filter(|file| !before.files().contains(file));
-        let (jobs, others): (Vec<_>, Vec<_>) = changed.partition(|(path, _)| [JOBS, CRON].contains(path));
-        others.iter().try_for_each(|(path, text)| write(node, path, text.as_bytes()))?;
+        let (jobs, other_files): (Vec<_>, Vec<_>) = changed.partition(|(path, _)| [JOBS, CRON].contains(path));
+        other_files.iter().try_for_each(|(path, text)| write(node, path, text.as_bytes()))?;
         for (vmid, files) in &staged.import.guests {
             match before.guests.get(vmid) {
                 None => files.iter().try_for_each(|path| staged.restore(node, path))?,
@@ -193,7 +193,7 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         for path in local_config::own_files(&name).iter().filter(|path| staged.files.contains_key(*path)) {
             staged.restore(node, path)?;
         }
-        for warning in local_config::post_join_warnings(node, &name, &staged.left_behind, &staged.references) {
+        for warning in local_config::post_join_warnings(node, &name, &staged.not_imported, &staged.references) {
             run.warn(warning);
         }
         record_reboot(run)?;

@@ -35,23 +35,23 @@ const ON_BY_DEFAULT: &str = "create-base-path create-subdirs mkdir";
 const RETENTION: &str = "prune-backups";
 
 /// Finds the section for a storage, including the implicit `local`.
-pub(super) fn section<'t>(list: &'t str, id: &str) -> Option<Section<'t>> {
-    find(list, id).or(Section::parse(LOCAL).filter(|local| local.id == id))
+pub(super) fn section<'t>(storage_cfg: &'t str, id: &str) -> Option<Section<'t>> {
+    find(storage_cfg, id).or(Section::parse(LOCAL).filter(|local| local.id == id))
 }
 
 /// Prepares `storage.cfg` for use in `scope`. For a plan, values that may be secret are replaced with digests.
-pub(super) fn for_scope(list: &str, scope: Scope<'_>) -> String {
+pub(super) fn for_scope(storage_cfg: &str, scope: Scope<'_>) -> String {
     match scope {
-        Scope::Local => list.to_owned(),
+        Scope::Local => storage_cfg.to_owned(),
         Scope::Shared(_) => {
-            replace_secrets(list, |value| format!("secret:{}", scope.digest(value.as_bytes())))
+            replace_secrets(storage_cfg, |value| format!("secret:{}", scope.digest(value.as_bytes())))
         }
     }
 }
 
 /// Returns `storage.cfg` with possible secrets hidden, for use in a diff.
-pub(super) fn redacted(list: &str) -> String {
-    replace_secrets(list, |_| "(hidden)".to_owned())
+pub(super) fn redacted(storage_cfg: &str) -> String {
+    replace_secrets(storage_cfg, |_| "(hidden)".to_owned())
 }
 
 /// Adds a storage to the cluster, or makes the cluster's existing storage available to the node. Returns warnings on
@@ -61,11 +61,11 @@ pub(super) fn add(
     import: &GuestImport,
     required: &RequiredStorage,
 ) -> Result<Vec<String>, String> {
-    let Some(own) = Section::parse(&required.section) else { return Ok(Vec::new()) };
-    let (id, name) = (own.id, import.node.as_str());
-    let secrets_in = |all: &BTreeMap<String, String>| {
-        let of_storage = all.iter().filter(|(path, _)| secrets::belongs_to(path, own));
-        Properties::from_iter(of_storage.map(|(path, digest)| (path.clone(), digest.clone())))
+    let Some(own_section) = Section::parse(&required.section) else { return Ok(Vec::new()) };
+    let (id, name) = (own_section.id, import.node.as_str());
+    let secrets_in = |digests: &BTreeMap<String, String>| {
+        let storage_secrets = digests.iter().filter(|(path, _)| secrets::belongs_to(path, own_section));
+        Properties::from_iter(storage_secrets.map(|(path, digest)| (path.clone(), digest.clone())))
     };
     let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
     let secrets = properties::differences(&own_secrets, &cluster_secrets);
@@ -80,21 +80,21 @@ pub(super) fn add(
             ));
         }
         cluster.secrets.extend(own_secrets);
-        cluster.storages = upsert(&cluster.storages, &with_value(own.text, "nodes", Some(name)));
+        cluster.storages = upsert(&cluster.storages, &with_value(own_section.text, "nodes", Some(name)));
         return Ok(Vec::new());
     };
 
-    let [own_properties, cluster_properties] = [own, existing].map(|one| canonical(one, import));
+    let [own_properties, cluster_properties] = [own_section, existing].map(|section| canonical(section, import));
     let holds_backups = required.contents.contains("backup")
-        || contents(own).is_none_or(|contents| contents.contains("backup"));
+        || contents(own_section).is_none_or(|contents| contents.contains("backup"));
     let (tuning, conflicts): (Vec<_>, Vec<_>) = properties::differences(&own_properties, &cluster_properties)
         .into_iter()
-        .partition(|one| is_among(TUNING, one.key) || one.key == RETENTION && !holds_backups);
+        .partition(|difference| contains_key(TUNING, difference.key) || difference.key == RETENTION && !holds_backups);
     if !conflicts.is_empty() || !secrets.is_empty() {
-        return Err(conflict(id, &conflicts, &secrets));
+        return Err(describe_conflict(id, &conflicts, &secrets));
     }
 
-    let extended = extended(existing, own, name, &required.contents);
+    let extended = extended(existing, own_section, name, &required.contents);
     let mut warnings = Vec::new();
     if !tuning.is_empty() {
         warnings.push(format!(
@@ -102,7 +102,7 @@ pub(super) fn add(
             Vec::from_iter(tuning.iter().map(describe)).join("; ")
         ));
     }
-    if let (Some(before), Some(after)) = (contents(own), Section::parse(&extended).and_then(contents)) {
+    if let (Some(before), Some(after)) = (contents(own_section), Section::parse(&extended).and_then(contents)) {
         let missing = Vec::from_iter(before.difference(&after).copied()).join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
             format!(
@@ -117,29 +117,29 @@ pub(super) fn add(
     Ok(warnings)
 }
 
-fn conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
-    let all =
+fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
+    let descriptions =
         Vec::from_iter(settings.iter().map(describe).chain(secrets.iter().map(Difference::describe_key)));
-    let is_same_location = settings.iter().all(|one| one.key == RETENTION || is_among(CREDENTIALS, one.key));
+    let is_same_location = settings.iter().all(|difference| difference.key == RETENTION || contains_key(CREDENTIALS, difference.key));
     let remedy = if !is_same_location {
         "make the two definitions match, or add this node's storage under a new ID and move its disks and backup \
          jobs there"
-    } else if secrets.is_empty() && settings.iter().all(|one| one.key == RETENTION) {
+    } else if secrets.is_empty() && settings.iter().all(|difference| difference.key == RETENTION) {
         "the cluster's backup retention would apply to this node's backups, so set the same retention on both"
     } else {
         "this node would lose its credentials or encryption key, so add its storage again under a new ID with the \
          same credentials and key file, and use that ID in its guests and backup jobs"
     };
-    format!("storage {id} is defined differently in the cluster ({}): {remedy}", properties::summary(&all))
+    format!("storage {id} is defined differently in the cluster ({}): {remedy}", properties::summary(&descriptions))
 }
 
 /// Returns the cluster's section, extended with the joining node and the content types that its guests and jobs need.
-fn extended(existing: Section<'_>, own: Section<'_>, name: &str, required: &BTreeSet<String>) -> String {
+fn extended(existing: Section<'_>, own_section: Section<'_>, name: &str, required: &BTreeSet<String>) -> String {
     let mut text = existing.text.to_owned();
     if let Some(nodes) = existing.nodes().map(Vec::from_iter).filter(|nodes| !nodes.contains(&name)) {
         text = with_value(&text, "nodes", Some(&format!("{},{name}", nodes.join(","))));
     }
-    let is_set = existing.value("content").or(own.value("content")).is_some();
+    let is_set = existing.value("content").or(own_section.value("content")).is_some();
     if let Some(mut contents) = contents(existing).filter(|_| is_set)
         && required.iter().any(|content| !contents.contains(content.as_str()))
     {
@@ -164,15 +164,15 @@ fn contents(storage: Section<'_>) -> Option<BTreeSet<&str>> {
 
 /// Returns the properties to compare, with normalised values and without defaults.
 fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
-    let mut all = properties::of_section(storage.text);
+    let mut settings = properties::parse_section(storage.text);
     if storage.id == "local" {
-        all.entry("path".to_owned()).or_insert_with(|| "/var/lib/vz".to_owned());
+        settings.entry("path".to_owned()).or_insert_with(|| "/var/lib/vz".to_owned());
     }
-    let retention = jobs::retention(&[&all, &import.vzdump_defaults]);
-    all.retain(|key, value| {
+    let retention = jobs::retention(&[&settings, &import.vzdump_defaults]);
+    settings.retain(|key, value| {
         *value = match key.as_str() {
-            key if is_among(LISTS, key) => properties::sorted(value),
-            key if is_among(OFF_BY_DEFAULT, key) || is_among(ON_BY_DEFAULT, key) => {
+            key if contains_key(LISTS, key) => properties::sorted(value),
+            key if contains_key(OFF_BY_DEFAULT, key) || contains_key(ON_BY_DEFAULT, key) => {
                 properties::boolean(value).to_owned()
             }
             "path" | "mountpoint" | "export" | "subdir" if value.len() > 1 => {
@@ -181,18 +181,18 @@ fn canonical(storage: Section<'_>, import: &GuestImport) -> Properties {
             "fingerprint" | "server" => value.to_lowercase(),
             _ => value.clone(),
         };
-        !is_among("nodes content maxfiles", key) && !is_default(storage, key, value)
+        !contains_key("nodes content maxfiles", key) && !is_default(storage, key, value)
     });
-    all.extend([("type".to_owned(), storage.kind.to_owned()), (RETENTION.to_owned(), retention)]);
-    all
+    settings.extend([("type".to_owned(), storage.kind.to_owned()), (RETENTION.to_owned(), retention)]);
+    settings
 }
 
 fn is_default(storage: Section<'_>, key: &str, value: &str) -> bool {
     match (storage.kind, key) {
         // Some storage types are always shared, which makes the flag redundant.
         (_, "shared") => value == "0" || Section { text: "", ..storage }.is_shared(),
-        (_, key) if is_among(OFF_BY_DEFAULT, key) => value == "0",
-        (_, key) if is_among(ON_BY_DEFAULT, key) => value == "1",
+        (_, key) if contains_key(OFF_BY_DEFAULT, key) => value == "0",
+        (_, key) if contains_key(ON_BY_DEFAULT, key) => value == "1",
         ("nfs" | "cifs" | "cephfs", "path") => value == format!("/mnt/pve/{}", storage.id),
         ("zfspool", "mountpoint") => value.strip_prefix('/') == storage.value("pool"),
         ("pbs", "port") => value == "8007",
@@ -218,19 +218,19 @@ fn describe(difference: &Difference<'_>) -> String {
 pub(crate) fn is_public(key: &str, value: &str) -> bool {
     // Mount options can include a password.
     let has_secret = key == "options" && (value.contains("pass") || value.contains("secret"));
-    let mut known = [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT].into_iter().chain(OTHER_PUBLIC);
-    !has_secret && known.any(|keys| is_among(keys, key))
+    let mut key_lists = [TUNING, CREDENTIALS, OFF_BY_DEFAULT, ON_BY_DEFAULT].into_iter().chain(OTHER_PUBLIC);
+    !has_secret && key_lists.any(|keys| contains_key(keys, key))
 }
 
-fn replace_secrets(list: &str, replacement: impl Fn(&str) -> String) -> String {
+fn replace_secrets(storage_cfg: &str, replacement: impl Fn(&str) -> String) -> String {
     let line = |line: &str| match properties::entry(line) {
         _ if line.trim_start().starts_with('#') => "# (hidden)".to_owned(),
         Some((key, value)) if !is_public(key, value) => format!("\t{key} {}", replacement(value)),
         _ => line.to_owned(),
     };
-    Vec::from_iter(list.split('\n').map(line)).join("\n")
+    Vec::from_iter(storage_cfg.split('\n').map(line)).join("\n")
 }
 
-fn is_among(keys: &str, key: &str) -> bool {
-    keys.split_whitespace().any(|known| known == key)
+fn contains_key(keys: &str, key: &str) -> bool {
+    keys.split_whitespace().any(|candidate| candidate == key)
 }

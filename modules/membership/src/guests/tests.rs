@@ -8,7 +8,7 @@ use crate::local_config;
 
 const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,backup\n\n";
 
-fn node(name: &str, guests: &[(u32, &str)], files: &[(&str, &str)]) -> Fake {
+fn fake_node(name: &str, guests: &[(u32, &str)], files: &[(&str, &str)]) -> Fake {
     let fake = Fake::standalone(name, "10.88.0.12");
     let ids = guests.iter().map(|(vmid, _)| (vmid.to_string(), json!({"node": name, "type": "qemu"})));
     fake.write("/etc/pve/.vmlist", json!({"ids": serde_json::Map::from_iter(ids)}).to_string());
@@ -19,30 +19,30 @@ fn node(name: &str, guests: &[(u32, &str)], files: &[(&str, &str)]) -> Fake {
     fake
 }
 
-fn imported(cluster: &[(&str, &str)], config: &str, files: &[(&str, &str)]) -> (ClusterResources, String) {
+fn import_into(cluster: &[(&str, &str)], config: &str, files: &[(&str, &str)]) -> (ClusterResources, String) {
     let mut resources =
-        ClusterResources::read(&node("pve1", &[(100, "")], cluster).node(), Scope::Local).unwrap();
+        ClusterResources::read(&fake_node("pve1", &[(100, "")], cluster).node(), Scope::Local).unwrap();
     let import =
-        GuestImport::read(&node("pve2", &[(200, config)], files).node(), "pve2", Scope::Local).unwrap();
+        GuestImport::read(&fake_node("pve2", &[(200, config)], files).node(), "pve2", Scope::Local).unwrap();
     let conflicts = resources.add(&import).conflicts.join("\n");
     (resources, conflicts)
 }
 
 #[test]
 fn required_storages_are_added_for_the_node_and_matching_ones_are_extended() {
-    let own = format!(
+    let own_config = format!(
         "{LOCAL}lvmthin: fast\n\tvgname a\n\nzfspool: tank\n\tpool tank\n\ndir: states\n\tpath /s\n\ndir: idle\n\tpath /i\n"
     );
     let cluster = format!("{LOCAL}zfspool: tank\n\tpool tank\n\tnodes pve1\n\tmountpoint /tank\n");
     let config = "scsi0: local:200/a.qcow2\nscsi1: fast:vm-200-disk-0\nunused0: tank:vm-200-disk-1\n[old]\nvmstate: states:200/b\n";
-    let (resources, conflicts) = imported(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own)]);
+    let (resources, conflicts) = import_into(&[("storage.cfg", &cluster)], config, &[("storage.cfg", &own_config)]);
     assert_eq!(conflicts, "");
     assert_eq!(
         resources.storages,
         "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso\n\nzfspool: tank\n\tpool tank\n\tmountpoint /tank\n\tnodes \
          pve1,pve2\n\nlvmthin: fast\n\tvgname a\n\tnodes pve2\n\ndir: states\n\tpath /s\n\tnodes pve2\n\n"
     );
-    assert_eq!(imported(&[], config, &[]).0.storages, "");
+    assert_eq!(import_into(&[], config, &[]).0.storages, "");
 }
 
 #[test]
@@ -58,56 +58,56 @@ fn backup_jobs_keep_covering_the_same_guests() {
         ("priv/storage/nas.pw", "secret"),
     ];
     let (mut resources, _) =
-        imported(&[("jobs.cfg", "vzdump: night\n\tall 1\n"), ("vzdump.cron", "# jobs\n")], "", &files);
+        import_into(&[("jobs.cfg", "vzdump: night\n\tall 1\n"), ("vzdump.cron", "# jobs\n")], "", &files);
     let jobs = "vzdump: night\n\tall 1\n\nvzdump: night-pve2\n\tall 1\n\tstorage nas\n\tnode pve2\n\nvzdump: web\n\tvmid 200\n\n";
     assert_eq!(
         (resources.jobs.as_str(), resources.cron.as_str()),
         (jobs, "# jobs\n0 2 * * 6 root vzdump --all 1 --node pve2\n")
     );
 
-    let fake = node("pve2", &[(200, "")], &files);
-    let (import, once) = (GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap(), resources.clone());
+    let fake = fake_node("pve2", &[(200, "")], &files);
+    let (import, after_first_add) = (GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap(), resources.clone());
     resources.add(&import);
-    assert_eq!(resources, once);
-    let left = import.left_behind(&local_config::settings(&fake.node()).unwrap());
-    assert_eq!(local_config::summarise_lost(&left, None).unwrap(), "job ldap; pool web");
+    assert_eq!(resources, after_first_add);
+    let lost = import.not_imported(&local_config::settings(&fake.node()).unwrap());
+    assert_eq!(local_config::summarise_lost(&lost, None).unwrap(), "job ldap; pool web");
 }
 
 #[test]
 fn conflicts_and_missing_objects_are_reported() {
-    const ON: (&str, &str) = ("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n");
+    const FIREWALL_ON: (&str, &str) = ("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n");
     const FILTERED: (&str, &str) =
         ("firewall/200.fw", "[OPTIONS]\nenable: 1\n[RULES]\nGROUP Web\nIN ACCEPT -source dc/office\n");
     let defined = (
         "firewall/cluster.fw",
         "[ALIASES]\noffice 10.0.0.1\nidle 10.0.0.2\n[group web] # a\n[IPSET unused]\n",
     );
-    let data = |text| ("storage.cfg", text);
+    let storage_cfg = |text| ("storage.cfg", text);
     type Files<'a> = &'a [(&'a str, &'a str)];
     let cases: [(Files<'_>, &str, Files<'_>, &[&str]); 10] = [
         (
-            &[data("dir: data\n\tpath /a\n")],
+            &[storage_cfg("dir: data\n\tpath /a\n")],
             "scsi0: data:1",
-            &[data("dir: data\n\tpath /b\n")],
+            &[storage_cfg("dir: data\n\tpath /b\n")],
             &["path: /a in the cluster, /b on this node"],
         ),
         (
-            &[data("nfs: data\n")],
+            &[storage_cfg("nfs: data\n")],
             "scsi0: data:1",
-            &[data("dir: data\n")],
+            &[storage_cfg("dir: data\n")],
             &["type: nfs in the cluster, dir on this node"],
         ),
         (
-            &[data("dir: data\n\tshared 1\n")],
+            &[storage_cfg("dir: data\n\tshared 1\n")],
             "scsi0: data:1",
-            &[data("dir: data\n")],
+            &[storage_cfg("dir: data\n")],
             &["shared: 1 in the cluster, not set on this node"],
         ),
         (&[], "lock: backup", &[], &["guest 200 is locked (backup)"]),
         (&[], "lock: suspended", &[], &[]),
         (&[], "", &[("ha/resources.cfg", "vm: 200\n")], &["it uses HA"]),
-        (&[], "", &[ON, FILTERED], &["enable: 0 in the cluster"]),
-        (&[ON], "", &[FILTERED], &["enable: 1 in the cluster"]),
+        (&[], "", &[FIREWALL_ON, FILTERED], &["enable: 0 in the cluster"]),
+        (&[FIREWALL_ON], "", &[FILTERED], &["enable: 1 in the cluster"]),
         (&[], "", &[defined, FILTERED], &["the alias office", "the security group web"]),
         (
             &[],
@@ -117,14 +117,14 @@ fn conflicts_and_missing_objects_are_reported() {
         ),
     ];
     for (cluster, config, files, expected) in cases {
-        let (_, conflicts) = imported(cluster, config, files);
+        let (_, conflicts) = import_into(cluster, config, files);
         assert_eq!(conflicts.lines().count(), expected.len(), "{conflicts}");
-        assert!(expected.iter().all(|words| conflicts.contains(words)), "{conflicts}");
+        assert!(expected.iter().all(|fragment| conflicts.contains(fragment)), "{conflicts}");
     }
     let mut resources =
-        ClusterResources::read(&node("pve1", &[(100, "")], &[]).node(), Scope::Local).unwrap();
+        ClusterResources::read(&fake_node("pve1", &[(100, "")], &[]).node(), Scope::Local).unwrap();
     let conflicts = resources
-        .add(&GuestImport::read(&node("pve2", &[(100, "")], &[]).node(), "pve2", Scope::Local).unwrap())
+        .add(&GuestImport::read(&fake_node("pve2", &[(100, "")], &[]).node(), "pve2", Scope::Local).unwrap())
         .conflicts;
     assert!(conflicts[0].starts_with("the ID of its guest 100 is in use on pve1"), "{conflicts:?}");
 }
@@ -142,7 +142,7 @@ fn plan_compares_secrets_without_containing_them() {
             ("sdn/ipams.cfg", &ipam),
             zone,
         ];
-        let fake = node("pve2", &[(200, "scsi0: nas:a\nscsi1: smb:a\nnet0: bridge=lan\n")], &files);
+        let fake = fake_node("pve2", &[(200, "scsi0: nas:a\nscsi1: smb:a\nnet0: bridge=lan\n")], &files);
         fake.write("/etc/pve/sdn/vnets.cfg", "vnet: lan\n\tzone z\n");
         fake
     };
@@ -169,7 +169,7 @@ fn second_node_is_compared_with_the_storages_of_the_first() {
             ("jobs.cfg", "vzdump: a\n\tstorage pbs\n"),
             ("priv/storage/pbs.enc", key),
         ];
-        GuestImport::read(&node(name, &[(vmid, "")], &files).node(), name, Scope::Local).unwrap()
+        GuestImport::read(&fake_node(name, &[(vmid, "")], &files).node(), name, Scope::Local).unwrap()
     };
     let mut cluster = ClusterResources::default();
     assert!(cluster.add(&import("pve2", 200, "a")).conflicts.is_empty());
@@ -182,11 +182,11 @@ fn retention_falls_back_to_node_defaults_and_tuning_only_causes_a_warning() {
     let local = |line: &str| {
         format!("{LOCAL}zfspool: tank\n\tpool tank\n").replace("backup\n", &format!("backup\n{line}"))
     };
-    let assess = |theirs: &str, ours: &str, defaults: &str| {
-        let own = [("storage.cfg", ours), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
-        let fake = node("pve2", &[(200, "scsi0: tank:a\n")], &own);
+    let assess = |cluster_storages: &str, own_storages: &str, defaults: &str| {
+        let own_config = [("storage.cfg", own_storages), ("vzdump.cron", "0 2 * * 6 root vzdump 200 --storage=local\n")];
+        let fake = fake_node("pve2", &[(200, "scsi0: tank:a\n")], &own_config);
         fake.write("/etc/vzdump.conf", defaults);
-        let cluster = node("pve1", &[], &[("storage.cfg", theirs)]);
+        let cluster = fake_node("pve1", &[], &[("storage.cfg", cluster_storages)]);
         let import = GuestImport::read(&fake.node(), "pve2", Scope::Local).unwrap();
         let Assessment { conflicts, warnings, .. } =
             ClusterResources::read(&cluster.node(), Scope::Local).unwrap().add(&import);

@@ -11,13 +11,13 @@ use crate::credential::authorized_keys;
 
 /// Removes the cloud-init lines that block keys which worked before the join. Does nothing if there are none.
 pub(super) fn unblock(run: &mut Run<'_>) -> anyhow::Result<()> {
-    let shadows = authorized_keys::shadows(run.node)?.into_iter();
-    let blocked: Vec<String> = shadows.filter(|shadow| shadow.is_refusal).map(|shadow| shadow.key).collect();
+    let shadows = authorized_keys::shadowing_lines(run.node)?.into_iter();
+    let blocked: Vec<String> = shadows.filter(|shadow| shadow.is_cloud_init_block).map(|shadow| shadow.key).collect();
     if blocked.is_empty() {
         return Ok(());
     }
     run.step("let root's own keys in", |run| {
-        authorized_keys::drop_refusals_in(run, &blocked)?;
+        authorized_keys::remove_cloud_init_blocks_in(run, &blocked)?;
         let message = format!(
             "{SHARED} had a cloud-init line (\"Please login as the user …\") that blocked a key authorised for \
              root on this node: the line was removed"
@@ -29,7 +29,7 @@ pub(super) fn unblock(run: &mut Run<'_>) -> anyhow::Result<()> {
 
 /// Warns about keys that allowed root to log in before the join and are restricted to a forced command after it.
 pub(super) fn report_forced_commands(run: &mut Run<'_>) -> anyhow::Result<()> {
-    for shadow in authorized_keys::shadows(run.node)? {
+    for shadow in authorized_keys::shadowing_lines(run.node)? {
         run.warn(format!(
             "a key authorised for root on this node is now restricted to the forced command in {SHARED} line {}: \
              remove that line, or log in with another key",

@@ -19,7 +19,7 @@ use super::finish::ApiRestart;
 use super::{Request, api, brokered, expose, token};
 use crate::answer;
 use crate::credential::client::{SshAccess, SshFiles, Key};
-use crate::credential::question::{Action, Question};
+use crate::credential::protocol::{Action, PeerRequest};
 use crate::credential::token::pin::Pin;
 use crate::credential::token::{Member, Token};
 use crate::credential::{issue, seal};
@@ -79,16 +79,16 @@ impl SshJoin {
         name: &str,
         links: &[LinkAddress],
         is_check: bool,
-    ) -> anyhow::Result<Question> {
+    ) -> anyhow::Result<PeerRequest> {
         let key = seal::persistent_request(node, name, &seal::Authentication::User, is_check)?;
-        Ok(Question {
+        Ok(PeerRequest {
             cluster_name: cluster_name.to_owned(),
             node: name.to_owned(),
             public_key: key.public_key,
             links: links.to_vec(),
             nodeid: self.nodeid,
             votes: self.votes,
-            ..Question::default()
+            ..PeerRequest::default()
         })
     }
 }
@@ -117,7 +117,7 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_rest
     // list, which the key for pvecm allows.
     run.step("ask a member over ssh", |run| {
         let base_request = ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
-        let peer_request = Question { lists_for_pvecm: true, ..base_request };
+        let peer_request = PeerRequest { admit_for_pvecm: true, ..base_request };
         let reply = token::request_admission(run, &access, &peer_request, &ssh_join.credential().unwrap_or_default())?;
         Ok(((), format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
@@ -146,7 +146,7 @@ fn with_pvecm(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_rest
 fn with_sudo(run: &mut Run<'_>, request: &Request, ssh_join: &SshJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
     let join_data = run.step("ask a member over ssh", |run| {
         let base_request = ssh_join.peer_request(run.node, &request.cluster_name, &request.node, &request.links, false)?;
-        let peer_request = Question { action: Action::Join, ..base_request };
+        let peer_request = PeerRequest { action: Action::Join, ..base_request };
         // There is no credential ID, because the user has a permanent key that a join does not spend.
         let reply = token::request_admission(run, &ssh_join.ssh_access()?, &peer_request, "")?;
         let join_data = reply.material.context("the member did not return any join data")?;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::finish::ApiRestart;
 use super::{LEFTOVER_ENTRY_HINT, Request, brokered, ensure_no_guests, expose};
 use crate::credential::client::{PendingRequest, SshAccess};
-use crate::credential::question::{Action, Question, Reply};
+use crate::credential::protocol::{Action, PeerRequest, Reply};
 use crate::credential::token::Token;
 use crate::credential::{issue, seal};
 
@@ -38,22 +38,22 @@ pub fn peer_request(
     name: &str,
     links: &[LinkAddress],
     is_check: bool,
-) -> anyhow::Result<Question> {
+) -> anyhow::Result<PeerRequest> {
     let (id, expires) = (&token.id, token.context.expires);
     let key = seal::persistent_request(node, name, &seal::Authentication::Token(id, expires), is_check)?;
-    Ok(Question {
-        action: Action::Look,
+    Ok(PeerRequest {
+        action: Action::Precheck,
         cluster_name: token.context.cluster.clone(),
         node: name.to_owned(),
         public_key: key.public_key,
         links: links.to_vec(),
-        ..Question::default()
+        ..PeerRequest::default()
     })
 }
 
 pub(super) fn run(run: &mut Run<'_>, request: &Request, token_join: &TokenJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
     let token = Token::parse(&token_join.token)?;
-    let question = Question {
+    let question = PeerRequest {
         action: Action::Join,
         nodeid: token_join.nodeid,
         votes: token_join.votes,
@@ -73,7 +73,7 @@ pub(super) fn run(run: &mut Run<'_>, request: &Request, token_join: &TokenJoin, 
 pub(super) fn request_admission(
     run: &mut Run<'_>,
     access: &SshAccess,
-    peer_request: &Question,
+    peer_request: &PeerRequest,
     id: &str,
 ) -> anyhow::Result<Reply> {
     run.set_remote_leftovers(Some(LEFTOVER_ENTRY_HINT));

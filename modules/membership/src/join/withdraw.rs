@@ -15,7 +15,7 @@ use tools::api::Peer;
 use super::api::Options;
 use super::{JoinMethod, Request, SshJoin, TokenJoin, check, stopped_evidence, token, lock};
 use crate::credential::client::{self, SshAccess};
-use crate::credential::question::{Action, Question};
+use crate::credential::protocol::{Action, PeerRequest};
 use crate::credential::token::Token;
 
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -72,7 +72,7 @@ impl Withdrawal {
             };
             let evidence = stopped_evidence(node, name)?;
             let is_stopped = evidence.is_corosync_stopped && evidence.is_configuration_gone;
-            let peer_request = Question { action: Action::Withdraw, is_stopped, ..base_request };
+            let peer_request = PeerRequest { action: Action::Withdraw, is_stopped, ..base_request };
             let reply = client::send(node, &access, &peer_request, deadline)?;
             reply.warnings.into_iter().for_each(|warning| run.warn(warning));
             Ok(((), String::new()))

@@ -89,12 +89,12 @@ pub(super) fn root_keys_stay_valid(context: &Context<'_>) -> anyhow::Result<Find
 }
 
 fn check_member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let shadows = authorized_keys::shadows(context.node)?;
+    let shadows = authorized_keys::shadowing_lines(context.node)?;
     let lines: Vec<String> = shadows.iter().map(|shadow| shadow.line.to_string()).collect();
     if lines.is_empty() {
         return Finding::passed("the cluster's authorized_keys file does not restrict any of this node's keys");
     }
-    let hint = match shadows.iter().all(|shadow| shadow.is_refusal) {
+    let hint = match shadows.iter().all(|shadow| shadow.is_cloud_init_block) {
         true => "pve_cluster_trust removes the lines that cloud-init wrote: run sddc.pve.trust",
         false => "remove these lines, or remove the keys from the node's own file",
     };

@@ -29,7 +29,7 @@ pub fn apply(node: &Node, request: &Request, deadline: Deadline) -> anyhow::Resu
     }
     if !repairs.cloud_init_blocks.is_empty() {
         let keys: Vec<String> = repairs.cloud_init_blocks.iter().map(|block| block.key.clone()).collect();
-        authorized_keys::drop_refusals(node, &keys, deadline)?;
+        authorized_keys::remove_cloud_init_blocks(node, &keys, deadline)?;
         lock.renew();
     }
     if !repairs.key_problems.is_empty() || repairs.certificate_problem.is_some() {

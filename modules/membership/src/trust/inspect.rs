@@ -57,7 +57,7 @@ pub(super) fn inspect_files(node: &Node, request: &Request) -> anyhow::Result<Fa
         key_problems,
         key_notes,
         former_keys,
-        shadowing_entries: authorized_keys::shadows(node)?,
+        shadowing_entries: authorized_keys::shadowing_lines(node)?,
         certificate,
         ca_problem: None,
         api: ApiCertificate::Expected,

@@ -16,7 +16,7 @@ use formats::root_keys;
 use observe::node_certificate::{EXPIRING, CertificateState};
 use tools::sshd;
 
-use crate::credential::authorized_keys::Shadow;
+use crate::credential::authorized_keys::ShadowingLine;
 pub use apply::apply;
 pub use inspect::inspect;
 
@@ -49,7 +49,7 @@ pub struct Facts {
     /// a symlink.
     pub former_keys: Vec<String>,
     /// Lines in the shared keys that prevent one of this node's keys from granting root access.
-    pub shadowing_entries: Vec<Shadow>,
+    pub shadowing_entries: Vec<ShadowingLine>,
     /// The state of this node's certificate.
     pub certificate: CertificateState,
     /// Why the cluster CA cannot sign a new certificate.
@@ -86,7 +86,7 @@ pub struct Plan {
     /// The reasons for running the Proxmox VE setup of root's keys again.
     pub key_problems: Vec<String>,
     /// The cloud-init entries that block root login and must be removed from the shared keys.
-    pub cloud_init_blocks: Vec<Shadow>,
+    pub cloud_init_blocks: Vec<ShadowingLine>,
     /// The reason for regenerating this node's certificate.
     pub certificate_problem: Option<Finding>,
     /// The reason for reloading the API, in cases where the certificate is not regenerated.
@@ -150,7 +150,7 @@ const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is
 pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
     let mut plan = Plan { key_problems: facts.key_problems.clone(), notes: facts.key_notes.clone(), ..Plan::default() };
     for shadow in &facts.shadowing_entries {
-        match shadow.is_refusal {
+        match shadow.is_cloud_init_block {
             true => plan.cloud_init_blocks.push(shadow.clone()),
             false => plan.notes.push(format!(
                 "a key authorised for root in {} is restricted to the forced command in {} line {}, which sshd reads \

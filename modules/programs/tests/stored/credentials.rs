@@ -8,9 +8,9 @@ use fake::Fake;
 use formats::corosync_conf::LinkAddress;
 use health::validate;
 use host::{Deadline, Node};
-use membership::credential::password::{self, Restored};
-use membership::credential::question::{self, Action, Question, Reply};
-use membership::credential::registry::Registered;
+use membership::credential::password::{self, RestoreOutcome};
+use membership::credential::protocol::{self, Action, PeerRequest, Reply};
+use membership::credential::registry::RegisteredToken;
 use membership::credential::token::Token;
 use membership::credential::{client, issue, seal};
 use membership::{admission, answer, node_lock, join, qdevice};
@@ -40,14 +40,14 @@ fn token(path: &str) -> Token {
 }
 
 /// Builds the request that a node sends with a token, as `pve_cluster_join` does.
-fn join_request(node: &Node, token: &Token, name: &str) -> Question {
+fn join_request(node: &Node, token: &Token, name: &str) -> PeerRequest {
     let address = |number| LinkAddress {
         number,
         address: format!("10.9{number}.0.1{}", name.trim_start_matches("pve")),
         priority: None,
     };
     let request = join::peer_request(node, token, name, &[address(0), address(1)], false).unwrap();
-    Question { action: Action::Join, ..request }
+    PeerRequest { action: Action::Join, ..request }
 }
 
 /// Returns whether a member's reply contains the join data that this node needs.
@@ -76,7 +76,7 @@ fn token_registrations_are_read_without_loss() {
     let fixture = Fixture::read("credentials");
     let tokens: Vec<_> = fixture.below(TOKENS).filter(|file| file.path.ends_with("/token.json")).collect();
     assert_eq!(tokens.len(), 4);
-    tokens.iter().for_each(|file| assert_round_trip::<Registered>(&file.text));
+    tokens.iter().for_each(|file| assert_round_trip::<RegisteredToken>(&file.text));
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn token_admits_its_node() {
     let line =
         Fixture::read("credentials").text(KEYS).lines().find(|line| line.contains(UNUSED)).unwrap().to_owned();
     assert!(line.contains(&token.public_key()));
-    assert!(line.contains(&format!("/pve {} {UNUSED}\"", question::COMMAND)), "{line}");
+    assert!(line.contains(&format!("/pve {} {UNUSED}\"", protocol::COMMAND)), "{line}");
     let question = serde_json::to_string(&join_request(&node, &token, "pve4")).unwrap();
     let reply = answer::respond_to_token_request(&member.node(), UNUSED, &question);
     assert!(has_join_data(&node, "pve4", &reply));
@@ -169,7 +169,7 @@ fn original_root_password_is_restored() {
         Fixture::read("credentials").text("/etc/systemd/system/sddc-pve-restore-password.service").to_owned();
     assert!(unit.contains(&format!("/pve {}\n", password::COMMAND)), "{unit}");
 
-    assert_eq!(password::restore(&node).unwrap(), Restored::Original);
+    assert_eq!(password::restore(&node).unwrap(), RestoreOutcome::OriginalRestored);
     let line =
         "root:$y$j9T$WPiik2I.iwJBjJ5m5ZHVa/$tjDSfBYnkNM1dla.SH9/IBWi6rlB5g366/PQ4NgfhF.:20804:0:99999:7:::\n";
     assert_eq!(fake.machine().read("/etc/shadow"), format!("daemon:*:20804:0:99999:7:::\n{line}"));
@@ -215,7 +215,7 @@ fn validation_keeps_the_entries_written_for_earlier_validators() {
 #[test]
 fn subcommands_units_and_binary_path_match_version_1() {
     let words =
-        [question::COMMAND, answer::ADMIT, operation::COMMAND, password::COMMAND, link_probe::unit::COMMAND];
+        [protocol::COMMAND, answer::ADMIT, operation::COMMAND, password::COMMAND, link_probe::unit::COMMAND];
     assert_eq!(words, ["__token", "admit", "__operation", "__restore-password", "__link-responder"]);
     let units = [operation::UNIT, link_probe::unit::NAME];
     assert_eq!(units, ["sddc-pve-operation.service", "sddc-pve-link-probe.service"]);

@@ -42,7 +42,7 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
                 format!("{name} imports into the cluster: {}. Its guests keep running.", import.describe())
             }));
         let left = import
-            .map_or_else(|| host.inspection.settings.clone(), |import| import.left_behind(&host.inspection.settings));
+            .map_or_else(|| host.inspection.settings.clone(), |import| import.not_imported(&host.inspection.settings));
         let cluster = primary.map(|primary| &primary.inspection.settings);
         let lost = local_config::summarise_lost(&left, cluster);
         lines.extend(
@@ -51,7 +51,7 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], decided: &Decided) -> Ve
         let consequences = local_config::describe_consequences(&left, cluster, &host.inspection.references);
         lines.extend(consequences.iter().map(|consequence| format!("{name}: {consequence}.")));
         if let Some(primary) = primary {
-            let cluster_settings = import.map(|import| import.left_behind(&primary.inspection.settings));
+            let cluster_settings = import.map(|import| import.not_imported(&primary.inspection.settings));
             lines.extend(local_config::storage_advice(
                 name,
                 &left,

@@ -47,8 +47,8 @@ const PASSWORD_LENGTH: usize = 24;
 #[derive(Deserialize, Serialize)]
 struct SavedState {
     id: String,
-    old: Zeroizing<String>,
-    ours: Zeroizing<String>,
+    #[serde(rename = "old")] original_hash: Zeroizing<String>,
+    #[serde(rename = "ours")] temporary_hash: Zeroizing<String>,
     expires: u64,
 }
 
@@ -56,7 +56,7 @@ impl SavedState {
     /// If `current` still contains the temporary hash, returns the `!` characters in front of it. They are present if
     /// the account has been locked since, and `passwd --unlock` removes them.
     fn lock_prefix<'a>(&self, current: &'a str) -> Option<&'a str> {
-        current.strip_suffix(self.ours.as_str()).filter(|marks| marks.bytes().all(|mark| mark == b'!'))
+        current.strip_suffix(self.temporary_hash.as_str()).filter(|lock_marks| lock_marks.bytes().all(|byte| byte == b'!'))
     }
 }
 
@@ -72,13 +72,13 @@ pub struct Issued {
 
 /// The outcome of restoring root's password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Restored {
+pub enum RestoreOutcome {
     /// No temporary password was set.
-    Nothing,
+    NotSet,
     /// Root's original password was restored.
-    Original,
+    OriginalRestored,
     /// Root's password has been changed since the temporary one was set, and that change was kept.
-    Changed,
+    ChangeKept,
 }
 
 /// The current temporary password as it appears in listings, without the secret.
@@ -90,7 +90,7 @@ pub struct PasswordInfo {
     pub expires: String,
     /// The expiry time, as a Unix timestamp.
     #[serde(skip)]
-    pub ends: u64,
+    pub expires_at: u64,
 }
 
 /// Returns the problems that prevent a temporary password from being issued on this node.
@@ -100,8 +100,8 @@ pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
         problems.push(format!("{problem}, so its password would be refused: {}", ticket::ENABLE_ROOT));
     } else if !ticket::second_factors(node)?.is_empty() {
         problems.push(
-            "root@pam has a second factor, so a password alone is not enough: use method ticket, which needs no \
-             second factor"
+            "root@pam has a second factor, so a password alone is not enough: use the join method \"ticket\", which \
+             needs no second factor"
                 .to_owned(),
         );
     }
@@ -109,8 +109,8 @@ pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
         && saved.lock_prefix(&root_hash(node)?).is_some()
     {
         problems.push(format!(
-            "temporary password {} is in place until {}, and temporary passwords are not stacked: wait for that join \
-             to finish, or revoke the password with state=absent",
+            "temporary password {} is in place until {}, and only one can be set at a time: wait for that join to \
+             finish, or revoke the password with state=absent",
             saved.id,
             format_utc(saved.expires)
         ));
@@ -120,7 +120,7 @@ pub fn problems(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Returns the current temporary password's ID and expiry time, if there is one.
 pub fn current(node: &Node) -> anyhow::Result<Option<PasswordInfo>> {
-    Ok(read_state(node)?.map(|saved| PasswordInfo { id: saved.id, expires: format_utc(saved.expires), ends: saved.expires }))
+    Ok(read_state(node)?.map(|saved| PasswordInfo { id: saved.id, expires: format_utc(saved.expires), expires_at: saved.expires }))
 }
 
 /// Sets a random root password that is valid for `ttl` seconds.
@@ -131,21 +131,21 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     // Clean up leftover state, from a crash before the temporary hash was set or from an administrator replacing that
     // hash.
     restore_locked(node)?;
-    let (id, text) = (random(10), Zeroizing::new(random(PASSWORD_LENGTH)));
+    let (id, text) = (random_string(10), Zeroizing::new(random_string(PASSWORD_LENGTH)));
     let cmd = Cmd::new("openssl", ["passwd", "-6", "-stdin"], TIMEOUT);
-    let ours = node.run_ok(&cmd.stdin(format!("{}\n", text.as_str()).into()))?;
-    let ours = Zeroizing::new(ours.stdout.trim().to_owned());
-    ensure!(ours.starts_with("$6$") && !ours.contains(':'), "openssl did not return a valid hash for the new password");
+    let output = node.run_ok(&cmd.stdin(format!("{}\n", text.as_str()).into()))?;
+    let temporary_hash = Zeroizing::new(output.stdout.trim().to_owned());
+    ensure!(temporary_hash.starts_with("$6$") && !temporary_hash.contains(':'), "openssl did not return a valid hash for the new password");
     let expires = unix_time(node) + ttl;
-    let saved = SavedState { id: id.clone(), old: root_hash(node)?, ours, expires };
+    let saved = SavedState { id: id.clone(), original_hash: root_hash(node)?, temporary_hash, expires };
     let bytes = Zeroizing::new(serde_json::to_vec(&saved).context("cannot serialise root's original password hash")?);
     // The restore units are set up first, so that a crash at any point cannot leave a hash that is never cleaned up.
-    let placed = RESTORE.schedule(node, expires, ttl).and_then(|()| {
+    let outcome = RESTORE.schedule(node, expires, ttl).and_then(|()| {
         node.create_private_dir(STATE_DIR)?;
         node.write(STATE, &bytes, FileMode::Private)?;
-        set_root_hash(node, &saved.old, &saved.ours)
+        set_root_hash(node, &saved.original_hash, &saved.temporary_hash)
     });
-    if let Err(error) = placed {
+    if let Err(error) = outcome {
         restore_locked(node).context("the rollback failed too, so root's entry in /etc/shadow may not have been restored")?;
         return Err(error);
     }
@@ -159,27 +159,27 @@ pub fn has_leftovers(node: &Node) -> bool {
 }
 
 /// Restores root's original password, and removes the timer, the service and the state file.
-pub fn restore(node: &Node) -> anyhow::Result<Restored> {
+pub fn restore(node: &Node) -> anyhow::Result<RestoreOutcome> {
     if !has_leftovers(node) {
-        return Ok(Restored::Nothing);
+        return Ok(RestoreOutcome::NotSet);
     }
     let _lock = lock(node)?;
     restore_locked(node)
 }
 
-fn restore_locked(node: &Node) -> anyhow::Result<Restored> {
-    let restored = match read_state(node)? {
-        None => Restored::Nothing,
+fn restore_locked(node: &Node) -> anyhow::Result<RestoreOutcome> {
+    let outcome = match read_state(node)? {
+        None => RestoreOutcome::NotSet,
         Some(saved) => {
             let current = root_hash(node)?;
-            if let Some(marks) = saved.lock_prefix(&current) {
-                let old = Zeroizing::new(format!("{marks}{}", saved.old.as_str()));
-                set_root_hash(node, &current, &old)?;
-                Restored::Original
-            } else if current == saved.old {
-                Restored::Nothing
+            if let Some(lock_marks) = saved.lock_prefix(&current) {
+                let original_hash = Zeroizing::new(format!("{lock_marks}{}", saved.original_hash.as_str()));
+                set_root_hash(node, &current, &original_hash)?;
+                RestoreOutcome::OriginalRestored
+            } else if current == saved.original_hash {
+                RestoreOutcome::NotSet
             } else {
-                Restored::Changed
+                RestoreOutcome::ChangeKept
             }
         }
     };
@@ -187,21 +187,21 @@ fn restore_locked(node: &Node) -> anyhow::Result<Restored> {
     node.remove_temp_files(SHADOW)?;
     node.remove_with_temp_files(STATE)?;
     RESTORE.clear(node)?;
-    Ok(restored)
+    Ok(outcome)
 }
 
 /// The entry point of the restore service, which runs when the password expires or the node boots. Returns a message
 /// that describes the outcome.
 pub fn restore_as_unit(node: &Node) -> anyhow::Result<String> {
     let password = current(node).ok().flatten();
-    let restored = restore(node)?;
+    let outcome = restore(node)?;
     if let Some(password) = password {
-        record_end(node, password.id, restored);
+        record_end(node, password.id, outcome);
     }
-    Ok(match restored {
-        Restored::Nothing => "no temporary password was set".to_owned(),
-        Restored::Original => "root's original password was restored".to_owned(),
-        Restored::Changed => {
+    Ok(match outcome {
+        RestoreOutcome::NotSet => "no temporary password was set".to_owned(),
+        RestoreOutcome::OriginalRestored => "root's original password was restored".to_owned(),
+        RestoreOutcome::ChangeKept => {
             "root's password was changed while a temporary one was set, so the change was kept".to_owned()
         }
     })
@@ -209,8 +209,8 @@ pub fn restore_as_unit(node: &Node) -> anyhow::Result<String> {
 
 /// Records the end of a temporary password in the audit log. A failure is ignored because there is no caller to report
 /// it to.
-fn record_end(node: &Node, id: String, restored: Restored) {
-    let result = if restored == Restored::Changed { "changed_by_others" } else { "succeeded" };
+fn record_end(node: &Node, id: String, outcome: RestoreOutcome) {
+    let result = if outcome == RestoreOutcome::ChangeKept { "changed_by_others" } else { "succeeded" };
     let entry = Entry {
         node: names::own_name(node).unwrap_or_default(),
         operation: "end_temporary_password".to_owned(),
@@ -249,19 +249,19 @@ fn root_hash(node: &Node) -> anyhow::Result<Zeroizing<String>> {
 }
 
 /// Replaces only root's hash. The password ageing fields (see chage) and the file's owner and mode are preserved.
-fn set_root_hash(node: &Node, from: &str, to: &str) -> anyhow::Result<()> {
+fn set_root_hash(node: &Node, old_hash: &str, new_hash: &str) -> anyhow::Result<()> {
     let text = Zeroizing::new(node.read_bytes(SHADOW)?.with_context(|| format!("{SHADOW:?} is missing"))?);
     let mut is_replaced = false;
-    let mut changed = Zeroizing::new(Vec::with_capacity(text.len() + 200));
+    let mut new_content = Zeroizing::new(Vec::with_capacity(text.len() + 200));
     for line in text.split_inclusive(|byte| *byte == b'\n') {
-        match line.strip_prefix(b"root:").and_then(|rest| rest.strip_prefix(from.as_bytes())) {
+        match line.strip_prefix(b"root:").and_then(|rest| rest.strip_prefix(old_hash.as_bytes())) {
             Some(ageing_fields) if !is_replaced && ageing_fields.starts_with(b":") => {
-                changed.extend_from_slice(b"root:");
-                changed.extend_from_slice(to.as_bytes());
-                changed.extend_from_slice(ageing_fields);
+                new_content.extend_from_slice(b"root:");
+                new_content.extend_from_slice(new_hash.as_bytes());
+                new_content.extend_from_slice(ageing_fields);
                 is_replaced = true;
             }
-            _ => changed.extend_from_slice(line),
+            _ => new_content.extend_from_slice(line),
         }
     }
     ensure!(is_replaced, "root's password was changed concurrently by another process, so it was left untouched");
@@ -271,13 +271,13 @@ fn set_root_hash(node: &Node, from: &str, to: &str) -> anyhow::Result<()> {
         fchown(file, Some(meta.uid()), Some(meta.gid()))?;
         file.set_permissions(meta.permissions())
     };
-    replace(&target, &changed, 0o600, copy_owner_and_mode).with_context(|| format!("cannot write {SHADOW:?}"))?;
-    ensure!(root_hash(node)?.as_str() == to, "{SHADOW:?} does not contain the hash that was just written to it");
+    replace(&target, &new_content, 0o600, copy_owner_and_mode).with_context(|| format!("cannot write {SHADOW:?}"))?;
+    ensure!(root_hash(node)?.as_str() == new_hash, "{SHADOW:?} does not contain the hash that was just written to it");
     Ok(())
 }
 
 /// Returns a random string of `length` letters and digits.
-fn random(length: usize) -> String {
+fn random_string(length: usize) -> String {
     const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
     let mut bytes = Zeroizing::new(vec![0; length]);
     OsRng.fill_bytes(&mut bytes);

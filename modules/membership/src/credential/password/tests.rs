@@ -47,13 +47,13 @@ fn temporary_password_is_set_and_the_original_entry_is_restored_exactly() {
     assert!(
         fake.calls().iter().all(|line| !line.contains("$6$") && !line.contains(issued.text.expose_secret()))
     );
-    assert!(problems(&node).unwrap()[0].contains("not stacked"));
+    assert!(problems(&node).unwrap()[0].contains("only one can be set at a time"));
     assert!(issue(&node, 900).is_err());
     assert_eq!(current(&node).unwrap().unwrap().expires, "2026-11-22T15:15:00Z");
-    assert_eq!(restore(&node).unwrap(), Restored::Original);
+    assert_eq!(restore(&node).unwrap(), RestoreOutcome::OriginalRestored);
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
     assert_no_leftovers(&fake);
-    assert_eq!(restore(&node).unwrap(), Restored::Nothing);
+    assert_eq!(restore(&node).unwrap(), RestoreOutcome::NotSet);
 }
 
 /// A fake node on which sleeping yields to other threads and deadlines never expire, no matter how long a lock holder
@@ -83,19 +83,19 @@ fn only_one_of_many_concurrent_controllers_gets_a_password() {
     let fake = fake();
     let node = Node::new(Box::new(NoDeadlineHost(fake.node(), RealHost::default())), fake.path("/"));
     let results: Vec<anyhow::Result<Issued>> = std::thread::scope(|threads| {
-        let running: Vec<_> = (0..8).map(|_| threads.spawn(|| issue(&node, 900))).collect();
-        running.into_iter().map(|one| one.join().unwrap()).collect()
+        let handles: Vec<_> = (0..8).map(|_| threads.spawn(|| issue(&node, 900))).collect();
+        handles.into_iter().map(|handle| handle.join().unwrap()).collect()
     });
-    let (won, refused): (Vec<_>, Vec<_>) = results.into_iter().partition(Result::is_ok);
-    assert_eq!((won.len(), refused.len()), (1, 7));
-    let issued = won.into_iter().next().unwrap().unwrap();
+    let (succeeded, refused): (Vec<_>, Vec<_>) = results.into_iter().partition(Result::is_ok);
+    assert_eq!((succeeded.len(), refused.len()), (1, 7));
+    let issued = succeeded.into_iter().next().unwrap().unwrap();
     for error in refused.into_iter().filter_map(Result::err) {
         assert!(
             error.to_string().contains(&format!("temporary password {} is in place", issued.id)),
             "{error:#}"
         );
     }
-    assert_eq!(restore(&node).unwrap(), Restored::Original);
+    assert_eq!(restore(&node).unwrap(), RestoreOutcome::OriginalRestored);
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
     assert_no_leftovers(&fake);
 }
@@ -132,8 +132,8 @@ fn account_locked_in_the_meantime_stays_locked_with_the_original_hash() {
     // Simulate `passwd --lock`. Unless the hash is restored, `passwd --unlock` would make the temporary password
     // permanent.
     fake.write(SHADOW, BEFORE.replace("$y$old$hash", "!$6$salt$new"));
-    assert!(problems(&fake.node()).unwrap()[0].contains("not stacked"));
-    assert_eq!(restore(&fake.node()).unwrap(), Restored::Original);
+    assert!(problems(&fake.node()).unwrap()[0].contains("only one can be set at a time"));
+    assert_eq!(restore(&fake.node()).unwrap(), RestoreOutcome::OriginalRestored);
     assert_eq!(fake.machine().read(SHADOW), BEFORE.replace("$y$old$hash", "!$y$old$hash"));
     assert_no_leftovers(&fake);
 }
@@ -231,6 +231,6 @@ fn ticket_method_is_suggested_when_root_has_a_second_factor() {
     let fake = fake();
     fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#);
     let error = issue(&fake.node(), 60).map(drop).unwrap_err().to_string();
-    assert!(error.contains("use method ticket"), "{error}");
+    assert!(error.contains("use the join method \"ticket\""), "{error}");
     assert_eq!(fake.machine().read(SHADOW), BEFORE);
 }

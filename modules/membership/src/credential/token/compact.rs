@@ -72,8 +72,8 @@ pub(super) fn write(context: &Context, id: &str, seed: &[u8]) -> anyhow::Result<
 }
 
 /// Returns the total length stated in the header, or `None` if the header belongs to a different format.
-pub(super) fn length(head: &[u8]) -> Option<usize> {
-    match head {
+pub(super) fn length(header: &[u8]) -> Option<usize> {
+    match header {
         [VERSION, high, low, ..] => Some(usize::from(u16::from_be_bytes([*high, *low]))),
         _ => None,
     }
@@ -124,10 +124,10 @@ fn count(number: usize) -> anyhow::Result<u8> {
     u8::try_from(number).with_context(|| format!("a list of {number} items is too long for a token"))
 }
 
-fn put_text(into: &mut Vec<u8>, text: &str) -> anyhow::Result<()> {
+fn put_text(bytes: &mut Vec<u8>, text: &str) -> anyhow::Result<()> {
     ensure!(text.len() <= usize::from(u8::MAX), "{text:?} is too long for a token");
-    into.push(count(text.len())?);
-    into.extend(text.as_bytes());
+    bytes.push(count(text.len())?);
+    bytes.extend(text.as_bytes());
     Ok(())
 }
 

@@ -89,17 +89,17 @@ impl Token {
     pub fn parse(text: &SecretString) -> anyhow::Result<Self> {
         let text = text.expose_secret();
         ensure!(text.len() <= MAX_INPUT_LENGTH, "the text is too long for a join token: {REMEDY}");
-        let letters = pasted_text::keep_characters(text, "._-");
+        let cleaned = pasted_text::keep_characters(text, "._-");
         // A label in front of the token may contain the prefix too, so every occurrence is tried.
-        let mut candidates = letters.match_indices(PREFIX).map(|(at, _)| &letters[at + PREFIX.len()..]);
+        let mut candidates = cleaned.match_indices(PREFIX).map(|(index, _)| &cleaned[index + PREFIX.len()..]);
         let first = candidates.next().with_context(|| {
             format!("the text is not a join token, which begins with \"{PREFIX}\": {REMEDY}")
         })?;
-        Self::read(first).or_else(|error| candidates.find_map(|rest| Self::read(rest).ok()).ok_or(error))
+        Self::parse_after_prefix(first).or_else(|error| candidates.find_map(|rest| Self::parse_after_prefix(rest).ok()).ok_or(error))
     }
 
     /// Parses the text after the prefix, ignoring anything that was pasted after the token.
-    fn read(text: &str) -> anyhow::Result<Self> {
+    fn parse_after_prefix(text: &str) -> anyhow::Result<Self> {
         let truncated = || format!("the token is truncated: {REMEDY}");
         let altered = || format!("the token was altered or damaged in transit: {REMEDY}");
         let (id, rest) = text.split_once('.').with_context(truncated)?;
@@ -113,8 +113,8 @@ impl Token {
             let check = check.get(..plain::CHECK_LENGTH).with_context(truncated)?;
             plain::read(context, check, id, seed_text)
         } else {
-            let head = rest.get(..compact::HEADER_LENGTH.div_ceil(3) * 4).with_context(truncated)?;
-            let length = base64::decode_url(head).and_then(|head| compact::length(&head));
+            let header = rest.get(..compact::HEADER_LENGTH.div_ceil(3) * 4).with_context(truncated)?;
+            let length = base64::decode_url(header).and_then(|header| compact::length(&header));
             let length = (length.with_context(altered)? * 4).div_ceil(3);
             let encoded = rest.get(..length).with_context(|| {
                 let present = PREFIX.len() + text.len();

@@ -36,7 +36,7 @@ impl Family {
         }
     }
 
-    fn of(algorithm: &str) -> Option<Self> {
+    fn from_algorithm(algorithm: &str) -> Option<Self> {
         match algorithm {
             "ssh-rsa" => Some(Self::Rsa),
             _ if algorithm.starts_with("ecdsa-sha2-") => Some(Self::Ecdsa),
@@ -48,20 +48,20 @@ impl Family {
 impl Pin {
     /// Pins the complete key. Returns `None` for an unsupported key type.
     pub fn complete(key: &HostKey) -> Option<Self> {
-        let is_known = key.algorithm == ED25519 || Family::of(&key.algorithm).is_some();
-        is_known.then(|| Self::Key(format!("{} {}", key.algorithm, key.key)))
+        let is_supported = key.algorithm == ED25519 || Family::from_algorithm(&key.algorithm).is_some();
+        is_supported.then(|| Self::Key(format!("{} {}", key.algorithm, key.key)))
     }
 
     /// Returns the shortest pin for a key, or `None` for an unsupported key type.
-    pub fn of(key: &HostKey) -> Option<Self> {
-        Self::short(&key.algorithm, &key.key)
+    pub fn shortest(key: &HostKey) -> Option<Self> {
+        Self::shortest_from_parts(&key.algorithm, &key.key)
     }
 
-    fn short(algorithm: &str, key: &str) -> Option<Self> {
+    fn shortest_from_parts(algorithm: &str, key: &str) -> Option<Self> {
         if algorithm == ED25519 {
             return Some(Self::Key(format!("{ED25519} {key}")));
         }
-        let family = Family::of(algorithm)?;
+        let family = Family::from_algorithm(algorithm)?;
         Some(Self::Fingerprint(family, Sha256::digest(base64::decode(key)?).into()))
     }
 
@@ -69,7 +69,7 @@ impl Pin {
     pub(super) fn shortened(&self) -> Option<Self> {
         let Self::Key(text) = self else { return Some(self.clone()) };
         let (algorithm, key) = text.split_once(' ')?;
-        Self::short(algorithm, key)
+        Self::shortest_from_parts(algorithm, key)
     }
 
     /// Returns whether this is a complete ed25519 key, which is as short as a fingerprint.
@@ -93,7 +93,7 @@ impl Pin {
     pub fn matches(&self, key: &HostKey) -> bool {
         match self {
             Self::Key(pinned) => *pinned == format!("{} {}", key.algorithm, key.key),
-            Self::Fingerprint(..) => Self::of(key).as_ref() == Some(self),
+            Self::Fingerprint(..) => Self::shortest(key).as_ref() == Some(self),
         }
     }
 }

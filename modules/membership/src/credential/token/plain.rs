@@ -55,13 +55,13 @@ pub(super) fn read(text: &str, check: &str, id: &str, seed: &str) -> Option<Cont
         return None;
     }
     let bytes = base64::decode_url(text)?;
-    let read: ContextJson = serde_json::from_str(std::str::from_utf8(&bytes).ok()?).ok()?;
+    let parsed: ContextJson = serde_json::from_str(std::str::from_utf8(&bytes).ok()?).ok()?;
     let member = |member: MemberJson| {
         let pins = member.keys.into_iter().map(Pin::Key).collect();
         Member { address: member.address, port: None, pins }
     };
-    let members = read.members.into_iter().map(member).collect();
-    Some(Context { cluster: read.cluster, expires: read.expires, node: read.node, members })
+    let members = parsed.members.into_iter().map(member).collect();
+    Some(Context { cluster: parsed.cluster, expires: parsed.expires, node: parsed.node, members })
 }
 
 fn compute_check(text: &str, id: &str, seed: &str) -> String {

@@ -22,17 +22,17 @@ fn plain_token() -> Token {
     Token::new(context(&["10.10.1.11", "10.10.1.12", "10.10.1.13"]))
 }
 
-fn text(token: &Token) -> String {
+fn token_text(token: &Token) -> String {
     token.render().unwrap().expose_secret().to_owned()
 }
 
-fn is_same(token: &Token, text: &str) -> bool {
-    Token::parse(&text.into()).is_ok_and(|read| {
-        (&read.id, &read.context, read.seed) == (&token.id, &token.context, token.seed.clone())
+fn parses_as(token: &Token, text: &str) -> bool {
+    Token::parse(&text.into()).is_ok_and(|parsed| {
+        (&parsed.id, &parsed.context, parsed.seed) == (&token.id, &token.context, token.seed.clone())
     })
 }
 
-fn error(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     Token::parse(&text.into()).map(drop).unwrap_err().to_string()
 }
 
@@ -45,15 +45,15 @@ fn compact_token() -> Token {
 
 #[test]
 fn token_is_short_enough_to_paste() {
-    assert_eq!(text(&plain_token()).len(), 643);
-    assert_eq!(text(&compact_token()).len(), 273);
+    assert_eq!(token_text(&plain_token()).len(), 643);
+    assert_eq!(token_text(&compact_token()).len(), 273);
 }
 
 /// Old binaries in images support only the plain format.
 #[test]
 fn new_token_uses_the_format_that_every_release_can_read() {
-    assert_eq!(text(&Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap()), FIRST_RELEASE_TOKEN.trim());
-    let text = text(&plain_token());
+    assert_eq!(token_text(&Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap()), FIRST_RELEASE_TOKEN.trim());
+    let text = token_text(&plain_token());
     let parts: Vec<&str> = text.split('.').collect();
     let ["proxmox", id, seed, context, check] = parts[..] else { panic!("{text}") };
     assert_eq!((id.len(), seed.len(), check.len()), (10, 43, 32));
@@ -64,9 +64,9 @@ fn new_token_uses_the_format_that_every_release_can_read() {
 #[test]
 fn debug_output_and_public_key_do_not_reveal_the_secret() {
     let token = plain_token();
-    let (text, read) = (text(&token), Token::parse(&text(&token).into()).unwrap());
+    let (text, parsed) = (token_text(&token), Token::parse(&token_text(&token).into()).unwrap());
     let secret = text.split('.').nth(2).unwrap();
-    assert!(!format!("{read:?}{}", read.public_key()).contains(secret));
+    assert!(!format!("{parsed:?}{}", parsed.public_key()).contains(secret));
     assert!(text.starts_with(&format!("proxmox.{}.", token.id)) && root_keys::is_token_id(&token.id));
 }
 
@@ -99,11 +99,11 @@ fn token_from_the_first_release_is_parsed() {
 #[test]
 fn wrapped_quoted_or_labelled_token_is_parsed() {
     let token = compact_token();
-    let compact = text(&token);
+    let compact = token_text(&token);
     let first = Token::parse(&FIRST_RELEASE_TOKEN.into()).unwrap();
     for (token, text) in [(&token, compact.as_str()), (&first, FIRST_RELEASE_TOKEN.trim())] {
-        let wrapped = |end: &str| -> String {
-            text.as_bytes().chunks(76).map(|line| String::from_utf8_lossy(line).into_owned() + end).collect()
+        let wrapped = |line_ending: &str| -> String {
+            text.as_bytes().chunks(76).map(|line| String::from_utf8_lossy(line).into_owned() + line_ending).collect()
         };
         for received in [
             wrapped("\n"),
@@ -120,7 +120,7 @@ fn wrapped_quoted_or_labelled_token_is_parsed() {
             format!("The token of proxmox.example.com: {text}\n\nRegards, Ada"),
             text.replace("--", "—").replace('-', "\u{2011}"),
         ] {
-            assert!(is_same(token, &received), "{received:?}");
+            assert!(parses_as(token, &received), "{received:?}");
         }
     }
 }
@@ -128,9 +128,9 @@ fn wrapped_quoted_or_labelled_token_is_parsed() {
 #[test]
 fn parse_errors_describe_the_problem_and_the_remedy() {
     let token = compact_token();
-    let text = text(&token);
+    let text = token_text(&token);
     let remedy = "use the complete text that pve_join_credential returned as join_string";
-    for (wrong, message) in [
+    for (input, message) in [
         (String::new(), "the text is not a join token, which begins with \"proxmox.\""),
         (text.replace("proxmox", "k8s"), "the text is not a join token, which begins with \"proxmox.\""),
         ("proxmox.abcdefghij".into(), "the token is truncated"),
@@ -143,20 +143,20 @@ fn parse_errors_describe_the_problem_and_the_remedy() {
         (text.replacen(&token.id, "abcdefghij", 1), "the token was altered or damaged in transit"),
         ("proxmox.".repeat(9000), "the text is too long for a join token"),
     ] {
-        assert_eq!(error(&wrong), format!("{message}: {remedy}"), "{wrong}");
+        assert_eq!(parse_error(&input), format!("{message}: {remedy}"), "{input}");
     }
 }
 
 #[test]
 fn token_altered_at_any_position_is_refused() {
-    let compact = text(&compact_token());
+    let compact = token_text(&compact_token());
     for text in [compact.as_str(), FIRST_RELEASE_TOKEN.trim()] {
         for index in (0..text.len()).filter(|index| text.as_bytes()[*index] != b'.') {
-            for other in ["b", "c", "_", "!", "."] {
+            for replacement in ["b", "c", "_", "!", "."] {
                 let mut altered = text.to_owned();
-                altered.replace_range(index..=index, other);
+                altered.replace_range(index..=index, replacement);
                 if altered != text {
-                    let error = error(&altered);
+                    let error = parse_error(&altered);
                     assert!(!error.contains(&altered[20..40]), "{error}");
                 }
             }
@@ -187,28 +187,28 @@ fn contexts() -> impl Strategy<Value = Context> {
 proptest! {
     #[test]
     fn token_round_trips_despite_inserted_foreign_characters(
-        context in contexts(), at in any::<Vec<(prop::sample::Index, char)>>(), end in "[^a-zA-Z0-9].*",
+        context in contexts(), insertions in any::<Vec<(prop::sample::Index, char)>>(), suffix in "[^a-zA-Z0-9].*",
     ) {
         let token = Token::new(context);
-        let mut received: Vec<char> = text(&token).chars().collect();
+        let mut received: Vec<char> = token_text(&token).chars().collect();
         // Characters outside the token alphabet may be inserted anywhere.
-        let foreign = at.iter().filter(|(_, letter)| {
+        let foreign = insertions.iter().filter(|(_, letter)| {
             !letter.is_ascii_alphanumeric() && !"._-\u{2010}\u{2011}\u{2212}\u{2013}\u{2014}".contains(*letter)
         });
         for (index, letter) in foreign {
             received.insert(index.index(received.len()), *letter);
         }
-        let received = received.into_iter().chain(end.chars()).collect::<String>();
-        prop_assert!(is_same(&token, &received), "{}", received);
+        let received = received.into_iter().chain(suffix.chars()).collect::<String>();
+        prop_assert!(parses_as(&token, &received), "{}", received);
     }
 
     #[test]
-    fn token_with_an_altered_character_is_refused(context in contexts(), at in any::<prop::sample::Index>(), by in 1..64usize) {
+    fn token_with_an_altered_character_is_refused(context in contexts(), position in any::<prop::sample::Index>(), shift in 1..64usize) {
         const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-        let mut altered = text(&Token::new(context)).into_bytes();
-        let at = at.index(altered.len());
-        if let Some(letter) = LETTERS.iter().position(|letter| *letter == altered[at]) {
-            altered[at] = LETTERS[(letter + by) % 64];
+        let mut altered = token_text(&Token::new(context)).into_bytes();
+        let position = position.index(altered.len());
+        if let Some(letter) = LETTERS.iter().position(|letter| *letter == altered[position]) {
+            altered[position] = LETTERS[(letter + shift) % 64];
             prop_assert!(Token::parse(&String::from_utf8(altered).unwrap().into()).is_err());
         }
     }
@@ -218,7 +218,7 @@ proptest! {
 fn key_matches_the_rfc_8032_test_vector() {
     // Section 7.1, test 1.
     let hex = |text: &str| -> Vec<u8> {
-        (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+        (0..text.len()).step_by(2).map(|position| u8::from_str_radix(&text[position..position + 2], 16).unwrap()).collect()
     };
     let seed = hex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60");
     let mut token = plain_token();
@@ -228,6 +228,6 @@ fn key_matches_the_rfc_8032_test_vector() {
     assert_eq!(blob[blob.len() - 32..], public);
     // The lab tests compare the output of `ssh-keygen -y` for the private key.
     let private = token.private_key();
-    let read = PrivateKey::from_openssh(private.expose_secret()).unwrap();
-    assert_eq!(read.public_key().to_openssh().unwrap(), format!("{} {}", token.public_key(), token.id));
+    let parsed = PrivateKey::from_openssh(private.expose_secret()).unwrap();
+    assert_eq!(parsed.public_key().to_openssh().unwrap(), format!("{} {}", token.public_key(), token.id));
 }

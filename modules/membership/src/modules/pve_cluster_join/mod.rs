@@ -128,7 +128,7 @@ fn join(node: &Node, is_check: bool, args: Args) -> Result<Outcome, Failure> {
     };
     let (own_settings, references) = match plan {
         Plan::Finish => (Settings::new(), References::new()),
-        _ => (import.left_behind(&local_config::settings_with_digests(node)?), local_config::references(node)?),
+        _ => (import.not_imported(&local_config::settings_with_digests(node)?), local_config::references(node)?),
     };
     let with_diffs = |outcome: Outcome| match outcome.diff(preview.diff(&name, &cluster)) {
         outcome if plan == Plan::Finish => outcome,
@@ -178,9 +178,9 @@ fn guest_import(session: &mut Session<'_>, args: &Args, summary: &str) -> Result
     let mut import =
         session.inspect("determine what to import with the guests", |node| GuestImport::read(node, &name, Scope::Local))?;
     if !matches!(args.method.value, Method::Brokered) {
-        import.faults.push("guests can only be imported with method=brokered: use that method".to_owned());
+        import.problems.push("guests can only be imported with method=brokered: use that method".to_owned());
     }
-    if import.faults.is_empty() { Ok(import) } else { Err(session.refusal(summary, &import.faults)) }
+    if import.problems.is_empty() { Ok(import) } else { Err(session.refusal(summary, &import.problems)) }
 }
 
 fn with_corosync_state(node: &Node, name: &str, failure: Failure) -> Failure {

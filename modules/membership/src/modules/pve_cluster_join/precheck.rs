@@ -14,7 +14,7 @@ use super::spec::{Args, Method};
 use crate::admission::NewNode;
 use crate::credential;
 use crate::credential::client::{self, SshAccess, Refused};
-use crate::credential::question::Question;
+use crate::credential::protocol::PeerRequest;
 use crate::credential::seal::JoinData;
 use crate::credential::token::Token;
 use crate::join::{self, ApiSecret, JoinMethod, SshJoin, TokenJoin, check};
@@ -206,7 +206,7 @@ fn check_token(
     let (nodeid, votes) = (args.nodeid, args.votes);
     let deadline = session.deadline();
     let nodes_before = session.inspect("check the token with a member", |node| {
-        let request = Question { nodeid, votes, ..join::peer_request(node, &token, &name, links, is_check)? };
+        let request = PeerRequest { nodeid, votes, ..join::peer_request(node, &token, &name, links, is_check)? };
         selector.query_member(node, &SshAccess::from_token(&token), request, links, deadline)
     })?;
     let method = JoinMethod::Token(TokenJoin { token: token_text, nodeid, votes });
@@ -271,13 +271,13 @@ impl LinkSelector {
         &self,
         node: &Node,
         access: &SshAccess,
-        request: Question,
+        request: PeerRequest,
         links: &mut Vec<LinkAddress>,
         deadline: Deadline,
     ) -> anyhow::Result<usize> {
         let reply = client::send(node, access, &request, deadline).or_else(|error| {
             match error.downcast_ref::<Refused>().is_some_and(|refused| self.adapt(links, &refused.links)) {
-                true => client::send(node, access, &Question { links: links.clone(), ..request }, deadline),
+                true => client::send(node, access, &PeerRequest { links: links.clone(), ..request }, deadline),
                 false => Err(error),
             }
         });

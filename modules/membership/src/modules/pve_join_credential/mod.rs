@@ -13,7 +13,7 @@ use module_support::steps::Steps;
 use tools::{names, quorumtool};
 
 use crate::credential::issue::{self, TokenOptions};
-use crate::credential::password::{self, Restored};
+use crate::credential::password::{self, RestoreOutcome};
 use crate::credential::{Handover, Kind, registry, seal, unix_time, ticket};
 use spec::{Args, State};
 
@@ -45,10 +45,10 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let mut is_any_revoked = false;
     let outcome =
-        steps.attempt(node, "check whether this is a quorate member", || ensure_quorate_member(node, &args));
+        steps.attempt(node, "check that this node is a quorate member", || ensure_quorate_member(node, &args));
     let outcome = outcome.and_then(|()| match is_check {
         true => Ok(()),
-        false => policy(&args).ensure_writable(node),
+        false => audit_policy(&args).ensure_writable(node),
     });
     let outcome = outcome.inspect(|()| {
         let are_tokens = matches!(args.r#type, Kind::Token | Kind::SshKey);
@@ -77,11 +77,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
 /// Revokes tokens that a killed run was issuing on this member, and returns whether there were any. A failure causes
 /// only a warning.
 fn revoke_leftovers(node: &Node, args: &Args, steps: &mut Steps) -> bool {
-    let mut is_any = false;
+    let mut is_any_revoked = false;
     let result = issue::revoke_leftovers(node, |token| {
-        is_any = true;
+        is_any_revoked = true;
         let token_args = Args { r#type: token.kind(), node: token.node, ..args.clone() };
-        record_done(node, &token_args, steps, "revoke_token", std::slice::from_ref(&token.id));
+        record_completed(node, &token_args, steps, "revoke_token", std::slice::from_ref(&token.id));
         steps
             .warnings
             .push(format!("revoked token {}, which was never delivered because the run that issued it was interrupted", token.id));
@@ -89,7 +89,7 @@ fn revoke_leftovers(node: &Node, args: &Args, steps: &mut Steps) -> bool {
     if let Err(error) = result {
         steps.warnings.push(format!("cannot revoke a token left over from an interrupted run: {error:#}"));
     }
-    is_any
+    is_any_revoked
 }
 
 fn validate_args(args: &Args) -> Result<(), Failure> {
@@ -107,7 +107,7 @@ fn validate_args(args: &Args) -> Result<(), Failure> {
         ));
     }
     if matches!(kind, Kind::Token | Kind::SshKey) && args.state == State::Absent && args.id.is_none() {
-        return Err(Failure::new(format!("state=absent with type={kind_name} needs id: list the IDs with pve_join_credential_info")));
+        return Err(Failure::new(format!("state=absent with type={kind_name} requires the option \"id\": list the IDs with pve_join_credential_info")));
     }
     let range = if kind == Kind::Token { TOKEN_TTL_RANGE } else { PASSWORD_TTL_RANGE };
     match args.ttl {
@@ -125,7 +125,7 @@ fn validate_args(args: &Args) -> Result<(), Failure> {
     if kind != Kind::Token && args.state == State::Present && args.public_key.is_none() {
         return Err(Failure::new(format!(
             "a credential of type {kind_name} is only returned encrypted: run pve_cluster_join state=requested on the \
-             joining node, then pass node and join_request.public_key"
+             joining node, then set the options \"node\" and \"public_key\" from its join_request"
         )));
     }
     Ok(())
@@ -137,16 +137,16 @@ fn ensure_quorate_member(node: &Node, args: &Args) -> anyhow::Result<()> {
         // The password is local to this node, so it is restored regardless of the state of the cluster.
         return Ok(());
     }
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let requested = &args.cluster_name;
     let conf = observe::shared_conf(node)?;
     let Some(conf) = conf else {
-        anyhow::bail!("node {own:?} is not in a cluster: run this on a member of {requested:?}");
+        anyhow::bail!("node {own_name:?} is not in a cluster: run this on a member of {requested:?}");
     };
     let name = conf.cluster_name().unwrap_or_default();
     anyhow::ensure!(
         name == requested,
-        "node {own:?} is in cluster {name:?}, not {requested:?}: run this on a member of the requested cluster"
+        "node {own_name:?} is in cluster {name:?}, not {requested:?}: run this on a member of the requested cluster"
     );
     let status = quorumtool::query(node, Duration::from_secs(10))?.unwrap_or_default();
     anyhow::ensure!(
@@ -157,41 +157,41 @@ fn ensure_quorate_member(node: &Node, args: &Args) -> anyhow::Result<()> {
 }
 
 /// Extracts the node name from a host name that may include a domain. IP addresses and invalid names are rejected.
-fn parse_node_name(given: &str) -> anyhow::Result<String> {
+fn parse_node_name(input: &str) -> anyhow::Result<String> {
     anyhow::ensure!(
-        given.parse::<std::net::IpAddr>().is_err(),
-        "node {given:?} is an address: specify the name that the command \"hostname\" prints on that node"
+        input.parse::<std::net::IpAddr>().is_err(),
+        "node {input:?} is an address: specify the name that the command \"hostname\" prints on that node"
     );
-    let name = formats::inventory::node_name(given);
+    let name = formats::inventory::node_name(input);
     anyhow::ensure!(
         formats::inventory::is_node_name(name),
-        "node {given:?} is not a name that Proxmox VE accepts"
+        "node {input:?} is not a name that Proxmox VE accepts"
     );
     Ok(name.to_owned())
 }
 
 fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> anyhow::Result<Outcome> {
-    steps.attempt(node, "look for what it replaces", || ensure_tokens_exist(node, &args.replaces))?;
+    steps.attempt(node, "check that the tokens to replace exist", || ensure_tokens_exist(node, &args.replaces))?;
     // Rotating a token changes its key. By default, its node, source addresses and lifetime are inherited.
-    let former = match args.replaces.as_slice() {
+    let replaced = match args.replaces.as_slice() {
         [id] => registry::find(node, id)?,
         _ => None,
     };
-    let lifetime = args.ttl.or(former.as_ref().map(|token| token.expires.saturating_sub(token.issued)));
-    let (former_node, former_from) = former.map(|token| (token.node, token.from)).unwrap_or_default();
-    let bound = args.node.as_deref().map(parse_node_name).transpose()?.or(former_node);
+    let lifetime = args.ttl.or(replaced.as_ref().map(|token| token.expires.saturating_sub(token.issued)));
+    let (replaced_node, replaced_sources) = replaced.map(|token| (token.node, token.from)).unwrap_or_default();
+    let allowed_node = args.node.as_deref().map(parse_node_name).transpose()?.or(replaced_node);
     let options = TokenOptions {
         cluster_name: args.cluster_name.clone(),
-        node: bound.clone(),
+        node: allowed_node.clone(),
         ttl: lifetime.unwrap_or(if args.r#type == Kind::Token { DEFAULT_TOKEN_TTL } else { DEFAULT_PASSWORD_TTL }),
-        from: if args.from.is_empty() { former_from } else { args.from.clone() },
+        from: if args.from.is_empty() { replaced_sources } else { args.from.clone() },
         for_pvecm: args.r#type == Kind::SshKey,
         is_audit_optional: args.audit == AuditPolicy::BestEffort,
     };
     let kind_name = if options.for_pvecm { "key" } else { "token" };
-    let problems = steps.attempt(node, "check whether sshd takes keys", || issue::problems(node, &options))?;
+    let problems = steps.attempt(node, "check that sshd accepts the key", || issue::problems(node, &options))?;
     anyhow::ensure!(problems.is_empty(), "cannot issue a {kind_name}: {}", problems.join("; "));
-    let recipient = bound.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
+    let recipient = allowed_node.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
     if is_check {
         return Ok(Outcome::new(true, format!("a {kind_name} for {recipient} would be issued"))
             .with("revoked", &args.replaces));
@@ -212,35 +212,35 @@ fn issue_token(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> a
     // The replaced tokens are revoked last, so that they remain valid if the rotation fails.
     let outcome = outcome.and_then(|outcome| {
         let revoked =
-            steps.attempt(node, "revoke what it replaces", || issue::revoke(node, &args.replaces))?;
+            steps.attempt(node, "revoke the replaced tokens", || issue::revoke(node, &args.replaces))?;
         Ok((outcome, revoked))
     });
     match outcome {
         Ok((outcome, revoked)) => {
-            record_done(node, args, steps, "revoke_token", &revoked);
-            issued.hand_over()?;
+            record_completed(node, args, steps, "revoke_token", &revoked);
+            issued.mark_delivered()?;
             Ok(outcome.with("revoked", revoked))
         }
         Err(error) => {
             let id = issued.id.clone();
             let (is_revoked, error) = issued.revoke(node, error);
             if is_revoked {
-                record_done(node, args, steps, "revoke_token", &[id]);
+                record_completed(node, args, steps, "revoke_token", &[id]);
             }
             Err(error)
         }
     }
 }
 
-/// Fails if any of the tokens is unknown. Otherwise a mistyped ID would leave the token that was meant to be replaced
-/// valid.
+/// Fails if any of the tokens is unknown. Without this check, a mistyped ID would go unnoticed, and the token that was
+/// meant to be replaced would stay valid.
 fn ensure_tokens_exist(node: &Node, ids: &[String]) -> anyhow::Result<()> {
     if ids.is_empty() {
         return Ok(());
     }
-    let known = issue::list(node)?;
+    let tokens = issue::list(node)?;
     let unknown: Vec<&str> =
-        ids.iter().filter(|id| !known.iter().any(|token| token.id == **id)).map(String::as_str).collect();
+        ids.iter().filter(|id| !tokens.iter().any(|token| token.id == **id)).map(String::as_str).collect();
     anyhow::ensure!(
         unknown.is_empty(),
         "there is no token {} to be replaced, so none was issued: see pve_join_credential_info",
@@ -255,13 +255,13 @@ fn issue_ticket(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> 
     if is_check {
         return Ok(Outcome::new(true, format!("a ticket for node {name:?} would be issued")));
     }
-    let minted = steps.attempt(node, "make a ticket of root", || ticket::mint(node))?;
-    record(node, args, steps, "issue_ticket", &minted.id)?;
+    let new_ticket = steps.attempt(node, "create a ticket for root", || ticket::mint(node))?;
+    record(node, args, steps, "issue_ticket", &new_ticket.id)?;
     let expires = unix_time(node) + ticket::LIFETIME_SECS;
-    let credential = encrypt_credential(node, args, key, &minted.id, &minted.text, expires)?;
+    let credential = encrypt_credential(node, args, key, &new_ticket.id, &new_ticket.text, expires)?;
     let expires = format_utc(expires);
-    let msg = format!("issued ticket {} for node {name:?}, valid until {expires}", minted.id);
-    Ok(Outcome::new(true, msg).with("id", minted.id).with("expires", expires).with("credential", credential))
+    let msg = format!("issued ticket {} for node {name:?}, valid until {expires}", new_ticket.id);
+    Ok(Outcome::new(true, msg).with("id", new_ticket.id).with("expires", expires).with("credential", credential))
 }
 
 fn encrypt_credential(
@@ -280,13 +280,13 @@ fn issue_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -
     let name = args.node.as_deref().unwrap_or_default();
     let key = args.public_key.as_deref().unwrap_or_default();
     let problems =
-        steps.attempt(node, "check whether a password is enough to log in", || password::problems(node))?;
+        steps.attempt(node, "check that a password is enough to log in", || password::problems(node))?;
     anyhow::ensure!(problems.is_empty(), "cannot issue a temporary password: {}", problems.join("; "));
     if is_check {
         return Ok(Outcome::new(true, format!("a temporary root password for the join of node {name:?} would be set")));
     }
     let ttl = args.ttl.unwrap_or(DEFAULT_PASSWORD_TTL);
-    let issued = steps.attempt(node, "give root a temporary password", || password::issue(node, ttl))?;
+    let issued = steps.attempt(node, "set a temporary root password", || password::issue(node, ttl))?;
     let credential = record(node, args, steps, "issue_temporary_password", &issued.id)
         .and_then(|()| encrypt_credential(node, args, key, &issued.id, &issued.text, issued.expires));
     if credential.is_err() {
@@ -301,7 +301,7 @@ fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) 
     let Some(current) = password::current(node)? else {
         let has_leftovers = password::has_leftovers(node);
         if has_leftovers && !is_check {
-            steps.attempt(node, "remove what an interrupted one left", || password::restore(node))?;
+            steps.attempt(node, "remove the leftovers of an interrupted run", || password::restore(node))?;
         }
         return Ok(Outcome::new(has_leftovers, "root has no temporary password"));
     };
@@ -314,7 +314,7 @@ fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) 
             current.expires
         )));
     }
-    if args.state == State::Pruned && unix_time(node) < current.ends {
+    if args.state == State::Pruned && unix_time(node) < current.expires_at {
         return Ok(Outcome::unchanged(format!(
             "temporary password {} is valid until {}",
             current.id, current.expires
@@ -323,12 +323,12 @@ fn revoke_password(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) 
     if is_check {
         return Ok(Outcome::new(true, format!("temporary password {} would be revoked", current.id)));
     }
-    let restored = steps.attempt(node, "put root's password back", || password::restore(node))?;
-    record_done(node, args, steps, "revoke_temporary_password", std::slice::from_ref(&current.id));
+    let restore_outcome = steps.attempt(node, "restore root's password", || password::restore(node))?;
+    record_completed(node, args, steps, "revoke_temporary_password", std::slice::from_ref(&current.id));
     let outcome =
         Outcome::new(true, format!("temporary password {} revoked", current.id)).with("revoked", [&current.id]);
-    Ok(match restored {
-        Restored::Changed => {
+    Ok(match restore_outcome {
+        RestoreOutcome::ChangeKept => {
             outcome.warn("root's password was changed after the temporary one was set, so the change was kept")
         }
         _ => outcome,
@@ -343,8 +343,8 @@ fn remove_tokens(
     ids: &[String],
     verb: &'static str,
 ) -> anyhow::Result<Outcome> {
-    let known = issue::list(node)?;
-    let existing: Vec<&String> = ids.iter().filter(|id| known.iter().any(|token| token.id == **id)).collect();
+    let tokens = issue::list(node)?;
+    let existing: Vec<&String> = ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).collect();
     if is_check || existing.is_empty() {
         let msg = match existing.is_empty() {
             true => format!("there is no token to be {verb}"),
@@ -353,28 +353,28 @@ fn remove_tokens(
         return Ok(Outcome::new(!existing.is_empty(), msg).with("revoked", existing));
     }
     let revoked = steps.attempt(node, "remove tokens", || issue::revoke(node, ids))?;
-    record_done(node, args, steps, if verb == "pruned" { "prune_token" } else { "revoke_token" }, &revoked);
+    record_completed(node, args, steps, if verb == "pruned" { "prune_token" } else { "revoke_token" }, &revoked);
     Ok(Outcome::new(!revoked.is_empty(), format!("{verb}: {}", revoked.join(", "))).with("revoked", revoked))
 }
 
 /// Returns the audit policy. An unwritable audit log never prevents a credential from being revoked.
-fn policy(args: &Args) -> AuditPolicy {
+fn audit_policy(args: &Args) -> AuditPolicy {
     if args.state == State::Present { args.audit } else { AuditPolicy::BestEffort }
 }
 
 /// Records an action in the audit log. Depending on the policy, a failure to do so fails the action.
 fn record(node: &Node, args: &Args, steps: &mut Steps, operation: &str, id: &str) -> anyhow::Result<()> {
-    policy(args).record(node, entry(args, operation, id), &mut steps.warnings)
+    audit_policy(args).record(node, audit_entry(args, operation, id), &mut steps.warnings)
 }
 
 /// Records completed actions in the audit log. A failure to do so causes only a warning.
-fn record_done(node: &Node, args: &Args, steps: &mut Steps, operation: &str, ids: &[String]) {
+fn record_completed(node: &Node, args: &Args, steps: &mut Steps, operation: &str, ids: &[String]) {
     for id in ids {
-        audit::record_or_warn(node, entry(args, operation, id), &mut steps.warnings);
+        audit::record_or_warn(node, audit_entry(args, operation, id), &mut steps.warnings);
     }
 }
 
-fn entry(args: &Args, operation: &str, id: &str) -> Entry {
+fn audit_entry(args: &Args, operation: &str, id: &str) -> Entry {
     Entry {
         cluster: args.cluster_name.clone(),
         operation: operation.to_owned(),

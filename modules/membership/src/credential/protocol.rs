@@ -11,7 +11,7 @@ pub const COMMAND: &str = "__token";
 /// A request from a joining node to a member.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-pub struct Question {
+pub struct PeerRequest {
     /// The requested action.
     pub action: Action,
     /// The cluster that the joining node expects the member to belong to.
@@ -28,9 +28,9 @@ pub struct Question {
     pub votes: Option<u32>,
     /// For a withdrawal: whether the node has stopped corosync and removed its configuration.
     pub is_stopped: bool,
-    /// For [`Action::Look`] with a key for `pvecm add`: whether to add the node to corosync.conf as well. A member
+    /// For [`Action::Precheck`] with a key for `pvecm add`: whether to add the node to corosync.conf as well. A member
     /// running 1.0.0 only performs the check, and adds the node when pvecm requests it.
-    pub lists_for_pvecm: bool,
+    #[serde(rename = "lists_for_pvecm")] pub admit_for_pvecm: bool,
 }
 
 /// The actions that a joining node can request.
@@ -39,14 +39,14 @@ pub struct Question {
 pub enum Action {
     /// Check whether the node would be admitted, without changing anything.
     #[default]
-    Look,
+    #[serde(rename = "look")] Precheck,
     /// Admit the node and return the join data.
     Join,
     /// Roll back an admission after the join has failed.
     Withdraw,
 }
 
-/// A member's reply to a [`Question`].
+/// A member's reply to a [`PeerRequest`].
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Reply {
@@ -60,7 +60,7 @@ pub struct Reply {
     pub material: Option<String>,
     /// The number of nodes in the cluster.
     pub nodes: usize,
-    /// The member's own links, if it refuses an [`Action::Look`] request.
+    /// The member's own links, if it refuses an [`Action::Precheck`] request.
     pub links: BTreeMap<u8, String>,
     /// Warnings to pass on to the administrator.
     pub warnings: Vec<String>,
