@@ -78,31 +78,31 @@ fn check_global(global: &Global, locales: &Locales, problems: &mut Vec<String>) 
         );
     }
     for key in &global.root_ssh_keys {
-        let is_line = !key.trim().contains(['\n', '\r']);
-        if !is_line || !ssh_keys::parse_pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1) {
-            let start: String = key.chars().take(40).collect();
+        let is_single_line = !key.trim().contains(['\n', '\r']);
+        if !is_single_line || !ssh_keys::parse_pins(std::slice::from_ref(key)).is_ok_and(|keys| keys.len() == 1) {
+            let prefix: String = key.chars().take(40).collect();
             problems.push(format!(
-                "SSH key \"{start}…\" is not a single, complete public key: use the line from a .pub file"
+                "SSH key \"{prefix}…\" is not a single, complete public key: use the line from a .pub file"
             ));
         }
     }
 }
 
 fn check_password(global: &Global, problems: &mut Vec<String>) {
-    let plain = global.root_password.as_ref().map(ExposeSecret::expose_secret);
+    let plaintext = global.root_password.as_ref().map(ExposeSecret::expose_secret);
     let hash = global.root_password_hashed.as_ref().map(ExposeSecret::expose_secret);
     let is_placeholder = |text: &str| text.contains("{{") || text.contains("${");
-    match (plain, hash) {
+    match (plaintext, hash) {
         (None, None) => problems.push(
             "no root password is set: set pve_install_password, or set pve_install_password_hash to its hash".to_owned(),
         ),
         (Some(_), Some(_)) => {
             problems.push("the answer file has both root-password and root-password-hashed: remove one of them".to_owned());
         }
-        (Some(plain), None) if is_placeholder(plain) => problems.push(
+        (Some(plaintext), None) if is_placeholder(plaintext) => problems.push(
             "the root password is a template placeholder: render the template first, or set pve_install_password".to_owned(),
         ),
-        (Some(plain), None) if plain.len() < MIN_PASSWORD_LENGTH || plain.contains(['\n', '\r']) => {
+        (Some(plaintext), None) if plaintext.len() < MIN_PASSWORD_LENGTH || plaintext.contains(['\n', '\r']) => {
             problems.push(format!(
                 "the root password is too short or has a line break: set pve_install_password to a single line of at \
                  least {MIN_PASSWORD_LENGTH} characters"
@@ -123,12 +123,12 @@ fn is_subscription_key(text: &str) -> bool {
         return false;
     };
     let sockets = product.trim_end_matches(['c', 'b', 's', 'p']);
-    let is_digits =
-        |text: &str, digits: &str| !text.is_empty() && text.chars().all(|character| digits.contains(character));
+    let consists_of =
+        |text: &str, alphabet: &str| !text.is_empty() && text.chars().all(|character| alphabet.contains(character));
     product.len() == sockets.len() + 1
-        && is_digits(sockets, "0123456789")
+        && consists_of(sockets, "0123456789")
         && number.len() == 10
-        && is_digits(number, "0123456789abcdef")
+        && consists_of(number, "0123456789abcdef")
 }
 
 /// Returns the problem with a node's FQDN, if any.
@@ -168,12 +168,12 @@ fn is_mail_address(text: &str) -> bool {
 fn is_password_hash(text: &str) -> bool {
     let parts: Vec<&str> = text.split('$').collect();
     let ["", id, _, .., hash] = parts.as_slice() else { return false };
-    let length = HASH_FORMATS.iter().find(|(known, _)| known == id).map(|(_, length)| *length);
+    let length = HASH_FORMATS.iter().find(|(known_id, _)| known_id == id).map(|(_, length)| *length);
     let is_allowed = |character: u8| character.is_ascii_alphanumeric() || b"./".contains(&character);
-    let is_setting = |character: u8| is_allowed(character) || b"$=,-_".contains(&character);
+    let is_setting_character = |character: u8| is_allowed(character) || b"$=,-_".contains(&character);
     length.is_some_and(|length| hash.len() >= length)
         && hash.bytes().all(is_allowed)
-        && text.bytes().all(is_setting)
+        && text.bytes().all(is_setting_character)
 }
 
 /// Checks the name of a udev property and the pattern for its value.
@@ -190,13 +190,13 @@ fn check_property(name: &str, pattern: &str, problems: &mut Vec<String>) {
 
 fn are_brackets_closed(pattern: &str) -> bool {
     let mut rest = pattern;
-    while let Some((_, inside)) = rest.split_once('[') {
+    while let Some((_, after_bracket)) = rest.split_once('[') {
         // A `]` in the first position is an ordinary character.
-        let skipped = inside.strip_prefix('!').unwrap_or(inside);
-        let Some((at, _)) = skipped.char_indices().skip(1).find(|(_, character)| *character == ']') else {
+        let class = after_bracket.strip_prefix('!').unwrap_or(after_bracket);
+        let Some((index, _)) = class.char_indices().skip(1).find(|(_, character)| *character == ']') else {
             return false;
         };
-        rest = &skipped[at + 1..];
+        rest = &class[index + 1..];
     }
     true
 }

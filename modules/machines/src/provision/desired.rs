@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use toml::Table;
 
-use super::disks::{Selection, choose};
+use super::disks::{Selection, select};
 use super::draft::Draft;
 use super::locales::Locales;
 use super::unit::random_string;
@@ -74,7 +74,7 @@ pub struct AnswerFile {
     /// Contents of the file.
     pub text: SecretString,
     /// Whether the machine keeps the address that it gets from DHCP.
-    pub is_by_dhcp: bool,
+    pub uses_dhcp: bool,
     /// Warnings about the file, such as settings that are overridden.
     pub warnings: Vec<String>,
 }
@@ -92,7 +92,7 @@ pub struct ReportTarget {
     pub supports_token: bool,
     /// Whether someone other than the machine could obtain the answer file. If so, the file contains no usable
     /// password.
-    pub is_open: bool,
+    pub is_medium_public: bool,
 }
 
 /// Prefix of the placeholder hash that matches no password. The `provision` role looks for it and sets the real
@@ -102,8 +102,8 @@ const NO_PASSWORD_PREFIX: &str = "$6$sddc.pve$";
 impl DesiredNode {
     /// Builds the node's answer file, or returns every problem that prevents this.
     pub fn answer(&self, report: &ReportTarget, locales: &Locales) -> Result<AnswerFile, Vec<String>> {
-        let read = self.answer.as_ref().map(|text| Draft::read(text.expose_secret())).transpose();
-        let mut draft = read.map_err(|problem| vec![problem])?.unwrap_or_default();
+        let parsed = self.answer.as_ref().map(|text| Draft::parse(text.expose_secret())).transpose();
+        let mut draft = parsed.map_err(|problem| vec![problem])?.unwrap_or_default();
         let mut problems: Vec<String> = self.identity_problem().into_iter().collect();
         self.fill_global(&mut draft);
         if let Err(problem) = self.fill_network(&mut draft) {
@@ -120,39 +120,39 @@ impl DesiredNode {
             );
         }
         self.fill_webhook(&mut draft, report);
-        let answer = draft.answer().map_err(|found| problems.extend(found)).ok();
+        let answer = draft.to_answer().map_err(|errors| problems.extend(errors)).ok();
         if let (Some(answer), Some(disks)) = (&answer, disks) {
             problems.extend(check::validate(answer, disks, locales));
             warnings.extend(check::selection_warning(&answer.disk_setup, disks));
-            problems.extend(self.login_problem(&answer.global.root_ssh_keys, report.is_open));
+            problems.extend(self.login_problem(&answer.global.root_ssh_keys, report.is_medium_public));
         }
         let Some(answer) = answer.filter(|_| problems.is_empty()) else { return Err(problems) };
-        if report.is_open {
+        if report.is_medium_public {
             // The hash is random, so no password is known to match it.
             let hash = format!("{NO_PASSWORD_PREFIX}{}", random_string(86).expose_secret());
             draft.remove("global", &["root-password"]);
             draft.set("global", "root-password-hashed", hash);
         }
-        Ok(AnswerFile { text: draft.to_toml(), is_by_dhcp: answer.network.source == "from-dhcp", warnings })
+        Ok(AnswerFile { text: draft.to_toml(), uses_dhcp: answer.network.source == "from-dhcp", warnings })
     }
 
     /// Returns whether the installation medium must contain a first-boot script. This is evaluated for all nodes,
     /// because the medium is prepared before any node is armed.
     pub fn needs_script(&self) -> bool {
-        let draft = self.answer.as_ref().and_then(|text| Draft::read(text.expose_secret()).ok());
-        draft.is_some_and(|draft| draft.text("first-boot", "source") == Some("from-iso"))
+        let draft = self.answer.as_ref().and_then(|text| Draft::parse(text.expose_secret()).ok());
+        draft.is_some_and(|draft| draft.get_str("first-boot", "source") == Some("from-iso"))
     }
 
     /// Returns a problem if the node's machine cannot be identified unambiguously.
     fn identity_problem(&self) -> Option<String> {
-        if let Some(serial) = self.serial.as_ref().filter(|serial| machine::serial(serial).is_none()) {
+        if let Some(serial) = self.serial.as_ref().filter(|serial| machine::normalise_serial(serial).is_none()) {
             return Some(format!(
                 "serial number {serial:?} is a placeholder that many machines share, so the wrong machine could be \
                  wiped: set pve_install_mac instead"
             ));
         }
         match &self.mac {
-            Some(mac) if machine::mac(mac).is_none() => Some(format!(
+            Some(mac) if machine::normalise_mac(mac).is_none() => Some(format!(
                 "{mac:?} is not a MAC address: use the form \"52:54:00:12:00:01\", including the quotes in YAML"
             )),
             None if self.serial.is_none() => {
@@ -163,16 +163,16 @@ impl DesiredNode {
     }
 
     /// Returns a problem if Ansible could not log in to configure the installed node.
-    fn login_problem(&self, keys: &[String], is_open: bool) -> Option<String> {
+    fn login_problem(&self, keys: &[String], is_medium_public: bool) -> Option<String> {
         let has_password = self.password.is_some();
-        if is_open && !has_password && self.password_hash.is_none() {
+        if is_medium_public && !has_password && self.password_hash.is_none() {
             return Some(
                 "others can read the installation medium, so the playbook sets the root password after the \
                  installation: set pve_install_password".to_owned(),
             );
         }
-        (keys.is_empty() && (is_open || !has_password)).then(|| {
-            let alternative = if is_open { "" } else { ", or set pve_install_password to the password that you log in with" };
+        (keys.is_empty() && (is_medium_public || !has_password)).then(|| {
+            let alternative = if is_medium_public { "" } else { ", or set pve_install_password to the password that you log in with" };
             format!("no SSH key is set, so the node could not be configured after the installation: set \
                  pve_install_ssh_keys{alternative}")
         })
@@ -188,22 +188,22 @@ impl DesiredNode {
             draft.set("global", "mailto", mail.clone());
         }
         let mut keys: Vec<String> = self.ssh_keys.iter().map(|key| key.trim().to_owned()).collect();
-        let listed = draft.get("global", "root-ssh-keys").and_then(toml::Value::as_array);
-        let listed = listed.into_iter().flatten().filter_map(|key| Some(key.as_str()?.trim().to_owned()));
+        let file_keys = draft.get("global", "root-ssh-keys").and_then(toml::Value::as_array);
+        let file_keys = file_keys.into_iter().flatten().filter_map(|key| Some(key.as_str()?.trim().to_owned()));
         // A template that has not been filled in contains an empty key.
-        for key in listed.filter(|key| !key.is_empty()).collect::<Vec<_>>() {
+        for key in file_keys.filter(|key| !key.is_empty()).collect::<Vec<_>>() {
             if !keys.contains(&key) {
                 keys.push(key);
             }
         }
         draft.set("global", "root-ssh-keys", keys);
-        let given = [("root-password-hashed", &self.password_hash), ("root-password", &self.password)];
-        if let Some((key, Some(password))) = given.into_iter().find(|(_, password)| password.is_some()) {
+        let passwords = [("root-password-hashed", &self.password_hash), ("root-password", &self.password)];
+        if let Some((key, Some(password))) = passwords.into_iter().find(|(_, password)| password.is_some()) {
             draft.remove("global", &["root-password", "root-password-hashed"]);
             draft.set("global", key, password.expose_secret());
         }
         if draft.get("global", "reboot-on-error").is_none() {
-            // After a reboot, the machine would start its previous system or the installer again.
+            // Rebooting after an error would only start the machine's previous system, or the installer again.
             draft.set("global", "reboot-on-error", false);
         }
     }
@@ -214,17 +214,17 @@ impl DesiredNode {
         let Ok(address) = self.address.parse::<IpAddr>() else {
             return Err(format!("address {:?} is not an IP address: set pve_address", self.address));
         };
-        let given = [("gateway", &self.gateway), ("dns", &self.dns)];
-        let is_given = self.network.is_some() || given.iter().any(|(_, value)| value.is_some());
-        if !is_given && draft.text("network", "source").is_none_or(|source| source == "from-dhcp") {
+        let settings = [("gateway", &self.gateway), ("dns", &self.dns)];
+        let has_static_settings = self.network.is_some() || settings.iter().any(|(_, value)| value.is_some());
+        if !has_static_settings && draft.get_str("network", "source").is_none_or(|source| source == "from-dhcp") {
             draft.remove("network", &["cidr", "gateway", "dns", "filter"]);
             draft.set("network", "source", "from-dhcp");
             return Ok(());
         }
-        if is_given {
+        if has_static_settings {
             draft.set("network", "source", "from-answer");
         }
-        for (key, value) in given {
+        for (key, value) in settings {
             if let Some(value) = value {
                 draft.set("network", key, value.clone());
             }
@@ -232,7 +232,7 @@ impl DesiredNode {
         let nic_filter = match (&self.mac, &self.interface) {
             // udev also derives a name for each NIC from its MAC address.
             (Some(mac), _) => {
-                let mac = machine::mac(mac).unwrap_or_default().replace(':', "");
+                let mac = machine::normalise_mac(mac).unwrap_or_default().replace(':', "");
                 Some(("ID_NET_NAME_MAC", format!("*{mac}")))
             }
             (None, Some(interface)) => Some(("INTERFACE", interface.clone())),
@@ -241,7 +241,7 @@ impl DesiredNode {
         if let Some((property, pattern)) = nic_filter {
             draft.set("network", "filter", Table::from_iter([(property.to_owned(), pattern.into())]));
         }
-        let network = self.network.as_deref().or(draft.text("network", "cidr"));
+        let network = self.network.as_deref().or(draft.get_str("network", "cidr"));
         let Some(network) = network else { return Ok(()) };
         let Ok(network) = network.parse::<IpNet>() else {
             return Err(format!("{network:?} is not a network: use the form \"10.10.1.0/24\""));
@@ -256,31 +256,31 @@ impl DesiredNode {
     /// Fills in the disk setup. Returns the number of selected disks, if known.
     fn fill_disks(&self, draft: &mut Draft) -> Result<Option<usize>, String> {
         fill(draft, "disk-setup", "filesystem", self.filesystem.as_deref(), "ext4");
-        let listed = || draft.get("disk-setup", "disk-list")?.clone().try_into::<Value>().ok();
-        let specification = if self.disks.is_null() { listed() } else { Some(self.disks.clone()) };
+        let file_disks = || draft.get("disk-setup", "disk-list")?.clone().try_into::<Value>().ok();
+        let specification = if self.disks.is_null() { file_disks() } else { Some(self.disks.clone()) };
         let inspected = self.ceph.as_ref().map_or(&[][..], |ceph| &ceph.disks);
         let mut count = None;
         if let Some(specification) = specification.filter(|specification| specification.as_array().is_none_or(|names| !names.is_empty()))
         {
-            let selection = choose(&specification, inspected)?;
+            let selection = select(&specification, inspected)?;
             draft.remove("disk-setup", &["disk-list", "filter", "filter-match"]);
             match selection {
                 Selection::Names(names) => {
                     count = Some(names.len());
                     draft.set("disk-setup", "disk-list", names);
                 }
-                Selection::Filter(filter, known) => {
-                    count = known;
+                Selection::Filter(filter, selected_count) => {
+                    count = selected_count;
                     let filter = filter.into_iter().map(|(name, pattern)| (name, pattern.into()));
                     draft.set("disk-setup", "filter", Table::from_iter(filter));
                 }
             }
         }
-        let system = draft.text("disk-setup", "filesystem").unwrap_or_default().to_owned();
-        let options_key = if system == "btrfs" { "btrfs" } else { "zfs" };
+        let filesystem = draft.get_str("disk-setup", "filesystem").unwrap_or_default().to_owned();
+        let options_key = if filesystem == "btrfs" { "btrfs" } else { "zfs" };
         let mut settings =
             draft.get("disk-setup", options_key).and_then(toml::Value::as_table).cloned().unwrap_or_default();
-        let lacks_raid = ["zfs", "btrfs"].contains(&system.as_str()) && !settings.contains_key("raid");
+        let lacks_raid = ["zfs", "btrfs"].contains(&filesystem.as_str()) && !settings.contains_key("raid");
         let default_raid = match count {
             Some(1) => Some("raid0"),
             Some(2) => Some("raid1"),
@@ -311,7 +311,7 @@ impl DesiredNode {
         let host_domain = host.strip_prefix(&self.name).and_then(|rest| rest.strip_prefix('.'));
         let file_domain = match draft.get("global", "fqdn") {
             Some(toml::Value::String(name)) => name.split_once('.').map(|(_, domain)| domain),
-            Some(by_dhcp) => by_dhcp.get("domain").and_then(toml::Value::as_str),
+            Some(dhcp_settings) => dhcp_settings.get("domain").and_then(toml::Value::as_str),
             None => None,
         };
         match self.domain.as_deref().or(host_domain).or(file_domain) {

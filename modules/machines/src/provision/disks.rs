@@ -53,15 +53,15 @@ pub(super) fn ensure_not_mmc(name: &str) -> Result<(), String> {
 /// Converts a disk specification into a selection. Accepts `sda`, `sda,sdb`, `["sda", "sdb"]`, `/dev/disk/by-id/…`,
 /// or properties such as `ID_SERIAL_SHORT=S4XX01`. If the node's disks have been inspected, kernel names are replaced
 /// with stable names.
-pub fn choose(specification: &Value, inspected: &[Disk]) -> Result<Selection, String> {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+pub fn select(specification: &Value, inspected: &[Disk]) -> Result<Selection, String> {
+    let to_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let names: Vec<String> = match specification {
         Value::Object(filter) => {
-            let filter = filter.iter().map(|(name, value)| (name.clone(), text(value)));
+            let filter = filter.iter().map(|(name, value)| (name.clone(), to_text(value)));
             return Ok(Selection::Filter(filter.collect(), None));
         }
-        Value::Array(names) => names.iter().map(text).collect(),
-        other => text(other).split(',').map(str::to_owned).collect(),
+        Value::Array(names) => names.iter().map(to_text).collect(),
+        other => to_text(other).split(',').map(str::to_owned).collect(),
     };
     let names: Vec<String> = names.iter().map(|name| name.trim().to_owned()).collect();
     let stable_name = |name: &String| {
@@ -69,37 +69,37 @@ pub fn choose(specification: &Value, inspected: &[Disk]) -> Result<Selection, St
         let disk = inspected.iter().find(|disk| disk.device == device)?;
         disk.names.first().cloned()
     };
-    let known: Vec<String> = names.iter().map(|name| stable_name(name).unwrap_or_else(|| name.clone())).collect();
-    names.iter().chain(&known).try_for_each(|name| ensure_not_mmc(name))?;
-    if known.iter().all(|name| !name.contains('=') && !name.starts_with("/dev/disk/")) {
-        let bare = names.iter().map(|name| name.trim_start_matches("/dev/").to_owned());
-        return Ok(Selection::Names(bare.collect()));
+    let resolved_names: Vec<String> = names.iter().map(|name| stable_name(name).unwrap_or_else(|| name.clone())).collect();
+    names.iter().chain(&resolved_names).try_for_each(|name| ensure_not_mmc(name))?;
+    if resolved_names.iter().all(|name| !name.contains('=') && !name.starts_with("/dev/disk/")) {
+        let kernel_names = names.iter().map(|name| name.trim_start_matches("/dev/").to_owned());
+        return Ok(Selection::Names(kernel_names.collect()));
     }
-    let alternatives: Option<Vec<Vec<Filter>>> = known.iter().map(|name| filters_for(name)).collect();
+    let alternatives: Option<Vec<Vec<Filter>>> = resolved_names.iter().map(|name| filters_for(name)).collect();
     let Some(alternatives) = alternatives else {
         return Err("some disks are specified by kernel name and others are not: specify all of them by serial number, such \
              as ID_SERIAL_SHORT=S4XX01"
             .to_owned());
     };
-    let count = known.iter().all(|name| !name.contains(['*', '?', '['])).then_some(known.len());
+    let count = resolved_names.iter().all(|name| !name.contains(['*', '?', '['])).then_some(resolved_names.len());
     match merge_filters(&alternatives, &Filter::new()) {
         Some(filter) => Ok(Selection::Filter(filter, count)),
         None => Err(format!(
             "the installer cannot select {} disks by these properties: match all of them with one pattern, such as \
              ID_PATH=pci-0000:00:17.0-ata-[1-4]",
-            known.len()
+            resolved_names.len()
         )),
     }
 }
 
 /// Merges one alternative per disk into a single filter, taking the first combination in which no property needs two
 /// different patterns.
-fn merge_filters(alternatives: &[Vec<Filter>], taken: &Filter) -> Option<Filter> {
-    let Some((first, rest)) = alternatives.split_first() else { return Some(taken.clone()) };
+fn merge_filters(alternatives: &[Vec<Filter>], merged: &Filter) -> Option<Filter> {
+    let Some((first, rest)) = alternatives.split_first() else { return Some(merged.clone()) };
     first.iter().find_map(|alternative| {
-        let is_free = alternative.iter().all(|(name, pattern)| taken.get(name).is_none_or(|other| other == pattern));
-        let joined = is_free.then(|| taken.clone().into_iter().chain(alternative.clone()).collect())?;
-        merge_filters(rest, &joined)
+        let is_compatible = alternative.iter().all(|(name, pattern)| merged.get(name).is_none_or(|other| other == pattern));
+        let combined = is_compatible.then(|| merged.clone().into_iter().chain(alternative.clone()).collect())?;
+        merge_filters(rest, &combined)
     })
 }
 
@@ -119,8 +119,8 @@ fn filters_for(name: &str) -> Option<Vec<Filter>> {
             // Since systemd 254, the namespace number follows the serial number.
             "nvme" => {
                 let with_namespace = format!("*/nvme-{id}_[0-9]*");
-                let short = id.rsplit('_').find(|part| part.len() > 2).unwrap_or(id);
-                vec![filter_of(&[("ID_SERIAL_SHORT", short)]), filter_of(&[("ID_SERIAL", id), ("DEVLINKS", &with_namespace)])]
+                let short_serial = id.rsplit('_').find(|part| part.len() > 2).unwrap_or(id);
+                vec![filter_of(&[("ID_SERIAL_SHORT", short_serial)]), filter_of(&[("ID_SERIAL", id), ("DEVLINKS", &with_namespace)])]
             }
             _ => vec![filter_of(&[("ID_SERIAL", id)])],
         });
@@ -128,13 +128,13 @@ fn filters_for(name: &str) -> Option<Vec<Filter>> {
     let (property, pattern) = name.split_once('=')?;
     let (property, pattern) = (property.trim(), pattern.trim());
     let mut alternatives = vec![filter_of(&[(property, pattern)])];
-    let is_plain = !pattern.contains(['*', '?', '[']);
+    let is_literal = !pattern.contains(['*', '?', '[']);
     match property {
-        "ID_SERIAL_SHORT" if is_plain => {
-            let (end, inner) = (format!("*{pattern}"), format!("*_{pattern}_[0-9]*"));
-            alternatives.push(filter_of(&[("ID_SERIAL", &end), ("DEVLINKS", &inner)]));
+        "ID_SERIAL_SHORT" if is_literal => {
+            let (serial_pattern, link_pattern) = (format!("*{pattern}"), format!("*_{pattern}_[0-9]*"));
+            alternatives.push(filter_of(&[("ID_SERIAL", &serial_pattern), ("DEVLINKS", &link_pattern)]));
         }
-        "ID_PATH" if is_plain => alternatives.push(filter_of(&[("ID_PATH_TAG", &path_tag(pattern))])),
+        "ID_PATH" if is_literal => alternatives.push(filter_of(&[("ID_PATH_TAG", &path_tag(pattern))])),
         _ => {}
     }
     Some(alternatives)
@@ -149,17 +149,17 @@ fn path_tag(path: &str) -> String {
 
 /// Returns the first selector with which the installer might pick the wrong disk. With several properties, each one
 /// matches on its own, and with `filter-match` "all", a disk also matches if it lacks one of them. Several properties
-/// are therefore only trusted if `choose` generated them and counted the disks (`is_counted`).
+/// are therefore only trusted if `select` generated them and counted the disks (`is_counted`).
 pub fn unreliable_selector(disks: &Disks, is_counted: bool) -> Option<String> {
     let is_stable = |(name, pattern): &(&String, &String)| {
         STABLE_PROPERTIES.contains(&name.as_str()) && pattern.chars().any(char::is_alphanumeric)
     };
-    let shown = |(name, pattern): (&String, &String)| format!("{name}={pattern}");
+    let format_selector = |(name, pattern): (&String, &String)| format!("{name}={pattern}");
     if let Some(name) = disks.disk_list.first() {
         return Some(name.clone());
     }
     let unstable = disks.filter.iter().find(|pair| !is_stable(pair));
-    unstable.or(disks.filter.iter().next().filter(|_| disks.filter.len() > 1 && !is_counted)).map(shown)
+    unstable.or(disks.filter.iter().next().filter(|_| disks.filter.len() > 1 && !is_counted)).map(format_selector)
 }
 
 #[cfg(test)]
@@ -174,19 +174,19 @@ mod tests {
 
     #[test]
     fn two_disks_are_selected_by_serial_number_or_port() {
-        let serials = choose(&json!(["ID_SERIAL_SHORT=S1", "ID_SERIAL_SHORT=S2"]), &[]).unwrap();
+        let serials = select(&json!(["ID_SERIAL_SHORT=S1", "ID_SERIAL_SHORT=S2"]), &[]).unwrap();
         let properties = [("ID_SERIAL_SHORT", "S1"), ("ID_SERIAL", "*S2"), ("DEVLINKS", "*_S2_[0-9]*")];
         assert_eq!(serials, Selection::Filter(filter(&properties), Some(2)));
         let ports =
-            choose(&json!("/dev/disk/by-path/pci-0000:00:17.0-ata-1, ID_PATH=pci-0000:00:17.0-ata-2"), &[]);
+            select(&json!("/dev/disk/by-path/pci-0000:00:17.0-ata-1, ID_PATH=pci-0000:00:17.0-ata-2"), &[]);
         let properties = [("ID_PATH", "pci-0000:00:17.0-ata-1"), ("ID_PATH_TAG", "pci-0000_00_17_0-ata-2")];
         assert_eq!(ports.unwrap(), Selection::Filter(filter(&properties), Some(2)));
-        let many: Vec<String> = (1..4).map(|number| format!("ID_SERIAL_SHORT=S{number}")).collect();
-        assert!(choose(&json!(many), &[]).unwrap_err().contains("one pattern"));
+        let three_disks: Vec<String> = (1..4).map(|number| format!("ID_SERIAL_SHORT=S{number}")).collect();
+        assert!(select(&json!(three_disks), &[]).unwrap_err().contains("one pattern"));
         for card in ["mmcblk0", "/dev/disk/by-id/mmc-DG4064_0x1", "DEVNAME=/dev/mmcblk*"] {
-            assert!(choose(&json!(card), &[]).unwrap_err().contains("eMMC"), "{card}");
+            assert!(select(&json!(card), &[]).unwrap_err().contains("eMMC"), "{card}");
         }
-        assert!(choose(&json!(["sda", "ID_SERIAL_SHORT=S1"]), &[]).unwrap_err().contains("others are not"));
+        assert!(select(&json!(["sda", "ID_SERIAL_SHORT=S1"]), &[]).unwrap_err().contains("others are not"));
     }
 
     #[test]
@@ -202,9 +202,9 @@ mod tests {
         ];
         let properties = [("ID_SERIAL", "SSD_S1"), ("ID_SERIAL_SHORT", "S22")];
         assert_eq!(
-            choose(&json!("/dev/sda,nvme0n1"), &inspected).unwrap(),
+            select(&json!("/dev/sda,nvme0n1"), &inspected).unwrap(),
             Selection::Filter(filter(&properties), Some(2))
         );
-        assert_eq!(choose(&json!(["/dev/sda"]), &[]).unwrap(), Selection::Names(vec!["sda".into()]));
+        assert_eq!(select(&json!(["/dev/sda"]), &[]).unwrap(), Selection::Names(vec!["sda".into()]));
     }
 }

@@ -8,7 +8,7 @@ use toml::{Table, Value};
 
 use super::answer::Answer;
 
-/// Tables whose keys are user data instead of part of the format, and are therefore not normalised.
+/// Tables whose keys are user data rather than part of the format, and are therefore not normalised.
 const FREE_FORM_TABLES: [&str; 2] = ["filter", "mapping"];
 
 /// An answer file that may still be incomplete.
@@ -17,11 +17,11 @@ pub struct Draft(Table);
 
 impl Draft {
     /// Parses the user's answer file and normalises its keys.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let table = text.parse::<Table>().map_err(|error| {
-            let before = error.span().and_then(|span| text.get(..span.start));
-            let line = before.map_or(1, |before| before.matches('\n').count() + 1);
+            let preceding_text = error.span().and_then(|span| text.get(..span.start));
+            let line = preceding_text.map_or(1, |preceding_text| preceding_text.matches('\n').count() + 1);
             format!("the answer file is not valid TOML: syntax error in line {line}")
         })?;
         let mut duplicates = Vec::new();
@@ -38,7 +38,7 @@ impl Draft {
     }
 
     /// Returns the value of a key if it is a string.
-    pub fn text(&self, section: &str, key: &str) -> Option<&str> {
+    pub fn get_str(&self, section: &str, key: &str) -> Option<&str> {
         self.get(section, key)?.as_str()
     }
 
@@ -69,9 +69,9 @@ impl Draft {
     }
 
     /// Parses the draft as the installer would, or returns everything that the installer would reject.
-    pub fn answer(&self) -> Result<Answer, Vec<String>> {
-        let known = ["global", "network", "disk-setup", "post-installation-webhook", "first-boot"];
-        let unknown = self.0.keys().filter(|name| !known.contains(&name.as_str()));
+    pub fn to_answer(&self) -> Result<Answer, Vec<String>> {
+        let known_sections = ["global", "network", "disk-setup", "post-installation-webhook", "first-boot"];
+        let unknown = self.0.keys().filter(|name| !known_sections.contains(&name.as_str()));
         let mut problems: Vec<String> = unknown
             .map(|name| format!("the installer does not support section {name:?} in an answer file: remove it"))
             .collect();
@@ -90,8 +90,8 @@ impl Draft {
     /// Deserialises a section. A missing required section is treated as empty, so that its missing keys are reported.
     fn parse_section<T: DeserializeOwned>(&self, name: &str, problems: &mut Vec<String>) -> Option<T> {
         let is_required = ["global", "network", "disk-setup"].contains(&name);
-        let found = self.0.get(name).cloned().or_else(|| is_required.then(|| Table::new().into()))?;
-        T::deserialize(found).map_err(|error| problems.push(describe_error(name, &error))).ok()
+        let section = self.0.get(name).cloned().or_else(|| is_required.then(|| Table::new().into()))?;
+        T::deserialize(section).map_err(|error| problems.push(describe_error(name, &error))).ok()
     }
 
     /// Serialises the draft as TOML.
@@ -104,7 +104,7 @@ impl Draft {
 /// value.
 fn describe_error(section: &str, error: &toml::de::Error) -> String {
     let message = error.message();
-    let key_after = |start: &str| message.strip_prefix(start)?.split('`').next();
+    let key_after = |prefix: &str| message.strip_prefix(prefix)?.split('`').next();
     if let Some(key) = key_after("unknown field `") {
         return format!(
             "the installer does not support {key:?} in [{section}] of an answer file: remove the key or correct its \
@@ -114,8 +114,8 @@ fn describe_error(section: &str, error: &toml::de::Error) -> String {
     if let Some(key) = key_after("missing field `") {
         return format!("[{section}] in the answer file is missing {key:?}");
     }
-    let whole = error.to_string();
-    let key = whole.rsplit_once("in `").and_then(|(_, key)| key.split('`').next()).unwrap_or("a key");
+    let full_message = error.to_string();
+    let key = full_message.rsplit_once("in `").and_then(|(_, key)| key.split('`').next()).unwrap_or("a key");
     let expected = message.rsplit_once("expected ").map_or("a different value", |(_, expected)| expected);
     format!("{key} in [{section}] of the answer file is not valid: expected {expected}")
 }
@@ -123,18 +123,18 @@ fn describe_error(section: &str, error: &toml::de::Error) -> String {
 /// Converts keys to their current spelling, with hyphens in place of the underscores that were used until 8.4. Keys
 /// that appear in both spellings are added to `duplicates`.
 fn normalise_keys(table: Table, duplicates: &mut Vec<String>) -> Table {
-    let mut new = Table::new();
+    let mut normalised = Table::new();
     for (key, value) in table {
         let key = key.replace('_', "-");
         let value = match value {
             Value::Table(inner) if !FREE_FORM_TABLES.contains(&key.as_str()) => normalise_keys(inner, duplicates).into(),
             other => other,
         };
-        if new.insert(key.clone(), value).is_some() {
+        if normalised.insert(key.clone(), value).is_some() {
             duplicates.push(key);
         }
     }
-    new
+    normalised
 }
 
 #[cfg(test)]
@@ -147,8 +147,8 @@ mod tests {
             "\u{feff}[global]\r\nroot_ssh_keys = []\r\nreboot-mode = 'power-off'\r\n[disk-setup]\r\nfilter.ID_SERIAL_SHORT = \"S1\"\r\n",
             "global.root-ssh-keys = []\nglobal.reboot_mode = \"power-off\"\n[disk_setup.filter]\nID_SERIAL_SHORT = \"S1\"",
         ] {
-            let draft = Draft::read(text).unwrap();
-            assert_eq!(draft.text("global", "reboot-mode"), Some("power-off"));
+            let draft = Draft::parse(text).unwrap();
+            assert_eq!(draft.get_str("global", "reboot-mode"), Some("power-off"));
             assert!(draft.get("global", "root-ssh-keys").is_some());
             let filter = draft.get("disk-setup", "filter").unwrap();
             assert_eq!(filter["ID_SERIAL_SHORT"].as_str(), Some("S1"));
@@ -157,8 +157,8 @@ mod tests {
 
     #[test]
     fn errors_do_not_quote_values_from_the_file() {
-        let problem = |text: &str| match Draft::read(text) {
-            Ok(draft) => draft.answer().unwrap_err().join("\n"),
+        let problem = |text: &str| match Draft::parse(text) {
+            Ok(draft) => draft.to_answer().unwrap_err().join("\n"),
             Err(problem) => problem,
         };
         assert!(problem("[global]\nroot-password = Secret1\n").contains("in line 2"));
@@ -182,7 +182,7 @@ mod tests {
         draft.set("global", "mailto", special);
         let text = draft.to_toml();
         assert_eq!(
-            Draft::read(secrecy::ExposeSecret::expose_secret(&text)).unwrap().text("global", "mailto"),
+            Draft::parse(secrecy::ExposeSecret::expose_secret(&text)).unwrap().get_str("global", "mailto"),
             Some(special)
         );
     }

@@ -57,9 +57,9 @@ pub struct InstallJob {
     pub serial: Option<String>,
     /// MAC addresses of the other nodes. A machine with one of them never matches this job, whatever serial number it
     /// reports.
-    pub others: Vec<String>,
+    #[serde(rename = "others")] pub other_macs: Vec<String>,
     /// Whether the machine keeps the address that it gets from DHCP, which must then equal `address`.
-    pub is_by_dhcp: bool,
+    #[serde(rename = "is_by_dhcp")] pub uses_dhcp: bool,
     /// The answer file. It is removed once the machine has fetched it.
     #[serde(serialize_with = "expose")]
     pub answer: Option<SecretString>,
@@ -68,29 +68,29 @@ pub struct InstallJob {
     pub token: Option<SecretString>,
     /// Whether the installation medium is readable by others, in which case its token does not authenticate the
     /// machine.
-    pub is_open: bool,
+    #[serde(rename = "is_open")] pub is_medium_public: bool,
     /// Number of requests with the right MAC address but a wrong serial number.
-    pub misses: u32,
+    #[serde(rename = "misses")] pub wrong_serial_count: u32,
     /// Timeouts for the stages of the installation.
-    pub limits: Timeouts,
+    #[serde(rename = "limits")] pub timeouts: Timeouts,
     /// Time at which the node was armed. All times in this struct are in seconds since 1970.
-    pub armed: u64,
+    #[serde(rename = "armed")] pub armed_at: u64,
     /// Time at which the machine fetched the answer file.
-    pub taken: Option<u64>,
+    #[serde(rename = "taken")] pub fetched_at: Option<u64>,
     /// Time at which the machine reported that the installation had finished.
-    pub reported: Option<u64>,
+    #[serde(rename = "reported")] pub reported_at: Option<u64>,
     /// SSH host keys that the machine reported, each as type and key.
     pub host_keys: Vec<String>,
     /// Time at which a later run restarted the wait for the node's API.
-    pub awaited: Option<u64>,
+    #[serde(rename = "awaited")] pub boot_wait_restarted_at: Option<u64>,
     /// What prevents the node from coming up, with a remedy.
     pub obstacle: Option<String>,
     /// Time at which the node's API first responded.
-    pub up: Option<u64>,
+    #[serde(rename = "up")] pub ready_at: Option<u64>,
     /// Description of the most recent event.
-    pub seen: String,
+    #[serde(rename = "seen")] pub last_event: String,
     /// The most recent refusal of a request for the answer file, with a remedy.
-    pub refused: Option<String>,
+    #[serde(rename = "refused")] pub last_refusal: Option<String>,
 }
 
 fn expose<S: serde::Serializer>(secret: &Option<SecretString>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -100,10 +100,10 @@ fn expose<S: serde::Serializer>(secret: &Option<SecretString>, serializer: S) ->
 impl InstallJob {
     /// Returns the phase of the job at time `now`.
     pub fn phase(&self, now: u64) -> Phase {
-        let (started, limit) = self.current_stage();
-        match (self.up, self.taken) {
+        let (started_at, timeout) = self.current_stage();
+        match (self.ready_at, self.fetched_at) {
             (Some(_), _) => Phase::Ready,
-            _ if now > started.saturating_add(limit) => Phase::Failed,
+            _ if now > started_at.saturating_add(timeout) => Phase::Failed,
             (None, None) => Phase::Waiting,
             (None, Some(_)) => Phase::Installing,
         }
@@ -111,60 +111,60 @@ impl InstallJob {
 
     /// Returns the seconds that remain for the current stage.
     pub fn remaining_seconds(&self, now: u64) -> u64 {
-        let (started, limit) = self.current_stage();
-        started.saturating_add(limit).saturating_sub(now)
+        let (started_at, timeout) = self.current_stage();
+        started_at.saturating_add(timeout).saturating_sub(now)
     }
 
     /// Returns the start time and the timeout of the current stage.
     fn current_stage(&self) -> (u64, u64) {
-        match (self.taken, self.reported) {
-            (None, _) => (self.armed, self.limits.start),
-            (Some(taken), None) => (taken, self.limits.install),
-            (_, Some(reported)) => (self.awaited.unwrap_or(reported), self.limits.boot),
+        match (self.fetched_at, self.reported_at) {
+            (None, _) => (self.armed_at, self.timeouts.start),
+            (Some(fetched_at), None) => (fetched_at, self.timeouts.install),
+            (_, Some(reported_at)) => (self.boot_wait_restarted_at.unwrap_or(reported_at), self.timeouts.boot),
         }
     }
 
     /// Describes what the job is waiting for or what has failed, followed by the most recent event.
     pub fn detail(&self, now: u64) -> String {
-        let (awaited, limit) = match (self.taken, self.reported) {
-            _ if self.up.is_some() => return self.seen.clone(),
-            (None, _) if self.refused.is_some() => ("the answer file has not been given to any machine", self.limits.start),
-            (None, _) => ("the machine has not requested its answer file", self.limits.start),
-            (Some(_), None) => ("the machine has not reported a finished installation", self.limits.install),
-            (_, Some(_)) => ("the node is installed, but its API has not responded", self.limits.boot),
+        let (pending, timeout) = match (self.fetched_at, self.reported_at) {
+            _ if self.ready_at.is_some() => return self.last_event.clone(),
+            (None, _) if self.last_refusal.is_some() => ("the answer file has not been given to any machine", self.timeouts.start),
+            (None, _) => ("the machine has not requested its answer file", self.timeouts.start),
+            (Some(_), None) => ("the machine has not reported a finished installation", self.timeouts.install),
+            (_, Some(_)) => ("the node is installed, but its API has not responded", self.timeouts.boot),
         };
-        let when = match self.phase(now) {
+        let time_note = match self.phase(now) {
             // The job was ended before its deadline.
-            Phase::Failed if limit == 0 => String::new(),
-            Phase::Failed => format!(" within {} min", limit.div_ceil(60)),
+            Phase::Failed if timeout == 0 => String::new(),
+            Phase::Failed => format!(" within {} min", timeout.div_ceil(60)),
             _ => " yet".to_owned(),
         };
-        let message = if self.taken.is_none() { &self.refused } else { &self.obstacle };
+        let message = if self.fetched_at.is_none() { &self.last_refusal } else { &self.obstacle };
         let message = message.as_ref().map_or_else(String::new, |message| format!("; {message}"));
-        format!("{awaited}{when}{message}; last event: {}", self.seen)
+        format!("{pending}{time_note}{message}; last event: {}", self.last_event)
     }
 
     /// Returns whether a machine with these MAC addresses and serial numbers matches the job. If the job has both
     /// identifiers, both must match.
     pub fn matches_machine(&self, macs: &[String], serials: &[String]) -> bool {
-        let matches_any = |known: &Option<String>, reported: &[String]| {
-            known.as_ref().is_none_or(|known| reported.contains(known))
+        let matches_any = |expected: &Option<String>, reported: &[String]| {
+            expected.as_ref().is_none_or(|expected| reported.contains(expected))
         };
-        let is_known = self.mac.is_some() || self.serial.is_some();
-        let is_other = macs.iter().any(|mac| self.others.contains(mac));
-        is_known && !is_other && matches_any(&self.mac, macs) && matches_any(&self.serial, serials)
+        let has_identifier = self.mac.is_some() || self.serial.is_some();
+        let is_other_node = macs.iter().any(|mac| self.other_macs.contains(mac));
+        has_identifier && !is_other_node && matches_any(&self.mac, macs) && matches_any(&self.serial, serials)
     }
 
     /// Records the most recent event.
     pub fn record_event(&mut self, now: u64, event: &str) {
-        self.seen = format!("{event} ({})", format_utc(now));
+        self.last_event = format!("{event} ({})", format_utc(now));
     }
 
     /// Records a refused request. The refusal remains visible until the machine fetches its answer file, even after
     /// later events.
     pub fn record_refusal(&mut self, now: u64, reason: String) {
         self.record_event(now, "a request was refused");
-        self.refused = Some(reason);
+        self.last_refusal = Some(reason);
     }
 
     /// Writes the job to its file.
@@ -187,7 +187,7 @@ pub fn lock(node: &Node) -> anyhow::Result<Lock> {
 }
 
 /// Loads all jobs, sorted by node name.
-pub fn all(node: &Node) -> anyhow::Result<Vec<InstallJob>> {
+pub fn load_all(node: &Node) -> anyhow::Result<Vec<InstallJob>> {
     let mut jobs = Vec::new();
     for name in node.list(JOBS_DIR)?.iter().filter(|name| name.ends_with(".json") && !name.starts_with('.')) {
         let path = format!("{JOBS_DIR}/{name}");
@@ -204,11 +204,11 @@ pub fn all(node: &Node) -> anyhow::Result<Vec<InstallJob>> {
 pub fn drop_expired(node: &Node) -> anyhow::Result<()> {
     let now = now(node);
     let is_expired = |job: &InstallJob| job.answer.is_some() && job.phase(now) == Phase::Failed;
-    if !all(node)?.iter().any(is_expired) {
+    if !load_all(node)?.iter().any(is_expired) {
         return Ok(());
     }
     let _lock = lock(node)?;
-    for mut job in all(node)?.into_iter().filter(is_expired) {
+    for mut job in load_all(node)?.into_iter().filter(is_expired) {
         (job.answer, job.token) = (None, None);
         job.save(node)?;
     }
@@ -217,9 +217,9 @@ pub fn drop_expired(node: &Node) -> anyhow::Result<()> {
 
 /// Restarts the boot timeout of a node that is installed but has not come up.
 pub fn restart_boot_timeout(node: &Node, name: &str) -> anyhow::Result<()> {
-    let Some(mut job) = all(node)?.into_iter().find(|job| job.name == name) else { return Ok(()) };
-    if job.reported.is_some() && job.phase(now(node)) == Phase::Failed {
-        job.awaited = Some(now(node));
+    let Some(mut job) = load_all(node)?.into_iter().find(|job| job.name == name) else { return Ok(()) };
+    if job.reported_at.is_some() && job.phase(now(node)) == Phase::Failed {
+        job.boot_wait_restarted_at = Some(now(node));
         job.save(node)?;
     }
     Ok(())
@@ -227,13 +227,13 @@ pub fn restart_boot_timeout(node: &Node, name: &str) -> anyhow::Result<()> {
 
 /// Cancels the installation of a node. The job is kept, so that a caller that is waiting for it sees the outcome.
 pub fn disarm(node: &Node, name: &str) -> anyhow::Result<()> {
-    let Some(mut job) = all(node)?.into_iter().find(|job| job.name == name) else { return Ok(()) };
-    (job.answer, job.token, job.armed, job.limits.start) = (None, None, 0, 0);
+    let Some(mut job) = load_all(node)?.into_iter().find(|job| job.name == name) else { return Ok(()) };
+    (job.answer, job.token, job.armed_at, job.timeouts.start) = (None, None, 0, 0);
     job.record_event(now(node), "a later run no longer listed the node for installation");
     job.save(node)
 }
 
 /// Normalises a MAC address and a serial number to the form in which they are stored and compared.
 pub fn normalise_identifiers(mac: Option<&str>, serial: Option<&str>) -> (Option<String>, Option<String>) {
-    (mac.and_then(machine::mac), serial.and_then(machine::serial))
+    (mac.and_then(machine::normalise_mac), serial.and_then(machine::normalise_serial))
 }

@@ -1,7 +1,7 @@
 //! Normalises the identifiers of a machine: MAC addresses, serial numbers and UUIDs.
 
 /// Converts a MAC address in any common notation to the one that Linux uses.
-pub fn mac(text: &str) -> Option<String> {
+pub fn normalise_mac(text: &str) -> Option<String> {
     let text = text.trim().to_lowercase().replace("%3a", ":");
     let digits: Vec<char> = text.chars().filter(|character| !":-.".contains(*character)).collect();
     let is_valid = digits.len() == 12 && digits.iter().all(char::is_ascii_hexdigit);
@@ -11,7 +11,7 @@ pub fn mac(text: &str) -> Option<String> {
 
 /// Normalises a serial number or UUID for comparison. Returns `None` for a placeholder that manufacturers leave on many
 /// boards.
-pub fn serial(text: &str) -> Option<String> {
+pub fn normalise_serial(text: &str) -> Option<String> {
     const PLACEHOLDERS: [&str; 12] = [
         "none",
         "n/a",
@@ -49,9 +49,9 @@ fn is_placeholder_uuid(text: &str) -> bool {
     }
     let digits: Vec<u32> = text.chars().filter_map(|character| character.to_digit(16)).collect();
     let digits: Vec<u32> = digits.into_iter().skip_while(|digit| *digit == 0).collect();
-    let is_next = |pair: &&[u32]| pair[1] == pair[0] || pair[1] == pair[0] + 1;
-    let next = digits.windows(2).filter(is_next).count();
-    text == DELL_PLACEHOLDER || next * 2 >= digits.len().saturating_sub(1)
+    let is_sequential = |pair: &&[u32]| pair[1] == pair[0] || pair[1] == pair[0] + 1;
+    let sequential_pairs = digits.windows(2).filter(is_sequential).count();
+    text == DELL_PLACEHOLDER || sequential_pairs * 2 >= digits.len().saturating_sub(1)
 }
 
 #[cfg(test)]
@@ -63,14 +63,14 @@ mod tests {
         for text in
             ["52:54:00:12:00:AB", "52-54-00-12-00-ab", "5254.0012.00ab", "52%3A54%3a00%3a12%3a00%3aab"]
         {
-            assert_eq!(mac(text).as_deref(), Some("52:54:00:12:00:ab"), "{text}");
+            assert_eq!(normalise_mac(text).as_deref(), Some("52:54:00:12:00:ab"), "{text}");
         }
         for text in ["", "52:54:00:12:00", "52:54:00:12:00:ag", "52:54:00:12:00:ab:cd", "../x"] {
-            assert_eq!(mac(text), None, "{text}");
+            assert_eq!(normalise_mac(text), None, "{text}");
         }
-        assert_eq!(serial(" ABC123 ").as_deref(), Some("abc123"));
+        assert_eq!(normalise_serial(" ABC123 ").as_deref(), Some("abc123"));
         assert!(
-            ["", "To Be Filled By O.E.M.", "0000-0000", "None"].iter().all(|text| serial(text).is_none())
+            ["", "To Be Filled By O.E.M.", "0000-0000", "None"].iter().all(|text| normalise_serial(text).is_none())
         );
     }
 
@@ -87,7 +87,7 @@ mod tests {
             "XXXXXXXXXX",
             "N/A",
         ] {
-            assert_eq!(serial(text), None, "{text}");
+            assert_eq!(normalise_serial(text), None, "{text}");
         }
         for text in [
             "4c4c4544-0042-3010-8054-b7c04f4e4d32",
@@ -96,7 +96,7 @@ mod tests {
             "CZJ1112223",
             "7GHHHH2",
         ] {
-            assert!(serial(text).is_some(), "{text}");
+            assert!(normalise_serial(text).is_some(), "{text}");
         }
     }
 }

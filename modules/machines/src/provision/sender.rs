@@ -17,21 +17,21 @@ const ARP_TABLE: &str = "/proc/net/arp";
 /// is sufficient evidence, because a machine does not reveal it to the network. A UUID is not, because firmware
 /// broadcasts it during a network boot.
 pub fn rejection_reason(node: &Node, job: &InstallJob, peer: IpAddr) -> anyhow::Result<Option<String>> {
-    if !job.is_open || job.serial.as_ref().is_some_and(|serial| !machine::is_uuid(serial)) {
+    if !job.is_medium_public || job.serial.as_ref().is_some_and(|serial| !machine::is_uuid(serial)) {
         return Ok(None);
     }
     let sender_mac = peer_mac(node, peer)?;
     if sender_mac.is_some() && sender_mac == job.mac {
         return Ok(None);
     }
-    let from = match sender_mac {
+    let origin = match sender_mac {
         Some(sender_mac) => format!("from the NIC {sender_mac}"),
         None if peer.is_ipv6() => "over IPv6, which does not reveal the NIC".to_owned(),
         None => "through a router".to_owned(),
     };
     let expected = job.mac.as_deref().map_or_else(String::new, |mac| format!(", not from {mac}"));
     Ok(Some(format!(
-        "{peer} was refused because others can read the installation medium and the request came {from}{expected}: if \
+        "{peer} was refused because others can read the installation medium and the request came {origin}{expected}: if \
          this is the right machine, set pve_install_serial to its serial number, run sddc.pve.provision again, and \
          restart the machine"
     )))
@@ -47,5 +47,5 @@ pub fn peer_mac(node: &Node, peer: IpAddr) -> anyhow::Result<Option<String>> {
 fn mac_in_table(table: &str, peer: IpAddr) -> Option<String> {
     let lines = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let mut entries = lines.filter(|columns| columns.first().is_some_and(|address| address.parse() == Ok(peer)));
-    machine::mac(entries.next()?.get(3)?)
+    machine::normalise_mac(entries.next()?.get(3)?)
 }

@@ -64,24 +64,24 @@ struct Nic {
 }
 
 /// Handles a request, and logs the peer and the outcome to the systemd journal.
-pub fn handle_request(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> Response {
-    let response = route(node, config, call).unwrap_or_else(|error| {
+pub fn handle_request(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> Response {
+    let response = route(node, config, request).unwrap_or_else(|error| {
         eprintln!("{error:#}");
         Response::text(500, "the service cannot read or write its installation jobs: see its systemd journal")
     });
     // Only the first path segment is logged, because a token may follow it.
-    let endpoint = call.path.split('/').nth(1).unwrap_or_default();
+    let endpoint = request.path.split('/').nth(1).unwrap_or_default();
     if endpoint != "api" {
         let reason = if response.status < 400 { "" } else { response.body.expose_secret().trim_end() };
         let endpoint: String = endpoint.chars().filter(|character| character.is_ascii_alphanumeric()).take(16).collect();
-        eprintln!("{}: {endpoint}: {} {reason}", call.peer, response.status);
+        eprintln!("{}: {endpoint}: {} {reason}", request.peer, response.status);
     }
     response
 }
 
-fn route(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyhow::Result<Response> {
-    let segments: Vec<&str> = call.path.trim_matches('/').split('/').collect();
-    let (method, is_secret) = match segments.as_slice() {
+fn route(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> anyhow::Result<Response> {
+    let segments: Vec<&str> = request.path.trim_matches('/').split('/').collect();
+    let (method, requires_tls) = match segments.as_slice() {
         ["answer"] | ["installed", _] | ["installed", _, _] => ("POST", true),
         ["boot", _] | ["api", "status"] => ("GET", false),
         _ => {
@@ -91,22 +91,22 @@ fn route(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyhow::Res
             ));
         }
     };
-    if call.method != method {
+    if request.method != method {
         return Ok(Response::text(405, format!("this path only accepts {method}")));
     }
-    if is_secret && !call.is_tls {
+    if requires_tls && !request.is_tls {
         return Ok(Response::text(403, "this path is only served over HTTPS"));
     }
     match segments.as_slice() {
-        ["answer"] => serve_answer(node, config, call),
-        ["installed", name, rest @ ..] => receive_report(node, name, rest.first().copied(), call),
-        ["boot", mac] => serve_boot_script(node, config, mac, call.peer),
+        ["answer"] => serve_answer(node, config, request),
+        ["installed", name, rest @ ..] => receive_report(node, name, rest.first().copied(), request),
+        ["boot", mac] => serve_boot_script(node, config, mac, request.peer),
         _ => serve_status(node),
     }
 }
 
-fn serve_answer(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyhow::Result<Response> {
-    let Ok(machine) = serde_json::from_slice::<Machine>(&call.body) else {
+fn serve_answer(node: &Node, config: &ServiceConfig, request: &HttpRequest) -> anyhow::Result<Response> {
+    let Ok(machine) = serde_json::from_slice::<Machine>(&request.body) else {
         return Ok(Response::text(
             400,
             "the request is not in the format of the Proxmox VE installer: expected JSON with dmi and \
@@ -114,53 +114,53 @@ fn serve_answer(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyh
         ));
     };
     let macs: Vec<String> =
-        machine.network_interfaces.iter().filter_map(|nic| machine::mac(&nic.mac)).collect();
+        machine.network_interfaces.iter().filter_map(|nic| machine::normalise_mac(&nic.mac)).collect();
     let System { serial, uuid } = &machine.dmi.system;
-    let serials: Vec<String> = [serial, uuid].into_iter().filter_map(|text| machine::serial(text)).collect();
+    let serials: Vec<String> = [serial, uuid].into_iter().filter_map(|text| machine::normalise_serial(text)).collect();
     if macs.is_empty() && serials.is_empty() {
         return Ok(Response::text(400, "the request has neither a MAC address nor a serial number"));
     }
     let has_valid_token = config
         .token
         .as_ref()
-        .is_none_or(|token| call.bearer.as_ref().is_some_and(|presented| token_matches(token, presented.expose_secret())));
+        .is_none_or(|token| request.bearer.as_ref().is_some_and(|presented| token_matches(token, presented.expose_secret())));
     let _lock = job::lock(node)?;
     let now = job::now(node);
-    let (found, others): (Vec<InstallJob>, Vec<InstallJob>) =
-        job::all(node)?.into_iter().partition(|job| job.matches_machine(&macs, &serials));
-    let Some(known) = found.first().map(|job| job.name.clone()) else {
+    let (matching, other_jobs): (Vec<InstallJob>, Vec<InstallJob>) =
+        job::load_all(node)?.into_iter().partition(|job| job.matches_machine(&macs, &serials));
+    let Some(node_name) = matching.first().map(|job| job.name.clone()) else {
         let has_same_mac = |job: &InstallJob| {
             job.phase(now) == Phase::Waiting && job.mac.as_ref().is_some_and(|mac| macs.contains(mac))
         };
-        if let Some(job) = others.into_iter().find(has_same_mac).filter(|_| has_valid_token) {
-            return handle_wrong_serial(node, job, now, call.peer);
+        if let Some(job) = other_jobs.into_iter().find(has_same_mac).filter(|_| has_valid_token) {
+            return handle_wrong_serial(node, job, now, request.peer);
         }
         return Ok(Response::text(
             404,
             format!("no node is to be installed on a machine with {}", macs.join(", ")),
         ));
     };
-    let installed = found.iter().find(|job| job.reported.is_some()).cloned();
-    let is_in_progress = |job: &&InstallJob| job.phase(now) == Phase::Installing && job.reported.is_none();
-    let in_progress = found.iter().find(is_in_progress).cloned();
+    let installed = matching.iter().find(|job| job.reported_at.is_some()).cloned();
+    let is_in_progress = |job: &&InstallJob| job.phase(now) == Phase::Installing && job.reported_at.is_none();
+    let in_progress = matching.iter().find(is_in_progress).cloned();
     let mut armed: Vec<InstallJob> =
-        found.into_iter().filter(|job| job.phase(now) == Phase::Waiting).collect();
+        matching.into_iter().filter(|job| job.phase(now) == Phase::Waiting).collect();
     let Some(mut job) = armed.pop() else {
         let is_trusted =
-            |job: &InstallJob| sender::rejection_reason(node, job, call.peer).is_ok_and(|reason| reason.is_none());
+            |job: &InstallJob| sender::rejection_reason(node, job, request.peer).is_ok_and(|reason| reason.is_none());
         if let Some(mut interrupted) = in_progress.filter(|job| has_valid_token && is_trusted(job)) {
             // Failing the job lets the next run arm the node again. If the machine still sends its report, it counts as
             // installed.
-            interrupted.limits.install = 0;
-            interrupted.record_event(now, &format!("{} requested the answer file again, so its installation was interrupted", call.peer));
+            interrupted.timeouts.install = 0;
+            interrupted.record_event(now, &format!("{} requested the answer file again, so its installation was interrupted", request.peer));
             interrupted.save(node)?;
         }
         if let Some(installed) = installed {
-            return handle_repeated_boot(node, installed, now, has_valid_token, call.peer);
+            return handle_repeated_boot(node, installed, now, has_valid_token, request.peer);
         }
         return Ok(Response::text(
             403,
-            format!("{known} is not armed for installation: list it in pve_reinstall and run sddc.pve.provision"),
+            format!("{node_name} is not armed for installation: list it in pve_reinstall and run sddc.pve.provision"),
         ));
     };
     if let Some(other) = armed.pop() {
@@ -170,7 +170,7 @@ fn serve_answer(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyh
         ));
     }
     if !has_valid_token {
-        job.record_refusal(now, format!("{} sent a request without the correct token: prepare its installation medium again", call.peer));
+        job.record_refusal(now, format!("{} sent a request without the correct token: prepare its installation medium again", request.peer));
         job.save(node)?;
         return Ok(Response::text(
             401,
@@ -178,19 +178,19 @@ fn serve_answer(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyh
              sddc.pve.provision prints, or set pve_install_token to false for an installer older than 9.2",
         ));
     }
-    if let Some(reason) = sender::rejection_reason(node, &job, call.peer)? {
+    if let Some(reason) = sender::rejection_reason(node, &job, request.peer)? {
         let response = Response::text(403, format!("the answer file for {} is withheld: {reason}", job.name));
         job.record_refusal(now, reason);
         job.save(node)?;
         return Ok(response);
     }
-    if job.is_by_dhcp && job.address.parse() != Ok(call.peer) {
+    if job.uses_dhcp && job.address.parse() != Ok(request.peer) {
         // The installer would configure this address permanently.
         let reason = format!(
             "DHCP assigned {} to the machine, but the inventory has {}: reserve the inventory address in your DHCP \
              server, or set pve_install_network, pve_install_gateway and pve_install_dns. Then run sddc.pve.provision \
              again and restart the machine",
-            call.peer, job.address
+            request.peer, job.address
         );
         let response = Response::text(403, format!("the answer file for {} is withheld: {reason}", job.name));
         job.record_refusal(now, reason);
@@ -200,8 +200,8 @@ fn serve_answer(node: &Node, config: &ServiceConfig, call: &HttpRequest) -> anyh
     let Some(text) = job.answer.take() else {
         return Ok(Response::text(403, format!("the answer file for {} is no longer available: arm the node again", job.name)));
     };
-    job.taken = Some(now);
-    job.record_event(now, &format!("{} fetched the answer file", call.peer));
+    job.fetched_at = Some(now);
+    job.record_event(now, &format!("{} fetched the answer file", request.peer));
     // The job is saved before the response is sent, so that the answer file is never served twice, whatever happens to
     // the connection.
     job.save(node)?;
@@ -218,7 +218,7 @@ fn handle_repeated_boot(
     peer: IpAddr,
 ) -> anyhow::Result<Response> {
     let remedy = "remove the installation medium or set the machine to boot from its disk first, then restart it";
-    if has_valid_token && job.up.is_none() {
+    if has_valid_token && job.ready_at.is_none() {
         job.obstacle = Some(format!("the machine booted the installation medium again: {remedy}"));
         job.record_event(now, &format!("{peer} requested an answer file again"));
         job.save(node)?;
@@ -228,13 +228,13 @@ fn handle_repeated_boot(
 
 /// Handles a request that has the MAC address of a job's machine but a different serial number.
 fn handle_wrong_serial(node: &Node, mut job: InstallJob, now: u64, peer: IpAddr) -> anyhow::Result<Response> {
-    job.misses += 1;
+    job.wrong_serial_count += 1;
     job.record_refusal(
         now,
         format!("{peer} sent the node's MAC address with a different serial number: correct pve_install_serial"),
     );
-    if job.misses >= MAX_WRONG_SERIALS {
-        (job.answer, job.token, job.armed, job.limits.start) = (None, None, 0, 0);
+    if job.wrong_serial_count >= MAX_WRONG_SERIALS {
+        (job.answer, job.token, job.armed_at, job.timeouts.start) = (None, None, 0, 0);
         job.record_refusal(now, format!("{peer} tried {MAX_WRONG_SERIALS} wrong serial numbers, so the answer file was discarded"));
     }
     job.save(node)?;
@@ -244,16 +244,16 @@ fn handle_wrong_serial(node: &Node, mut job: InstallJob, now: u64, peer: IpAddr)
     ))
 }
 
-fn receive_report(node: &Node, name: &str, shown: Option<&str>, call: &HttpRequest) -> anyhow::Result<Response> {
-    let Ok(report) = serde_json::from_slice::<Value>(&call.body) else {
+fn receive_report(node: &Node, name: &str, presented: Option<&str>, request: &HttpRequest) -> anyhow::Result<Response> {
+    let Ok(report) = serde_json::from_slice::<Value>(&request.body) else {
         return Ok(Response::text(400, "the report is not valid JSON"));
     };
-    let shown = shown.or(report["token"].as_str()).unwrap_or_default();
+    let presented = presented.or(report["token"].as_str()).unwrap_or_default();
     let _lock = job::lock(node)?;
     let now = job::now(node);
-    let job = job::all(node)?.into_iter().find(|job| job.name == name);
+    let job = job::load_all(node)?.into_iter().find(|job| job.name == name);
     let Some((mut job, true)) = job.map(|job| {
-        let has_valid_token = job.token.as_ref().is_some_and(|token| token_matches(token, shown));
+        let has_valid_token = job.token.as_ref().is_some_and(|token| token_matches(token, presented));
         (job, has_valid_token)
     }) else {
         return Ok(Response::text(
@@ -261,7 +261,7 @@ fn receive_report(node: &Node, name: &str, shown: Option<&str>, call: &HttpReque
             "the report does not contain the token of a node that is being installed",
         ));
     };
-    if job.taken.is_none() || job.reported.is_some() {
+    if job.fetched_at.is_none() || job.reported_at.is_some() {
         return Ok(Response::text(409, format!("no report is expected from {name}")));
     }
     let keys = report["ssh-public-host-keys"].as_object().into_iter().flatten();
@@ -270,16 +270,16 @@ fn receive_report(node: &Node, name: &str, shown: Option<&str>, call: &HttpReque
     if job.host_keys.is_empty() {
         return Ok(Response::text(400, "the report contains no SSH host key"));
     }
-    job.reported = Some(now);
+    job.reported_at = Some(now);
     job.token = None;
     if report["reboot-mode"] == "power-off" {
         job.obstacle =
             Some("the machine powered itself off: remove the installation medium and power the machine on".to_owned());
     }
-    let shown: Vec<&str> = keys.iter().map(|key| key.fingerprint.as_str()).collect();
+    let fingerprints: Vec<&str> = keys.iter().map(|key| key.fingerprint.as_str()).collect();
     job.record_event(
         now,
-        &format!("{} reported a finished installation, with host key {}", call.peer, shown.join(", ")),
+        &format!("{} reported a finished installation, with host key {}", request.peer, fingerprints.join(", ")),
     );
     job.save(node)?;
     Ok(Response::text(200, "thank you"))
@@ -290,13 +290,13 @@ fn token_matches(token: &SecretString, presented: &str) -> bool {
 }
 
 fn serve_boot_script(node: &Node, config: &ServiceConfig, mac: &str, peer: IpAddr) -> anyhow::Result<Response> {
-    let Some(mac) = machine::mac(mac) else {
+    let Some(mac) = machine::normalise_mac(mac) else {
         return Ok(Response::text(400, "this is not a MAC address: request /boot/${net0/mac}"));
     };
     let _lock = job::lock(node)?;
     let now = job::now(node);
     let is_armed_for_mac = |job: &InstallJob| job.mac.as_ref() == Some(&mac) && job.phase(now) == Phase::Waiting;
-    let script = match (job::all(node)?.into_iter().find(is_armed_for_mac), &config.medium) {
+    let script = match (job::load_all(node)?.into_iter().find(is_armed_for_mac), &config.medium) {
         (Some(mut job), Some(medium)) => {
             job.record_event(now, &format!("{peer} fetched the installer's boot script"));
             job.save(node)?;
@@ -316,7 +316,7 @@ fn serve_boot_script(node: &Node, config: &ServiceConfig, mac: &str, peer: IpAdd
 fn serve_status(node: &Node) -> anyhow::Result<Response> {
     let now = job::now(node);
     let nodes =
-        job::all(node)?.into_iter().map(|job| json!({"name": job.name, "status": job.phase(now)}));
+        job::load_all(node)?.into_iter().map(|job| json!({"name": job.name, "status": job.phase(now)}));
     let body = json!({"nodes": nodes.collect::<Vec<_>>()}).to_string() + "\n";
     Ok(Response { status: 200, content_type: "application/json", body: body.into() })
 }
@@ -331,7 +331,7 @@ pub fn record_certificate_rejection(node: &Node, peer: IpAddr) -> anyhow::Result
     let _lock = job::lock(node)?;
     let now = job::now(node);
     let is_armed_for_mac = |job: &InstallJob| job.phase(now) == Phase::Waiting && job.mac.as_ref() == Some(&mac);
-    if let Some(mut job) = job::all(node)?.into_iter().find(is_armed_for_mac) {
+    if let Some(mut job) = job::load_all(node)?.into_iter().find(is_armed_for_mac) {
         job.record_refusal(
             now,
             "the installation medium was prepared for a different certificate: prepare it again with the command \
@@ -345,8 +345,8 @@ pub fn record_certificate_rejection(node: &Node, peer: IpAddr) -> anyhow::Result
 /// Probes the API of each installed node, and marks the nodes that respond as ready.
 pub fn probe_installed_nodes(node: &Node) -> anyhow::Result<()> {
     // This includes nodes that have exceeded their boot timeout.
-    for awaited in job::all(node)?.iter().filter(|job| job.reported.is_some() && job.up.is_none()) {
-        let Ok(address) = awaited.address.parse::<IpAddr>() else { continue };
+    for pending in job::load_all(node)?.iter().filter(|job| job.reported_at.is_some() && job.ready_at.is_none()) {
+        let Ok(address) = pending.address.parse::<IpAddr>() else { continue };
         let exchange = Exchange {
             address: SocketAddr::new(address, API_PORT),
             purpose: Purpose::Date,
@@ -357,11 +357,11 @@ pub fn probe_installed_nodes(node: &Node) -> anyhow::Result<()> {
         }
         let _lock = job::lock(node)?;
         // The node may have been armed again in the meantime.
-        let found = job::all(node)?
+        let current = job::load_all(node)?
             .into_iter()
-            .find(|job| job.name == awaited.name && job.reported == awaited.reported);
-        if let Some(mut job) = found {
-            job.up = Some(job::now(node));
+            .find(|job| job.name == pending.name && job.reported_at == pending.reported_at);
+        if let Some(mut job) = current {
+            job.ready_at = Some(job::now(node));
             job.obstacle = None;
             job.record_event(job::now(node), "the node's API responded");
             job.save(node)?;

@@ -24,8 +24,8 @@ pub const NAME: &str = "sddc-pve-provision";
 pub const COMMAND: &str = "__provision";
 const UNIT: &str = "/etc/systemd/system/sddc-pve-provision.service";
 const SETTINGS: &str = "/var/lib/sddc-pve/provision/service.json";
-/// File that stores the installer token. The command that prepares the medium reads it, so that the token is never
-/// displayed.
+/// File that stores the installer token. The command that prepares the medium reads this file, so that the token is
+/// never displayed.
 pub const TOKEN: &str = "/var/lib/sddc-pve/provision/token";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval at which the service checks whether installed nodes have come up.
@@ -51,11 +51,11 @@ pub struct Settings {
     pub identity: Identity,
     /// SHA-256 of the binary, so that the service is restarted when the binary changes.
     #[serde(default)]
-    pub program: String,
+    #[serde(rename = "program")] pub program_sha256: String,
 }
 
 /// Loads the settings that an earlier run saved, if any.
-pub fn settings(node: &Node) -> anyhow::Result<Option<Settings>> {
+pub fn load_settings(node: &Node) -> anyhow::Result<Option<Settings>> {
     let Some(text) = node.read(SETTINGS)?.map(zeroize::Zeroizing::new) else { return Ok(None) };
     let settings = serde_json::from_str(&text).ok();
     settings
@@ -71,8 +71,8 @@ pub fn random_string(length: usize) -> SecretString {
     bytes.iter().map(|byte| char::from(LETTERS[usize::from(byte & 31)])).collect::<String>().into()
 }
 
-/// Returns the installer token, creating it on first use. It must not change while a prepared medium is in use. Its
-/// format is `NAME:SECRET`, as `prepare-iso` requires.
+/// Returns the installer token, creating it on first use. The token must not change while a prepared medium is in use.
+/// Its format is `NAME:SECRET`, as `prepare-iso` requires.
 fn token(node: &Node) -> anyhow::Result<SecretString> {
     if let Some(token) = node.read(TOKEN)? {
         return Ok(token.trim().to_owned().into());
@@ -86,7 +86,7 @@ fn token(node: &Node) -> anyhow::Result<SecretString> {
 pub fn ensure_running(node: &Node, mut settings: Settings) -> anyhow::Result<bool> {
     let program = operation::install_as(node, operation::INSTALLER)?;
     let bytes = node.read_bytes(&program)?.unwrap_or_default();
-    settings.program = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();
+    settings.program_sha256 = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();
     node.create_private_dir(DIR)?;
     token(node)?;
     let text = zeroize::Zeroizing::new(serde_json::to_vec(&settings).context("cannot serialise the service settings")?);
@@ -99,21 +99,21 @@ pub fn ensure_running(node: &Node, mut settings: Settings) -> anyhow::Result<boo
     );
     let settings_changed = node.write(SETTINGS, &text, FileMode::Private)? == WriteOutcome::Changed;
     let unit_changed = node.write(UNIT, unit.as_bytes(), FileMode::Public)? == WriteOutcome::Changed;
-    let before = query(node, &[NAME], TIMEOUT)?;
-    let is_running = before.get(NAME).is_some_and(|unit| unit.is_active() && unit.is_enabled());
+    let unit_states = query(node, &[NAME], TIMEOUT)?;
+    let is_running = unit_states.get(NAME).is_some_and(|unit| unit.is_active() && unit.is_enabled());
     if is_running && !settings_changed && !unit_changed {
         return Ok(false);
     }
     systemctl(node, &["daemon-reload"], TIMEOUT)?;
     systemctl(node, &["enable", "--quiet", &format!("{NAME}.service")], TIMEOUT)?;
     systemctl(node, &["restart", &format!("{NAME}.service")], TIMEOUT)?;
-    let own = settings.address.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    let local = |port: u16| SocketAddr::new(own, port);
+    let local_address = settings.address.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    let socket_address = |port: u16| SocketAddr::new(local_address, port);
     Deadline::after(node, TIMEOUT).wait(node, "the service to listen", Duration::from_millis(50), || {
-        let is_listening = |port| node.connect(local(port), Duration::from_secs(1)).is_ok();
-        let is_up = is_listening(settings.http_port) && is_listening(settings.https_port);
+        let is_listening = |port| node.connect(socket_address(port), Duration::from_secs(1)).is_ok();
+        let are_ports_open = is_listening(settings.http_port) && is_listening(settings.https_port);
         let is_active = query(node, &[NAME], TIMEOUT)?.get(NAME).is_some_and(|unit| unit.is_active());
-        Ok(match is_up && is_active {
+        Ok(match are_ports_open && is_active {
             true => Progress::Done(()),
             false => Progress::Pending(format!(
                 "it is not listening: see \"journalctl -u {NAME}\". If another program uses one of its ports, set \
@@ -143,23 +143,23 @@ pub fn exists(node: &Node) -> bool {
 
 /// Entry point of the unit. Serves requests until it is stopped.
 pub fn run(node: Node) -> anyhow::Result<()> {
-    let settings = settings(&node)?.with_context(|| format!("{SETTINGS:?} is missing"))?;
+    let settings = load_settings(&node)?.with_context(|| format!("{SETTINGS:?} is missing"))?;
     let token = settings.is_token_needed.then(|| token(&node)).transpose()?;
     ensure!(settings.http_port != settings.https_port, "HTTP and HTTPS cannot use the same port");
     let bind = |port| web::bind(settings.address, port);
-    let (plain, private) = (bind(settings.http_port)?, bind(settings.https_port)?);
+    let (http_listener, https_listener) = (bind(settings.http_port)?, bind(settings.https_port)?);
     let config = ServiceConfig { medium: settings.medium, token };
     let node = Arc::new(node);
     let (polling_node, rejection_node) = (node.clone(), node.clone());
-    let answer: RequestHandler = Arc::new(move |call| service::handle_request(&node, &config, call));
+    let handler: RequestHandler = Arc::new(move |call| service::handle_request(&node, &config, call));
     let on_rejection: RejectionHandler = Arc::new(move |peer| {
         if let Err(error) = service::record_certificate_rejection(&rejection_node, peer) {
             eprintln!("{error:#}");
         }
     });
-    web::serve(plain, private, &settings.identity, &answer, &on_rejection, POLL_INTERVAL, move || {
-        let done = job::drop_expired(&polling_node).and_then(|()| service::probe_installed_nodes(&polling_node));
-        if let Err(error) = done {
+    web::serve(http_listener, https_listener, &settings.identity, &handler, &on_rejection, POLL_INTERVAL, move || {
+        let result = job::drop_expired(&polling_node).and_then(|()| service::probe_installed_nodes(&polling_node));
+        if let Err(error) = result {
             eprintln!("{error:#}");
         }
     })
@@ -167,5 +167,5 @@ pub fn run(node: Node) -> anyhow::Result<()> {
 
 /// Returns the installation jobs of all nodes.
 pub fn jobs(node: &Node) -> anyhow::Result<Vec<job::InstallJob>> {
-    job::all(node)
+    job::load_all(node)
 }

@@ -51,21 +51,21 @@ fn server_by_name(node: &Node, name: &str, port: u16) -> anyhow::Result<String> 
 fn resolve(node: &Node, name: &str) -> anyhow::Result<Vec<IpAddr>> {
     // The exit code is ignored, because getent fails for an unknown name.
     let output = node.run(&Cmd::new("getent", ["ahosts", name], TOOL_TIMEOUT))?;
-    let mut found: Vec<IpAddr> =
+    let mut addresses: Vec<IpAddr> =
         output.stdout.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
-    found.dedup();
-    Ok(found)
+    addresses.dedup();
+    Ok(addresses)
 }
 
 /// Returns the address to listen on, which is the one at which machines reach the service. Returns `None`, meaning all
-/// addresses, if that address belongs to a device in front of this host.
+/// addresses, if that address belongs to a router or proxy in front of this host.
 pub(super) fn listen_address(node: &Node, server: &str) -> anyhow::Result<Option<IpAddr>> {
-    let found = match server.parse::<SocketAddr>() {
+    let addresses = match server.parse::<SocketAddr>() {
         Ok(server) => vec![server.ip()],
         Err(_) => resolve(node, server.rsplit_once(':').map_or(server, |(name, _)| name))?,
     };
-    let own = network::addresses(node, TOOL_TIMEOUT)?;
-    let mut local = found.iter().filter(|address| own.iter().any(|own| own.address.parse() == Ok(**address)));
+    let local_addresses = network::addresses(node, TOOL_TIMEOUT)?;
+    let mut local = addresses.iter().filter(|address| local_addresses.iter().any(|entry| entry.address.parse() == Ok(**address)));
     // If a name resolves to several local addresses, listen on all addresses.
     Ok(local.next().copied().filter(|_| local.next().is_none()))
 }
@@ -75,16 +75,16 @@ pub(super) fn listen_address(node: &Node, server: &str) -> anyhow::Result<Option
 fn address_in_node_network(node: &Node, args: &Args) -> anyhow::Result<IpAddr> {
     let networks: Vec<Network> =
         args.nodes.iter().filter_map(|desired| desired.network.as_ref()?.parse().ok()).collect();
-    let own = network::addresses(node, TOOL_TIMEOUT)?;
-    let is_in_node_network = |own: &&formats::facts::Address| {
-        let subnet = Network::containing(&own.address, own.prefix);
+    let local_addresses = network::addresses(node, TOOL_TIMEOUT)?;
+    let is_in_node_network = |entry: &&formats::facts::Address| {
+        let subnet = Network::containing(&entry.address, entry.prefix);
         let has_node = |network: &Network| args.nodes.iter().any(|desired| network.contains(&desired.address));
-        networks.iter().any(|network| network.contains(&own.address)) || subnet.as_ref().is_some_and(has_node)
+        networks.iter().any(|network| network.contains(&entry.address)) || subnet.as_ref().is_some_and(has_node)
     };
-    let mut found: Vec<IpAddr> =
-        own.iter().filter(is_in_node_network).filter_map(|own| own.address.parse().ok()).collect();
-    found.sort_by_key(IpAddr::is_ipv6);
-    match found.first() {
+    let mut addresses: Vec<IpAddr> =
+        local_addresses.iter().filter(is_in_node_network).filter_map(|entry| entry.address.parse().ok()).collect();
+    addresses.sort_by_key(IpAddr::is_ipv6);
+    match addresses.first() {
         Some(address) => Ok(*address),
         None => bail!(
             "this host has no address in the nodes' network: set pve_address for this host to the address at which \

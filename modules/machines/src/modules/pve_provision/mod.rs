@@ -58,9 +58,9 @@ fn remove(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result
     }
     if exists && !is_check {
         args.audit.ensure_writable(node)?;
-        let done = steps.attempt(node, "remove the service", || unit::remove(node));
+        let result = steps.attempt(node, "remove the service", || unit::remove(node));
         let entry = audit_entry(node, args, "provision_end", Vec::new(), steps);
-        args.audit.record_result(node, entry, done, &mut steps.warnings)?;
+        args.audit.record_result(node, entry, result, &mut steps.warnings)?;
     }
     Ok(Outcome::new(exists, if exists { "the provisioning service is removed" } else { "the provisioning service is not installed" }))
 }
@@ -71,26 +71,26 @@ fn audit_entry(node: &Node, args: &Args, operation: &str, subjects: Vec<String>,
 }
 
 fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Outcome, Failure> {
-    let before = steps.attempt(node, "read the current state", || unit::settings(node))?;
+    let saved_settings = steps.attempt(node, "read the current state", || unit::load_settings(node))?;
     let running = steps.run(node, "check which machines are running", || running_machines(node, args));
-    let decide = |jobs: &[InstallJob]| {
+    let make_plan = |jobs: &[InstallJob]| {
         let open_port = |desired: &DesiredNode| running.get(&desired.name).cloned();
         plan(&args.nodes, &args.reinstall, jobs, args.again, job::now(node), open_port)
     };
-    let decided = decide(&unit::jobs(node)?);
+    let planned = make_plan(&unit::jobs(node)?);
     let server = steps.attempt(node, "find the address of this host", || address::server(node, args))?;
-    let identity = before.map(|settings| settings.identity);
+    let identity = saved_settings.map(|settings| settings.identity);
     let is_new = identity.is_none();
     let identity = identity.map_or_else(|| Identity::generate(&server), Ok)?;
     let fingerprint = identity.fingerprint()?;
-    let reports = |_: &DesiredNode| ReportTarget {
+    let report_target = |_: &DesiredNode| ReportTarget {
         server: server.clone(),
         fingerprint,
         token: random_string(32),
         supports_token: args.installer_token,
-        is_open: is_open(args),
+        is_medium_public: is_medium_public(args),
     };
-    let prepared = steps.attempt(node, "check the answers", || build_jobs(node, args, &decided, reports))?;
+    let prepared = steps.attempt(node, "validate the answer files", || build_jobs(node, args, &planned, report_target))?;
     let jobs = prepared.jobs;
     let warnings = prepared.warnings.into_iter().map(|(warning, names)| format!("{}: {warning}", names.join(", ")));
     steps.warnings.extend(warnings);
@@ -103,11 +103,11 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         medium: args.medium.clone(),
         is_token_needed: args.installer_token,
         identity,
-        program: String::new(),
+        program_sha256: String::new(),
     };
-    let mut decided = decided;
+    let mut planned = planned;
     let mut disarmed = no_longer_requested(args, &unit::jobs(node)?, job::now(node));
-    let mut is_changed = is_new || !decided.arm.is_empty() || !disarmed.is_empty();
+    let mut is_changed = is_new || !planned.to_arm.is_empty() || !disarmed.is_empty();
     if !is_check {
         args.audit.ensure_writable(node)?;
         is_changed = steps.attempt(node, "start the service", || unit::ensure_running(node, settings))?;
@@ -115,27 +115,27 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
         // Plan again under the lock. A machine may have fetched its answer file in the meantime, and its installation
         // must continue.
         let current = unit::jobs(node)?;
-        (decided, disarmed) = (decide(&current), no_longer_requested(args, &current, job::now(node)));
-        let mut armed = jobs.iter().filter(|job| decided.arm.contains(&job.name));
-        let done = steps.attempt(node, "arm the nodes", || {
+        (planned, disarmed) = (make_plan(&current), no_longer_requested(args, &current, job::now(node)));
+        let mut armed = jobs.iter().filter(|job| planned.to_arm.contains(&job.name));
+        let result = steps.attempt(node, "arm the nodes", || {
             for name in &disarmed {
                 job::disarm(node, name)?;
             }
-            for name in &decided.running {
+            for name in &planned.running {
                 job::restart_boot_timeout(node, name)?;
             }
             armed.try_for_each(|job| job.save(node))
         });
         drop(lock);
-        is_changed |= !decided.arm.is_empty() || !disarmed.is_empty();
+        is_changed |= !planned.to_arm.is_empty() || !disarmed.is_empty();
         if is_changed {
-            let entry = audit_entry(node, args, "provision", decided.arm.clone(), steps);
-            args.audit.record_result(node, entry, done, &mut steps.warnings)?;
+            let entry = audit_entry(node, args, "provision", planned.to_arm.clone(), steps);
+            args.audit.record_result(node, entry, result, &mut steps.warnings)?;
         } else {
-            done?;
+            result?;
         }
     }
-    let msg = match (decided.arm.as_slice(), is_check) {
+    let msg = match (planned.to_arm.as_slice(), is_check) {
         ([], _) => "no further nodes need to be installed".to_owned(),
         (armed, true) => {
             format!("would reinstall {} and wipe the specified disks", armed.join(", "))
@@ -144,9 +144,9 @@ fn arm(node: &Node, is_check: bool, args: &Args, steps: &mut Steps) -> Result<Ou
     };
     let outcome = Outcome::new(is_changed, msg);
     let outcome = outcome
-        .with("armed", &decided.arm)
-        .with("running", &decided.running)
-        .with("installed", &decided.done)
+        .with("armed", &planned.to_arm)
+        .with("running", &planned.running)
+        .with("installed", &planned.installed)
         .with("disarmed", &disarmed);
     // A certificate generated in check mode is discarded, so no medium must be prepared for it.
     let outcome = match is_new && is_check {
@@ -190,7 +190,7 @@ fn running_machines(node: &Node, args: &Args) -> BTreeMap<String, String> {
 
 /// Returns whether someone other than the machines could request an answer file, because the medium is on a web server
 /// or no token is required.
-fn is_open(args: &Args) -> bool {
+fn is_medium_public(args: &Args) -> bool {
     args.medium.is_some() || !args.installer_token
 }
 
@@ -206,10 +206,10 @@ struct PreparedJobs {
 fn build_jobs(
     node: &Node,
     args: &Args,
-    decided: &Plan,
+    planned: &Plan,
     report: impl Fn(&DesiredNode) -> ReportTarget,
 ) -> anyhow::Result<PreparedJobs> {
-    let mut refusals = decided.refusals.clone();
+    let mut refusals = planned.refusal_reasons.clone();
     if args.medium.as_ref().is_some_and(|url| !is_url(url)) {
         refusals.push(
             "pve_install_medium must be the URL of an ISO, such as http://10.10.1.10/pve/proxmox-ve.iso"
@@ -217,10 +217,10 @@ fn build_jobs(
         );
     }
     let desired: Vec<&DesiredNode> =
-        args.nodes.iter().filter(|desired| decided.arm.contains(&desired.name)).collect();
+        args.nodes.iter().filter(|desired| planned.to_arm.contains(&desired.name)).collect();
     let locales = if desired.is_empty() { Locales::parse("") } else { Locales::read(node)? };
     let now = job::now(node);
-    let mut all = PreparedJobs::default();
+    let mut prepared = PreparedJobs::default();
     for desired in desired {
         let report = report(desired);
         let (mac, serial) = normalise_identifiers(desired.mac.as_deref(), desired.serial.as_deref());
@@ -245,7 +245,7 @@ fn build_jobs(
         let answer = match desired.answer(&report, &locales) {
             Ok(file) => {
                 for warning in &file.warnings {
-                    all.warnings.entry(warning.clone()).or_default().push(desired.name.clone());
+                    prepared.warnings.entry(warning.clone()).or_default().push(desired.name.clone());
                 }
                 Some(file)
             }
@@ -254,39 +254,39 @@ fn build_jobs(
                 None
             }
         };
-        let others = args.nodes.iter().filter(|other| other.name != desired.name);
-        let others = others.filter_map(|other| normalise_identifiers(other.mac.as_deref(), None).0).collect();
+        let other_macs = args.nodes.iter().filter(|other| other.name != desired.name);
+        let other_macs = other_macs.filter_map(|other| normalise_identifiers(other.mac.as_deref(), None).0).collect();
         let mut job = InstallJob {
             version: 1,
             name: desired.name.clone(),
             address: desired.address.clone(),
             mac,
             serial,
-            others,
-            is_by_dhcp: answer.as_ref().is_some_and(|file| file.is_by_dhcp),
+            other_macs,
+            uses_dhcp: answer.as_ref().is_some_and(|file| file.uses_dhcp),
             answer: answer.map(|file| file.text),
             token: Some(report.token),
-            is_open: is_open(args),
-            limits: Timeouts {
+            is_medium_public: is_medium_public(args),
+            timeouts: Timeouts {
                 start: args.start_timeout,
                 install: args.install_timeout,
                 boot: args.boot_timeout,
             },
-            armed: now,
+            armed_at: now,
             ..InstallJob::default()
         };
         job.record_event(now, "the node was armed");
-        all.jobs.push(job);
+        prepared.jobs.push(job);
     }
     ensure!(refusals.is_empty(), "nothing was changed:\n{}", refusals.join("\n"));
-    Ok(all)
+    Ok(prepared)
 }
 
 /// Returns whether the text is a URL that can be inserted into an iPXE script without escaping.
 fn is_url(text: &str) -> bool {
     let rest = text.strip_prefix("http://").or(text.strip_prefix("https://"));
-    let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"$|&#\"'\\".contains(&byte);
-    rest.is_some_and(|rest| rest.contains('/') && !rest.ends_with('/') && rest.bytes().all(is_plain))
+    let is_safe = |byte: u8| byte.is_ascii_graphic() && !b"$|&#\"'\\".contains(&byte);
+    rest.is_some_and(|rest| rest.contains('/') && !rest.ends_with('/') && rest.bytes().all(is_safe))
 }
 
 /// Returns the command that prepares an installation medium for this host. The command reads the token from its file,

@@ -102,7 +102,7 @@ const NODE: &[Opt] = &[
         &[
             "Serial number or UUID of the machine, as shown by C(dmidecode -t system). If O(nodes[].mac) is also \
              set, both must match. If others can read the installation medium, the serial number authenticates the \
-             machine, because they do not know it.",
+             machine, because it is not known to them.",
         ],
     ),
     Opt::new(

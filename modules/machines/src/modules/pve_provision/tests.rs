@@ -76,19 +76,19 @@ fn requested_nodes_are_armed_and_their_secrets_stay_out_of_the_result() {
     assert!(prepare.contains("--url https://10.10.1.10:8443/answer --cert-fingerprint "), "{prepare}");
     let jobs = unit::jobs(&fake.node()).unwrap();
     assert_eq!(jobs.len(), 2);
-    let (hash, shown) = ("h".repeat(86), serde_json::to_string(&result).unwrap());
+    let (hash, serialised) = ("h".repeat(86), serde_json::to_string(&result).unwrap());
     let file = fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json");
     assert!(
         file.contains(&hash) && file.contains("node1.example.com") && file.contains("10.10.1.21/24"),
         "{file}"
     );
     let token = fake.machine().read(unit::TOKEN);
-    assert!(!shown.contains(&hash) && !shown.contains(&token), "{shown}");
+    assert!(!serialised.contains(&hash) && !serialised.contains(&token), "{serialised}");
 
     // A run that lists no nodes disarms those that are waiting.
     let without_reinstall = json!({"cluster_name": "oracle", "nodes": [node(1), node(2)]});
-    let again = call(&fake, without_reinstall.clone());
-    assert_eq!((&again["disarmed"], &again["prepare"]), (&json!(["node1", "node2"]), &result["prepare"]));
+    let second_run = call(&fake, without_reinstall.clone());
+    assert_eq!((&second_run["disarmed"], &second_run["prepare"]), (&json!(["node1", "node2"]), &result["prepare"]));
     let now = job::now(&fake.node());
     let remaining = unit::jobs(&fake.node()).unwrap();
     assert!(remaining.iter().all(|job| job.phase(now) == Phase::Failed && job.answer.is_none()));
@@ -144,7 +144,7 @@ fn running_installation_is_left_alone_and_failed_one_is_armed_again() {
     let fake = host();
     call(&fake, default_args());
     let mut job = unit::jobs(&fake.node()).unwrap().remove(0);
-    job.taken = Some(job::now(&fake.node()));
+    job.fetched_at = Some(job::now(&fake.node()));
     job.save(&fake.node()).unwrap();
     let result = call(&fake, default_args());
     assert_eq!((&result["running"], &result["armed"]), (&json!(["node1"]), &json!(["node2"])), "{result:?}");
@@ -159,17 +159,17 @@ fn running_installation_is_left_alone_and_failed_one_is_armed_again() {
 
 #[test]
 fn answer_file_has_no_password_if_others_can_read_the_medium() {
-    for open in
+    for options in
         [json!({"medium": "http://10.10.1.10/pve/auto.iso"}), json!({"installer_token": false}), json!({})]
     {
         let fake = host();
         let mut args = default_args();
-        args.as_object_mut().unwrap().extend(open.as_object().unwrap().clone());
+        args.as_object_mut().unwrap().extend(options.as_object().unwrap().clone());
         assert_eq!(call(&fake, args)["changed"], true);
         let file = fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json");
-        let is_open = open != json!({});
-        assert_eq!(file.contains(&"h".repeat(86)), !is_open, "{open}");
-        assert_eq!(file.contains("root-password-hashed = \\\"$6$sddc.pve$"), is_open, "{open}: {file}");
+        let is_medium_public = options != json!({});
+        assert_eq!(file.contains(&"h".repeat(86)), !is_medium_public, "{options}");
+        assert_eq!(file.contains("root-password-hashed = \\\"$6$sddc.pve$"), is_medium_public, "{options}: {file}");
     }
 }
 
@@ -177,14 +177,14 @@ fn answer_file_has_no_password_if_others_can_read_the_medium() {
 fn service_listens_only_on_the_address_that_machines_use() {
     let fake = host();
     call(&fake, default_args());
-    assert_eq!(unit::settings(&fake.node()).unwrap().unwrap().address, "10.10.1.10".parse().ok());
+    assert_eq!(unit::load_settings(&fake.node()).unwrap().unwrap().address, "10.10.1.10".parse().ok());
     // The address belongs to a device in front of this host.
     let mut args = default_args();
     args["address"] = json!("192.0.2.1");
     fake.machine().ports.insert(([127, 0, 0, 1], 8080).into(), Port::Open);
     fake.machine().ports.insert(([127, 0, 0, 1], 8443).into(), Port::Open);
     assert_eq!(call(&fake, args)["changed"], true);
-    assert_eq!(unit::settings(&fake.node()).unwrap().unwrap().address, None);
+    assert_eq!(unit::load_settings(&fake.node()).unwrap().unwrap().address, None);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn service_can_be_removed_by_cancelling_a_stuck_installation() {
     let fake = host();
     call(&fake, default_args());
     let mut job = unit::jobs(&fake.node()).unwrap().remove(0);
-    job.taken = Some(job::now(&fake.node()));
+    job.fetched_at = Some(job::now(&fake.node()));
     job.save(&fake.node()).unwrap();
     let msg = call(&fake, json!({"cluster_name": "oracle", "state": "absent"}))["msg"].to_string();
     assert!(msg.contains("at most 60 min") && msg.contains("pve_reinstall=node1"), "{msg}");
@@ -217,7 +217,7 @@ fn installed_node_that_is_not_up_is_only_wiped_again_on_request() {
     call(&fake, default_args());
     let mut job = unit::jobs(&fake.node()).unwrap().remove(0);
     let now = job::now(&fake.node());
-    (job.taken, job.reported, job.token) = (Some(now), Some(now), None);
+    (job.fetched_at, job.reported_at, job.token) = (Some(now), Some(now), None);
     job.save(&fake.node()).unwrap();
     fake.machine().clock += Duration::from_secs(901);
     let mut args = default_args();
@@ -261,5 +261,5 @@ fn service_can_be_addressed_by_a_dns_name() {
     let prepare = result["prepare"].as_str().unwrap_or_default();
     assert!(prepare.contains("--url https://deploy1.example.com:8443/answer "), "{result:?}");
     assert_eq!(result["url"], "http://deploy1.example.com:8080");
-    assert_eq!(unit::settings(&fake.node()).unwrap().unwrap().address, "10.10.1.10".parse().ok());
+    assert_eq!(unit::load_settings(&fake.node()).unwrap().unwrap().address, "10.10.1.10".parse().ok());
 }

@@ -25,39 +25,39 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 struct Snapshot {
     nodes: Vec<Value>,
     lines: Vec<String>,
-    is_over: bool,
+    is_finished: bool,
 }
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let mut steps = Steps::start(node);
-    let snapshot = steps.attempt(node, "wait for the nodes", || wait_for_change(node, &args))?;
+    let previous_lines = steps.attempt(node, "wait for the nodes", || wait_for_change(node, &args))?;
     let msg =
-        if snapshot.lines.is_empty() { "no nodes are being installed".to_owned() } else { snapshot.lines.join("; ") };
-    let outcome = Outcome::unchanged(msg).with("nodes", snapshot.nodes).with("lines", snapshot.lines);
-    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", snapshot.is_over)))
+        if previous_lines.lines.is_empty() { "no nodes are being installed".to_owned() } else { previous_lines.lines.join("; ") };
+    let outcome = Outcome::unchanged(msg).with("nodes", previous_lines.nodes).with("lines", previous_lines.lines);
+    steps.finish(node, Ok::<_, Failure>(outcome.with("is_over", previous_lines.is_finished)))
 }
 
 fn wait_for_change(node: &Node, args: &Args) -> anyhow::Result<Snapshot> {
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let wait = |deadline: Deadline, seen: &[String]| {
+    let wait = |deadline: Deadline, previous_lines: &[String]| {
         deadline.wait(node, "the installation progress to change", POLL_INTERVAL, || {
             let snapshot = take_snapshot(node, &args.nodes)?;
-            Ok(match snapshot.is_over || snapshot.lines != seen || deadline.is_expired(node) {
+            Ok(match snapshot.is_finished || snapshot.lines != previous_lines || deadline.is_expired(node) {
                 true => Progress::Done(snapshot),
                 false => Progress::Pending(snapshot.lines.join("; ")),
             })
         })
     };
     let snapshot = wait(deadline, &args.seen)?;
-    if snapshot.is_over || args.interval == 0 {
+    if snapshot.is_finished || args.interval == 0 {
         return Ok(snapshot);
     }
     // Changes tend to come in bursts, so collect further ones before returning.
     let batch_deadline = deadline.within(node, Duration::from_secs(args.interval));
     batch_deadline.wait(node, "further changes", POLL_INTERVAL, || {
         let snapshot = take_snapshot(node, &args.nodes)?;
-        Ok(match snapshot.is_over || batch_deadline.is_expired(node) {
+        Ok(match snapshot.is_finished || batch_deadline.is_expired(node) {
             true => Progress::Done(snapshot),
             false => Progress::Pending(snapshot.lines.join("; ")),
         })
@@ -66,11 +66,11 @@ fn wait_for_change(node: &Node, args: &Args) -> anyhow::Result<Snapshot> {
 
 fn take_snapshot(node: &Node, names: &[String]) -> anyhow::Result<Snapshot> {
     let now = job::now(node);
-    let mut snapshot = Snapshot { is_over: true, ..Snapshot::default() };
+    let mut snapshot = Snapshot { is_finished: true, ..Snapshot::default() };
     for job in unit::jobs(node)?.iter().filter(|job| names.is_empty() || names.contains(&job.name)) {
         let (phase, detail) = (job.phase(now), job.detail(now));
         let status = json!(phase);
-        snapshot.is_over &= matches!(phase, Phase::Ready | Phase::Failed);
+        snapshot.is_finished &= matches!(phase, Phase::Ready | Phase::Failed);
         snapshot.lines.push(format!("{}: {}, {detail}", job.name, status.as_str().unwrap_or_default()));
         snapshot.nodes.push(json!({
             "name": job.name,
@@ -78,7 +78,7 @@ fn take_snapshot(node: &Node, names: &[String]) -> anyhow::Result<Snapshot> {
             "detail": detail,
             "address": job.address,
             "host_keys": job.host_keys,
-            "is_installed": job.reported.is_some(),
+            "is_installed": job.reported_at.is_some(),
         }));
     }
     Ok(snapshot)

@@ -91,9 +91,9 @@ fn check_zfs(zfs: &Zfs, problems: &mut Vec<String>) {
     }
 }
 
-fn check_choice(name: &str, given: &Option<String>, known: &[&str], problems: &mut Vec<String>) {
-    if let Some(given) = given.as_ref().filter(|given| !known.contains(&given.as_str())) {
-        problems.push(format!("{name} is {given:?}: use one of {}", known.join(", ")));
+fn check_choice(name: &str, value: &Option<String>, choices: &[&str], problems: &mut Vec<String>) {
+    if let Some(value) = value.as_ref().filter(|value| !choices.contains(&value.as_str())) {
+        problems.push(format!("{name} is {value:?}: use one of {}", choices.join(", ")));
     }
 }
 
@@ -106,7 +106,7 @@ fn check_minimum_size(name: &str, size: Option<f64>, minimum: f64, problems: &mu
 
 fn check_file_system(disks: &Disks, count: Option<usize>, problems: &mut Vec<String>) {
     let Disks { filesystem, zfs, btrfs, lvm, .. } = disks;
-    let given = [("zfs", zfs.is_some()), ("btrfs", btrfs.is_some()), ("lvm", lvm.is_some())];
+    let sections = [("zfs", zfs.is_some()), ("btrfs", btrfs.is_some()), ("lvm", lvm.is_some())];
     let options_key = match filesystem.as_str() {
         "ext4" | "xfs" => "lvm",
         "zfs" | "btrfs" => filesystem,
@@ -117,7 +117,7 @@ fn check_file_system(disks: &Disks, count: Option<usize>, problems: &mut Vec<Str
     };
     let raid = zfs.as_ref().and_then(|zfs| zfs.raid.as_ref());
     let raid = raid.or(btrfs.as_ref().and_then(|btrfs| btrfs.raid.as_ref()));
-    for (name, _) in given.iter().filter(|(name, is_given)| *is_given && *name != options_key) {
+    for (name, _) in sections.iter().filter(|(name, is_given)| *is_given && *name != options_key) {
         problems.push(match raid {
             Some(raid) if options_key == "lvm" => {
                 format!("{filesystem} does not support RAID level {raid:?}: use zfs or btrfs")
@@ -139,8 +139,8 @@ fn check_file_system(disks: &Disks, count: Option<usize>, problems: &mut Vec<Str
         problems.push(format!("{filesystem} needs a RAID level, such as \"raid1\": set pve_install_raid"));
         return;
     };
-    let Some((.., min_disks)) = RAID_LEVELS.iter().find(|(system, name, _)| system == filesystem && *name == level) else {
-        let levels = RAID_LEVELS.iter().filter(|(system, ..)| system == filesystem).map(|(_, name, _)| *name);
+    let Some((.., min_disks)) = RAID_LEVELS.iter().find(|(kind, name, _)| kind == filesystem && *name == level) else {
+        let levels = RAID_LEVELS.iter().filter(|(kind, ..)| kind == filesystem).map(|(_, name, _)| *name);
         let levels: Vec<&str> = levels.collect();
         problems.push(format!(
             "{filesystem} does not support RAID level {level:?}: use one of {}",
@@ -161,14 +161,14 @@ fn check_file_system(disks: &Disks, count: Option<usize>, problems: &mut Vec<Str
 
 /// Checks the LVM sizes against the installer's limits.
 fn check_lvm_sizes(lvm: &Lvm, problems: &mut Vec<String>) {
-    let all = [
+    let sizes = [
         ("lvm.hdsize", lvm.hdsize, 2.0),
         ("lvm.swapsize", lvm.swapsize, 0.0),
         ("lvm.maxroot", lvm.maxroot, 2.0),
         ("lvm.maxvz", lvm.maxvz, 0.0),
         ("lvm.minfree", lvm.minfree, 0.0),
     ];
-    for (name, size, minimum) in all {
+    for (name, size, minimum) in sizes {
         check_minimum_size(name, size, minimum, problems);
     }
     if let (Some(swap), Some(disk)) = (lvm.swapsize, lvm.hdsize)
@@ -190,6 +190,6 @@ pub(super) fn is_disk(name: &str) -> bool {
     if let Some(number) = name.strip_prefix("mmcblk") {
         return is_digits(number);
     }
-    let letters = ["sd", "vd", "xvd", "hd"].iter().find_map(|start| name.strip_prefix(start));
+    let letters = ["sd", "vd", "xvd", "hd"].iter().find_map(|prefix| name.strip_prefix(prefix));
     letters.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_lowercase()))
 }

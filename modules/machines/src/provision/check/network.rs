@@ -23,26 +23,26 @@ pub fn validate(network: &Network, problems: &mut Vec<String>) {
 
 fn check_static_config(network: &Network, problems: &mut Vec<String>) {
     let Network { cidr, gateway, dns, filter, .. } = network;
-    let own = cidr.as_ref().and_then(|cidr| cidr.parse::<IpNet>().ok()).filter(|own| own.prefix_len() > 0);
-    match (cidr, own) {
+    let node_cidr = cidr.as_ref().and_then(|cidr| cidr.parse::<IpNet>().ok()).filter(|node_cidr| node_cidr.prefix_len() > 0);
+    match (cidr, node_cidr) {
         (None, _) => problems.push("no network is set for the node's address: set pve_install_network".to_owned()),
         (Some(cidr), None) => {
             problems.push(format!("address {cidr:?} has no valid prefix length: use the form \"10.10.1.21/24\""));
         }
-        (_, Some(own)) if !is_host_address(&own) => {
-            problems.push(format!("address \"{own}\" cannot be used as a host address"));
+        (_, Some(node_cidr)) if !is_host_address(&node_cidr) => {
+            problems.push(format!("address \"{node_cidr}\" cannot be used as a host address"));
         }
         _ => {}
     }
-    match (gateway, gateway.as_ref().and_then(|text| text.parse::<IpAddr>().ok()), own) {
+    match (gateway, gateway.as_ref().and_then(|text| text.parse::<IpAddr>().ok()), node_cidr) {
         (None, ..) => problems.push("no gateway is set: set pve_install_gateway".to_owned()),
         (Some(text), None, _) => problems.push(format!("gateway {text:?} is not an IP address")),
-        (Some(text), Some(address), Some(own)) if address == own.addr() => {
+        (Some(text), Some(address), Some(node_cidr)) if address == node_cidr.addr() => {
             problems.push(format!("gateway {text:?} is the node's own address"));
         }
         (_, Some(IpAddr::V6(address)), Some(IpNet::V6(_))) if address.is_unicast_link_local() => {}
-        (Some(text), Some(address), Some(own)) if !own.contains(&address) => {
-            problems.push(format!("gateway {text:?} is outside the node's network {}", own.trunc()));
+        (Some(text), Some(address), Some(node_cidr)) if !node_cidr.contains(&address) => {
+            problems.push(format!("gateway {text:?} is outside the node's network {}", node_cidr.trunc()));
         }
         _ => {}
     }
@@ -71,12 +71,12 @@ fn check_nic_filter(filter: &BTreeMap<String, String>, problems: &mut Vec<String
     }
 }
 
-fn is_host_address(own: &IpNet) -> bool {
-    let address = own.addr();
+fn is_host_address(cidr: &IpNet) -> bool {
+    let address = cidr.addr();
     let is_special = address.is_unspecified() || address.is_loopback() || address.is_multicast();
     // The first and last addresses of an IPv4 network are reserved, except in a network of two addresses (RFC 3021).
     let is_reserved =
-        address.is_ipv4() && own.prefix_len() < 31 && [own.network(), own.broadcast()].contains(&address);
+        address.is_ipv4() && cidr.prefix_len() < 31 && [cidr.network(), cidr.broadcast()].contains(&address);
     !is_special && !is_reserved
 }
 
@@ -94,7 +94,7 @@ fn check_pinned_names(pinning: &Pinning, problems: &mut Vec<String>) {
                  letter"
             ));
         }
-        if super::super::machine::mac(mac).is_none_or(|parsed| parsed != mac.to_lowercase()) {
+        if super::super::machine::normalise_mac(mac).is_none_or(|parsed| parsed != mac.to_lowercase()) {
             problems.push(format!("{mac:?} is not a MAC address: use the form \"52:54:00:12:00:01\""));
         }
         if pinning.mapping.values().take(index).any(|other| other == name) {

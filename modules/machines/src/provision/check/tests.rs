@@ -11,7 +11,7 @@ const ZONE_TAB_SAMPLE: &str =
 /// Parses one of the files that were checked with Proxmox VE's validator.
 fn answer(name: &str) -> Result<Answer, Vec<String>> {
     let path = format!("{}/tests/answers/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-    Draft::read(&std::fs::read_to_string(&path).unwrap()).map_err(|problem| vec![problem])?.answer()
+    Draft::parse(&std::fs::read_to_string(&path).unwrap()).map_err(|problem| vec![problem])?.to_answer()
 }
 
 fn problems_in(name: &str) -> Vec<String> {
@@ -43,8 +43,8 @@ fn files_that_the_validator_rejects_are_rejected() {
         ("underscore-name", "letters, digits and hyphens"),
         ("unknown-section", "does not support section \"cluster\""),
     ] {
-        let found = problems_in(name);
-        assert!(found.len() == 1 && found[0].contains(fragment), "{name}: {found:?}");
+        let problems = problems_in(name);
+        assert!(problems.len() == 1 && problems[0].contains(fragment), "{name}: {problems:?}");
     }
 }
 
@@ -58,8 +58,8 @@ fn broken_files_that_the_validator_accepts_are_rejected() {
         ("nofilter", "no NIC"),
         ("nomask", "use the form \"10.10.1.21/24\""),
     ] {
-        let found = problems_in(name);
-        assert!(found.len() == 1 && found[0].contains(fragment), "{name}: {found:?}");
+        let problems = problems_in(name);
+        assert!(problems.len() == 1 && problems[0].contains(fragment), "{name}: {problems:?}");
     }
 }
 
@@ -90,16 +90,16 @@ fn only_complete_kernel_names_of_whole_disks_are_accepted() {
 
 #[test]
 fn unreliable_disk_selection_causes_a_warning() {
-    let found = |setup: &str| {
+    let evaluate = |setup: &str| {
         let mut draft =
-            Draft::read(&format!("[disk-setup]\nfilesystem = \"zfs\"\nzfs.raid = \"raid0\"\n{setup}"))
+            Draft::parse(&format!("[disk-setup]\nfilesystem = \"zfs\"\nzfs.raid = \"raid0\"\n{setup}"))
                 .unwrap();
         for key in ["keyboard", "country", "fqdn", "timezone"] {
             draft.set("global", key, "x");
         }
         draft.set("network", "source", "from-dhcp");
         let mut problems = Vec::new();
-        let answer = draft.answer().unwrap();
+        let answer = draft.to_answer().unwrap();
         disks::validate(&answer.disk_setup, None, &mut problems);
         (problems, selection_warning(&answer.disk_setup, None))
     };
@@ -108,7 +108,7 @@ fn unreliable_disk_selection_causes_a_warning() {
         "filter.ID_MODEL = \"BOSS[-_]S[!]x]\"",
         "filter.ID_PATH = \"pci-0000:00:17.0-ata-[12]\"",
     ] {
-        assert_eq!(found(setup), (Vec::new(), None), "{setup}");
+        assert_eq!(evaluate(setup), (Vec::new(), None), "{setup}");
     }
     for setup in [
         "disk-list = [\"sda\"]",
@@ -117,7 +117,7 @@ fn unreliable_disk_selection_causes_a_warning() {
         "filter = {ID_MODEL = \"SSD\", ID_SERIAL = \"S1\"}",
         "filter = {ID_MODEL = \"SSD\", ID_SERIAL = \"S1\"}\nfilter-match = \"all\"",
     ] {
-        let (problems, warning) = found(setup);
+        let (problems, warning) = evaluate(setup);
         assert!(
             problems.is_empty() && warning.is_some_and(|text| text.contains("ID_SERIAL_SHORT=")),
             "{setup}"
@@ -131,23 +131,23 @@ fn unreliable_disk_selection_causes_a_warning() {
         "filter.DEVNAME = \"/dev/mmcblk0\"",
         "",
     ] {
-        assert_eq!(found(setup).0.len(), 1, "{setup}");
+        assert_eq!(evaluate(setup).0.len(), 1, "{setup}");
     }
 }
 
 #[test]
 fn password_hash_is_distinguished_from_a_password() {
-    let long = "a".repeat(86);
-    for good in [
-        format!("$6$salt${long}"),
-        format!("$6$rounds=5000$salt${long}"),
-        format!("$y$j9T$F5Jx5fExrKuPp53xLKQ..1${}", &long[..43]),
-        format!("$2b$12${}", &long[..53]),
+    let hash = "a".repeat(86);
+    for valid in [
+        format!("$6$salt${hash}"),
+        format!("$6$rounds=5000$salt${hash}"),
+        format!("$y$j9T$F5Jx5fExrKuPp53xLKQ..1${}", &hash[..43]),
+        format!("$2b$12${}", &hash[..53]),
     ] {
-        assert!(is_password_hash(&good), "{good}");
+        assert!(is_password_hash(&valid), "{valid}");
     }
-    for bad in ["", "Secret123!", "$6$salt$short", "$1$salt$abcdefghijklmnopqrstuv", "!", "*", "$6$"] {
-        assert!(!is_password_hash(bad), "{bad}");
+    for invalid in ["", "Secret123!", "$6$salt$short", "$1$salt$abcdefghijklmnopqrstuv", "!", "*", "$6$"] {
+        assert!(!is_password_hash(invalid), "{invalid}");
     }
-    assert!(!is_password_hash(&format!("$6$salt${long}\nx")));
+    assert!(!is_password_hash(&format!("$6$salt${hash}\nx")));
 }

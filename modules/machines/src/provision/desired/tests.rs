@@ -18,17 +18,17 @@ fn node(file: &str) -> DesiredNode {
     }
 }
 
-fn build_answer(node: &DesiredNode, is_open: bool) -> Result<(AnswerFile, toml::Table), Vec<String>> {
+fn build_answer(node: &DesiredNode, is_medium_public: bool) -> Result<(AnswerFile, toml::Table), Vec<String>> {
     let report = ReportTarget {
         server: "10.10.1.10:8443".into(),
         fingerprint: Fingerprint([7; 32]),
         token: "t".into(),
         supports_token: true,
-        is_open,
+        is_medium_public,
     };
     let generated = node.answer(&report, &Locales::parse(ZONE_TAB_SAMPLE))?;
-    let text = generated.text.expose_secret().parse().unwrap();
-    Ok((generated, text))
+    let table = generated.text.expose_secret().parse().unwrap();
+    Ok((generated, table))
 }
 
 #[test]
@@ -38,9 +38,9 @@ fn published_answer_file_is_accepted_without_edits() {
                 subscription-key = \"pve2c-0123456789\"\n[network]\nsource = \"from-dhcp\"\ninterface-name-pinning.enabled = true\n\
                 [disk-setup]\nfilesystem = \"xfs\"\nlvm.swapsize = 0\nlvm.maxvz = 0.5\ndisk_list = ['/dev/vda']\n\
                 [first-boot]\nsource = \"from-iso\"\nordering = \"fully-up\"\n[post-installation-webhook]\nurl = \"https://example.com\"\n";
-    let (generated, text) = build_answer(&node(file), false).unwrap();
-    assert!(generated.is_by_dhcp && generated.warnings.len() == 2, "{:?}", generated.warnings);
-    let global = text["global"].as_table().unwrap();
+    let (generated, table) = build_answer(&node(file), false).unwrap();
+    assert!(generated.uses_dhcp && generated.warnings.len() == 2, "{:?}", generated.warnings);
+    let global = table["global"].as_table().unwrap();
     for (key, value) in [
         ("keyboard", "pl"),
         ("timezone", "Europe/Warsaw"),
@@ -51,13 +51,13 @@ fn published_answer_file_is_accepted_without_edits() {
         assert_eq!(global[key].as_str(), Some(value), "{key}");
     }
     assert_eq!(global["root-ssh-keys"][0].as_str(), Some(KEY));
-    assert_eq!(text["disk-setup"]["disk-list"][0].as_str(), Some("vda"));
-    assert_eq!(text["disk-setup"]["lvm"]["swapsize"].as_integer(), Some(0));
+    assert_eq!(table["disk-setup"]["disk-list"][0].as_str(), Some("vda"));
+    assert_eq!(table["disk-setup"]["lvm"]["swapsize"].as_integer(), Some(0));
     assert_eq!(
-        text["post-installation-webhook"]["url"].as_str(),
+        table["post-installation-webhook"]["url"].as_str(),
         Some("https://10.10.1.10:8443/installed/node1")
     );
-    assert_eq!(text["network"]["source"].as_str(), Some("from-dhcp"));
+    assert_eq!(table["network"]["source"].as_str(), Some("from-dhcp"));
 }
 
 #[test]
@@ -72,22 +72,22 @@ fn inventory_takes_precedence_over_the_answer_file() {
         password: Some("From the vault".into()),
         ..node(file)
     };
-    let (generated, text) = build_answer(&desired, false).unwrap();
-    assert!(!generated.is_by_dhcp);
-    assert_eq!(text["global"]["keyboard"].as_str(), Some("en-us"));
-    assert_eq!(text["global"]["root-password"].as_str(), Some("From the vault"));
-    assert_eq!(text["network"]["cidr"].as_str(), Some("10.10.1.21/16"));
-    assert_eq!(text["network"]["filter"]["ID_NET_NAME_MAC"].as_str(), Some("*525400120001"));
-    let disks = text["disk-setup"].as_table().unwrap();
+    let (generated, table) = build_answer(&desired, false).unwrap();
+    assert!(!generated.uses_dhcp);
+    assert_eq!(table["global"]["keyboard"].as_str(), Some("en-us"));
+    assert_eq!(table["global"]["root-password"].as_str(), Some("From the vault"));
+    assert_eq!(table["network"]["cidr"].as_str(), Some("10.10.1.21/16"));
+    assert_eq!(table["network"]["filter"]["ID_NET_NAME_MAC"].as_str(), Some("*525400120001"));
+    let disks = table["disk-setup"].as_table().unwrap();
     assert!(!disks.contains_key("disk-list") && disks["filter"]["ID_SERIAL"].as_str() == Some("*S2"));
     assert_eq!(disks["zfs"]["raid"].as_str(), Some("raid1"));
 }
 
 #[test]
 fn all_missing_settings_are_reported_together_without_secrets() {
-    let refused = |node: &DesiredNode, is_open: bool| build_answer(node, is_open).err().unwrap_or_default().join("\n");
-    let bare = DesiredNode { answer: None, ssh_keys: Vec::new(), ..node("") };
-    let message = refused(&bare, false);
+    let problems_of = |node: &DesiredNode, is_medium_public: bool| build_answer(node, is_medium_public).err().unwrap_or_default().join("\n");
+    let unconfigured = DesiredNode { answer: None, ssh_keys: Vec::new(), ..node("") };
+    let message = problems_of(&unconfigured, false);
     for fragment in [
         "pve_install_domain",
         "pve_install_mail",
@@ -99,11 +99,11 @@ fn all_missing_settings_are_reported_together_without_secrets() {
     }
     let file = "[global]\nfqdn = \"a.example.com\"\nmailto = \"a@example.com\"\nroot-password = \"{{ Secret12 }}\"\n\
                 [disk-setup]\ndisk-list = [\"sda\"]\n";
-    let message = refused(&node(file), false);
+    let message = problems_of(&node(file), false);
     assert!(message.contains("placeholder") && !message.contains("Secret12"), "{message}");
     // Anyone who can read the medium could obtain the password too.
-    assert!(refused(&node(&file.replace(['{', '}'], "")), true).contains("set pve_install_password"));
-    let uuid =
+    assert!(problems_of(&node(&file.replace(['{', '}'], "")), true).contains("set pve_install_password"));
+    let with_placeholder_uuid =
         DesiredNode { mac: None, serial: Some("03000200-0400-0500-0006-000700080009".into()), ..node(file) };
-    assert!(refused(&uuid, false).contains("set pve_install_mac instead"));
+    assert!(problems_of(&with_placeholder_uuid, false).contains("set pve_install_mac instead"));
 }

@@ -26,8 +26,8 @@ fn arm(fake: &Fake, number: u8) {
         mac: Some(format!("52:54:00:12:00:0{number}")),
         answer: Some(format!("answer {number}").into()),
         token: Some(format!("token{number}").into()),
-        limits: Timeouts { start: 60, install: 60, boot: 60 },
-        armed: job::now(&fake.node()),
+        timeouts: Timeouts { start: 60, install: 60, boot: 60 },
+        armed_at: job::now(&fake.node()),
         ..InstallJob::default()
     };
     job.save(&fake.node()).unwrap();
@@ -122,7 +122,7 @@ fn report_stores_host_keys_and_node_is_ready_once_its_api_responds() {
     fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
     probe_installed_nodes(&fake.node()).unwrap();
     assert!(phases(&fake).contains("{\"name\":\"node1\",\"status\":\"ready\"}"), "{}", phases(&fake));
-    let jobs = job::all(&fake.node()).unwrap();
+    let jobs = job::load_all(&fake.node()).unwrap();
     assert_eq!(jobs[0].host_keys, [KEY]);
 }
 
@@ -160,7 +160,7 @@ fn job_fails_after_its_timeout_and_reports_the_last_event() {
     assert_eq!(send(&fake, &answer_request("52:54:00:12:00:01")).0, 403);
     let now = job::now(&fake.node());
     let lines: Vec<String> =
-        job::all(&fake.node()).unwrap().iter().map(|job| job.detail(now)).collect();
+        job::load_all(&fake.node()).unwrap().iter().map(|job| job.detail(now)).collect();
     assert!(lines[0].starts_with("the machine has not requested its answer file within 1 min"), "{lines:?}");
     assert!(
         lines[1].contains("not reported a finished installation within 1 min; last event: 10.10.1.99 fetched"),
@@ -189,11 +189,11 @@ fn repeated_request_fails_the_job_unless_a_report_still_arrives() {
 }
 
 /// Returns a host with one armed node whose medium is on a web server. The ARP table maps `10.10.1.99` to `sender_mac`.
-fn with_open_medium(serial: Option<&str>, sender_mac: &str) -> Fake {
+fn with_public_medium(serial: Option<&str>, sender_mac: &str) -> Fake {
     let fake = Fake::standalone("deploy1", "10.10.1.10");
     arm(&fake, 1);
-    let mut job = job::all(&fake.node()).unwrap().remove(0);
-    (job.is_open, job.serial) = (true, serial.map(str::to_owned));
+    let mut job = job::load_all(&fake.node()).unwrap().remove(0);
+    (job.is_medium_public, job.serial) = (true, serial.map(str::to_owned));
     job.save(&fake.node()).unwrap();
     let table = "IP address       HW type     Flags       HW address            Mask     Device\n";
     fake.write(
@@ -204,46 +204,46 @@ fn with_open_medium(serial: Option<&str>, sender_mac: &str) -> Fake {
 }
 
 fn update_job(fake: &Fake, change: impl FnOnce(&mut InstallJob, u64)) {
-    let mut job = job::all(&fake.node()).unwrap().remove(0);
+    let mut job = job::load_all(&fake.node()).unwrap().remove(0);
     change(&mut job, job::now(&fake.node()));
     job.save(&fake.node()).unwrap();
 }
 
-fn request_with_serial(number: &str) -> HttpRequest {
+fn request_with_serial(serial: &str) -> HttpRequest {
     let body =
-        json!({"dmi": {"system": {"serial": number}}, "network_interfaces": [{"mac": "52:54:00:12:00:01"}]});
+        json!({"dmi": {"system": {"serial": serial}}, "network_interfaces": [{"mac": "52:54:00:12:00:01"}]});
     call("POST", "/answer", &body.to_string())
 }
 
 #[test]
 fn token_and_claimed_mac_are_not_enough_if_others_can_read_the_medium() {
-    let stranger = with_open_medium(None, "52:54:00:99:00:01");
-    let (status, body) = send(&stranger, &answer_request("52:54:00:12:00:01"));
+    let other_nic = with_public_medium(None, "52:54:00:99:00:01");
+    let (status, body) = send(&other_nic, &answer_request("52:54:00:12:00:01"));
     assert!(status == 403 && body.contains("pve_install_serial") && !body.contains("answer 1\n"), "{body}");
-    assert!(phases(&stranger).contains("waiting"));
+    assert!(phases(&other_nic).contains("waiting"));
     // The refusal is shown in the job's details, even after a later event.
-    update_job(&stranger, |job, now| job.record_event(now, "it starts"));
+    update_job(&other_nic, |job, now| job.record_event(now, "it starts"));
     let mut text = String::new();
-    update_job(&stranger, |job, now| text = job.detail(now));
-    let refused = "10.10.1.99 was refused because others can read the installation medium and the request came from the NIC \
+    update_job(&other_nic, |job, now| text = job.detail(now));
+    let expected = "10.10.1.99 was refused because others can read the installation medium and the request came from the NIC \
          52:54:00:99:00:01, not from 52:54:00:12:00:01: if this is the right machine, set pve_install_serial";
-    assert!(text.contains(refused) && text.contains("last event: it starts"), "{text}");
-    let routed = with_open_medium(None, "52:54:00:12:00:01");
+    assert!(text.contains(expected) && text.contains("last event: it starts"), "{text}");
+    let routed = with_public_medium(None, "52:54:00:12:00:01");
     routed.write("/proc/net/arp", "");
     assert_eq!(send(&routed, &answer_request("52:54:00:12:00:01")).0, 403);
     assert_eq!(
-        send(&with_open_medium(None, "52:54:00:12:00:01"), &answer_request("52:54:00:12:00:01")),
+        send(&with_public_medium(None, "52:54:00:12:00:01"), &answer_request("52:54:00:12:00:01")),
         (200, "answer 1".to_owned())
     );
     // A UUID is not sufficient, because firmware broadcasts it to the whole network.
     let uuid = "4c4c4544-0042-3010-8054-b7c04f4e4d32";
-    assert_eq!(send(&with_open_medium(Some(uuid), "52:54:00:99:00:01"), &request_with_serial(uuid)).0, 403);
-    assert_eq!(send(&with_open_medium(Some("abc123"), "52:54:00:99:00:01"), &request_with_serial("ABC123")).0, 200);
+    assert_eq!(send(&with_public_medium(Some(uuid), "52:54:00:99:00:01"), &request_with_serial(uuid)).0, 403);
+    assert_eq!(send(&with_public_medium(Some("abc123"), "52:54:00:99:00:01"), &request_with_serial("ABC123")).0, 200);
 }
 
 #[test]
 fn serial_number_cannot_be_guessed() {
-    let fake = with_open_medium(Some("abc123"), "52:54:00:99:00:01");
+    let fake = with_public_medium(Some("abc123"), "52:54:00:99:00:01");
     let anonymous = HttpRequest { bearer: None, ..request_with_serial("x1") };
     (0..30).for_each(|_| assert_eq!(send(&fake, &anonymous).0, 404));
     for number in 0..MAX_WRONG_SERIALS {
@@ -257,12 +257,12 @@ fn serial_number_cannot_be_guessed() {
 #[test]
 fn answer_file_that_is_not_fetched_in_time_is_deleted() {
     let fake = host();
-    let kept = || fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json").contains("answer 1");
+    let has_answer = || fake.machine().read("/var/lib/sddc-pve/provision/nodes/node1.json").contains("answer 1");
     job::drop_expired(&fake.node()).unwrap();
-    assert!(kept());
+    assert!(has_answer());
     fake.machine().clock += Duration::from_secs(61);
     job::drop_expired(&fake.node()).unwrap();
-    assert!(!kept());
+    assert!(!has_answer());
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn installed_machine_that_boots_the_medium_again_is_recognised() {
     );
     assert!(!body.contains("pve_reinstall"), "{body}");
     let now = job::now(&fake.node());
-    let detail = job::all(&fake.node()).unwrap().remove(0).detail(now);
+    let detail = job::load_all(&fake.node()).unwrap().remove(0).detail(now);
     assert!(detail.contains("booted the installation medium again: remove the installation medium"), "{detail}");
     // Once the medium is removed, the node comes up.
     fake.set_peer_date("10.10.1.21", "Mon, 21 Dec 2026 12:00:00 GMT");
@@ -291,7 +291,7 @@ fn cancelled_job_is_not_reported_as_timing_out_after_zero_minutes() {
     send(&fake, &answer_request("52:54:00:12:00:01"));
     send(&fake, &answer_request("52:54:00:12:00:01"));
     job::disarm(&fake.node(), "node2").unwrap();
-    for job in job::all(&fake.node()).unwrap() {
+    for job in job::load_all(&fake.node()).unwrap() {
         let detail = job.detail(job::now(&fake.node()));
         assert!(!detail.contains("0 min"), "{detail}");
     }
@@ -300,14 +300,14 @@ fn cancelled_job_is_not_reported_as_timing_out_after_zero_minutes() {
 #[test]
 fn dhcp_address_must_match_the_inventory() {
     let fake = host();
-    update_job(&fake, |job, _| job.is_by_dhcp = true);
+    update_job(&fake, |job, _| job.uses_dhcp = true);
     let (status, body) = send(&fake, &answer_request("52:54:00:12:00:01"));
     assert!(
         status == 403 && body.contains("DHCP assigned 10.10.1.99 to the machine, but the inventory has 10.10.1.21"),
         "{body}"
     );
-    let own = HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..answer_request("52:54:00:12:00:01") };
-    assert_eq!(send(&fake, &own), (200, "answer 1".to_owned()));
+    let from_inventory_address = HttpRequest { peer: "10.10.1.21".parse().unwrap(), ..answer_request("52:54:00:12:00:01") };
+    assert_eq!(send(&fake, &from_inventory_address), (200, "answer 1".to_owned()));
 }
 
 #[test]
@@ -315,7 +315,7 @@ fn machine_of_another_node_is_not_wiped_even_if_its_serial_number_matches() {
     let fake = host();
     update_job(&fake, |job, _| {
         (job.mac, job.serial) = (None, Some("abc123".to_owned()));
-        job.others = vec!["52:54:00:12:00:02".to_owned()];
+        job.other_macs = vec!["52:54:00:12:00:02".to_owned()];
     });
     let body = |mac: &str| {
         json!({"dmi": {"system": {"serial": "ABC123"}}, "network_interfaces": [{"mac": mac}]}).to_string()
@@ -327,8 +327,8 @@ fn machine_of_another_node_is_not_wiped_even_if_its_serial_number_matches() {
 
 #[test]
 fn outdated_medium_is_reported_in_the_job_details() {
-    let fake = with_open_medium(None, "52:54:00:12:00:01");
+    let fake = with_public_medium(None, "52:54:00:12:00:01");
     record_certificate_rejection(&fake.node(), "10.10.1.99".parse().unwrap()).unwrap();
-    let detail = job::all(&fake.node()).unwrap().remove(0).detail(job::now(&fake.node()));
+    let detail = job::load_all(&fake.node()).unwrap().remove(0).detail(job::now(&fake.node()));
     assert!(detail.contains("prepare it again"), "{detail}");
 }
