@@ -1,30 +1,30 @@
 //! `cargo xtask acceptance [SCENARIO…]`: verifies the collection's promises to its users in the lab, one scenario at
 //! a time, using tools other than our own modules. This file lists the scenarios and runs them.
 
-mod access;
-mod announced;
+mod join_access;
+mod previews;
 mod api_address;
-mod boots;
-mod broken;
+mod vm_boot;
+mod broken_states;
 mod ceph;
 mod ceph_filesystem;
 mod ceph_killed;
-mod ceph_leave;
-mod ceph_next;
+mod ceph_removal;
+mod ceph_upgrade;
 mod ceph_volumes;
-mod commands;
-mod concurrent;
+mod recommended_commands;
+mod concurrent_controllers;
 mod container;
 mod controllers;
 mod credentials;
-mod day_after;
+mod initial_setup;
 mod debian;
 mod delivery;
 mod deploy;
 mod documented;
 mod examples;
 mod firewall;
-mod form;
+mod cluster_formation;
 mod guests;
 mod ha;
 mod ha_disarm;
@@ -32,45 +32,45 @@ mod health;
 mod interfaces;
 mod inventories;
 mod ipv6;
-mod killed;
+mod interrupted_joins;
 mod leave;
 mod link_probe;
 mod links;
-mod machines;
-mod major;
-mod middle;
+mod bonds;
+mod major_upgrade;
+mod man_in_the_middle;
 mod monitoring;
-mod networks;
-mod operator;
-mod own_role;
+mod link_networks;
+mod admin_playbooks;
+mod user_lab;
 mod packages;
 mod passwords;
 pub mod play;
 mod playbooks;
-mod power;
+mod power_loss;
 mod provision;
 mod qdevice;
 mod recover;
 mod refusals;
-mod registry;
+mod token_registry;
 mod report;
-mod rivals;
+mod concurrent_runs;
 mod scene;
 mod secrets;
 mod simulated;
 mod ssh;
-mod stuck;
-mod together;
-mod trail;
+mod stuck_states;
+mod concurrent_joins;
+mod audit_log;
 mod trust;
 mod tutorial;
-mod undone;
+mod rollback;
 mod update;
 mod upgrade;
 mod votes;
-mod waves;
+mod batches;
 mod with_guests;
-mod worst_day;
+mod disaster_recovery;
 
 use std::time::Instant;
 
@@ -85,269 +85,269 @@ use xtask::{stage, venv};
 /// A promised behaviour and the function that verifies it.
 pub struct Scenario {
     name: &'static str,
-    what: &'static str,
+    description: &'static str,
     run: fn(&Scene<'_>) -> Result<()>,
 }
 
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "delivery",
-        what: "every way of delivering a module gives the same result, with and without pipelining",
+        description: "every way of delivering a module gives the same result, with and without pipelining",
         run: delivery::every_method,
     },
     Scenario {
         name: "delivery-cache",
-        what: "every state of the cached binary gives the same result",
+        description: "every state of the cached binary gives the same result",
         run: delivery::every_cache_state,
     },
     Scenario {
         name: "fresh",
-        what: "--check --diff shows the plan without changing anything, fresh nodes form one cluster, and a second run \
+        description: "--check --diff shows the plan without changing anything, fresh nodes form one cluster, and a second run \
              changes nothing",
-        run: form::fresh,
+        run: cluster_formation::fresh,
     },
     Scenario {
         name: "firewall",
-        what: "clients that could reach a node still can after its preparation and after a reboot, whichever firewall \
+        description: "clients that could reach a node still can after its preparation and after a reboot, whichever firewall \
              it uses",
         run: firewall::access_is_preserved,
     },
     Scenario {
         name: "firewall-undone",
-        what: "a firewall change that blocks new connections to the node is rolled back",
+        description: "a firewall change that blocks new connections to the node is rolled back",
         run: firewall::lockout_is_rolled_back,
     },
     Scenario {
         name: "fourth",
-        what: "a node added to the inventory joins, and the existing members do not change",
-        run: form::fourth,
+        description: "a node added to the inventory joins, and the existing members do not change",
+        run: cluster_formation::fourth,
     },
     Scenario {
         name: "waves",
-        what: "nine nodes join in batches and lose quorum only while the second node joins, and a failed batch is \
+        description: "nine nodes join in batches and lose quorum only while the second node joins, and a failed batch is \
              rolled back",
-        run: waves::nine_nodes,
+        run: batches::nine_nodes,
     },
     Scenario {
         name: "first-wave",
-        what: "the first node keeps quorum when all joining nodes fail, and they join in the next run",
-        run: waves::first_batch_fails,
+        description: "the first node keeps quorum when all joining nodes fail, and they join in the next run",
+        run: batches::first_batch_fails,
     },
     Scenario {
         name: "links-by-network",
-        what: "each node selects its only address in a link's network",
-        run: networks::links_by_network,
+        description: "each node selects its only address in a link's network",
+        run: link_networks::links_by_network,
     },
     Scenario {
         name: "health",
-        what: "check.yml reports a stopped node, a cut link, a frozen clock, a stopped service, and a login that \
+        description: "check.yml reports a stopped node, a cut link, a frozen clock, a stopped service, and a login that \
              breaks migration",
         run: health::faults_are_reported,
     },
     Scenario {
         name: "report",
-        what: "report.yml describes a cluster accurately when it is healthy, unhealthy, hostile or without quorum",
+        description: "report.yml describes a cluster accurately when it is healthy, unhealthy, hostile or without quorum",
         run: report::every_cluster_state,
     },
     Scenario {
         name: "link-probe",
-        what: "delay, jitter, packet loss, blocked traffic and a small MTU are reported before any change, and a \
+        description: "delay, jitter, packet loss, blocked traffic and a small MTU are reported before any change, and a \
              running corosync is left alone",
         run: link_probe::all,
     },
     Scenario {
         name: "never-two",
-        what: "neither --limit nor a host that is down leads to a second cluster",
-        run: form::no_second_cluster,
+        description: "neither --limit nor a host that is down leads to a second cluster",
+        run: cluster_formation::no_second_cluster,
     },
     Scenario {
         name: "refused",
-        what: "joins that must be refused are refused, both brokered and over the API",
+        description: "joins that must be refused are refused, both brokered and over the API",
         run: refusals::all,
     },
     Scenario {
         name: "keys-survive",
-        what: "the joining node's own SSH keys work throughout the join, and only on that node",
-        run: access::keys_survive,
+        description: "the joining node's own SSH keys work throughout the join, and only on that node",
+        run: join_access::keys_survive,
     },
     Scenario {
         name: "controller-dies",
-        what: "a join continues when its controller dies, and the next run attaches to it",
-        run: access::controller_dies,
+        description: "a join continues when its controller dies, and the next run attaches to it",
+        run: join_access::controller_dies,
     },
     Scenario {
         name: "join-killed",
-        what: "a terminated join rolls back, and the next run succeeds after kill -9",
-        run: access::join_is_killed,
+        description: "a terminated join rolls back, and the next run succeeds after kill -9",
+        run: join_access::join_is_killed,
     },
     Scenario {
         name: "join-power-lost",
-        what: "a joining node that loses power is reported, and it joins in the next run",
-        run: power::lost_during_join,
+        description: "a joining node that loses power is reported, and it joins in the next run",
+        run: power_loss::lost_during_join,
     },
     Scenario {
         name: "ticket",
-        what: "nodes join with tickets when root has a second factor and no password",
+        description: "nodes join with tickets when root has a second factor and no password",
         run: credentials::ticket,
     },
-    Scenario { name: "auto", what: "nodes join with temporary passwords, which are removed automatically", run: passwords::auto },
+    Scenario { name: "auto", description: "nodes join with temporary passwords, which are removed automatically", run: passwords::auto },
     Scenario {
         name: "odd-passwords",
-        what: "a password may contain any character, also when it is entered at a terminal",
+        description: "a password may contain any character, also when it is entered at a terminal",
         run: passwords::special_characters,
     },
     Scenario {
         name: "token",
-        what: "nodes join with tokens, even without a controller, and nothing is left behind",
+        description: "nodes join with tokens, even without a controller, and nothing is left behind",
         run: credentials::token,
     },
     Scenario {
         name: "token-attacks",
-        what: "a token is valid only for one node, one use, a limited time and a join",
+        description: "a token is valid only for one node, one use, a limited time and a join",
         run: credentials::token_attacks,
     },
     Scenario {
         name: "ssh",
-        what: "pvecm add --use_ssh joins with pinned host keys, and its key allows nothing else",
+        description: "pvecm add --use_ssh joins with pinned host keys, and its key allows nothing else",
         run: ssh::method,
     },
     Scenario {
         name: "ssh-user",
-        what: "a user's sudo rule allows admitting nodes and nothing else",
+        description: "a user's sudo rule allows admitting nodes and nothing else",
         run: ssh::user,
     },
     Scenario {
         name: "token-registry",
-        what: "a token's guarantees hold when a member is isolated, is down or has a different time",
-        run: registry::survives_faults,
+        description: "a token's guarantees hold when a member is isolated, is down or has a different time",
+        run: token_registry::survives_faults,
     },
     Scenario {
         name: "man-in-the-middle",
-        what: "a host that impersonates the member receives no secret, and expired tickets grant no access",
-        run: middle::leaks_no_secret,
+        description: "a host that impersonates the member receives no secret, and expired tickets grant no access",
+        run: man_in_the_middle::leaks_no_secret,
     },
     Scenario {
         name: "audit-trail",
-        what: "the audit log survives logrotate, and a join is refused if it cannot be logged",
-        run: trail::stays_verifiable,
+        description: "the audit log survives logrotate, and a join is refused if it cannot be logged",
+        run: audit_log::stays_verifiable,
     },
     Scenario {
         name: "operator",
-        what: "token.yml and audit.yml work as documented, and explain their failures",
-        run: operator::playbooks,
+        description: "token.yml and audit.yml work as documented, and explain their failures",
+        run: admin_playbooks::playbooks,
     },
     Scenario {
         name: "terminated",
-        what: "a terminated module reports its termination, and its operation continues",
-        run: access::module_is_terminated,
+        description: "a terminated module reports its termination, and its operation continues",
+        run: join_access::module_is_terminated,
     },
     Scenario {
         name: "reset",
-        what: "the nodes of a dissolved cluster can form a cluster again",
-        run: form::reset,
+        description: "the nodes of a dissolved cluster can form a cluster again",
+        run: cluster_formation::reset,
     },
     Scenario {
         name: "remove",
-        what: "a powered-off node is removed without leftovers, and every reason to refuse a removal is detected",
+        description: "a powered-off node is removed without leftovers, and every reason to refuse a removal is detected",
         run: leave::remove,
     },
     Scenario {
         name: "rejoin",
-        what: "a node leaves and rejoins under the same name while the other members stay quorate",
+        description: "a node leaves and rejoins under the same name while the other members stay quorate",
         run: leave::rejoin,
     },
     Scenario {
         name: "qdevice",
-        what: "a quorum device votes for two nodes, is reported when it stops voting, and is removed without leftovers",
+        description: "a quorum device votes for two nodes, is reported when it stops voting, and is removed without leftovers",
         run: qdevice::all,
     },
     Scenario {
         name: "qdevice-grows",
-        what: "a cluster with a quorum device changes from two nodes to four, three and two again, each in one run",
+        description: "a cluster with a quorum device changes from two nodes to four, three and two again, each in one run",
         run: qdevice::grows,
     },
     Scenario {
         name: "links",
-        what: "a cluster's inventory is exported, and links are removed, moved and added without a membership change",
+        description: "a cluster's inventory is exported, and links are removed, moved and added without a membership change",
         run: links::change,
     },
     Scenario {
         name: "links-undone",
-        what: "a link that does not connect is refused, or is rolled back without the controller",
+        description: "a link that does not connect is refused, or is rolled back without the controller",
         run: links::rolled_back,
     },
     Scenario {
         name: "with-guests",
-        what: "nodes join with their running guests once all conflicts are resolved",
+        description: "nodes join with their running guests once all conflicts are resolved",
         run: with_guests::join,
     },
     Scenario {
         name: "two-node",
-        what: "a two_node cluster gains a quorum device or a third node without a split brain",
+        description: "a two_node cluster gains a quorum device or a third node without a split brain",
         run: votes::two_node,
     },
     Scenario {
         name: "member-absent",
-        what: "a node joins while a member is offline, and site.yml or recover.yml brings that member back",
+        description: "a node joins while a member is offline, and site.yml or recover.yml brings that member back",
         run: votes::member_offline,
     },
     Scenario {
         name: "update",
-        what: "three nodes are updated and rebooted without losing quorum or a guest; a node that stays offline stops \
+        description: "three nodes are updated and rebooted without losing quorum or a guest; a node that stays offline stops \
              the update, which then resumes",
         run: update::rolling,
     },
     Scenario {
         name: "maintenance",
-        what: "a guest that cannot migrate keeps its node in service; a guest that may be shut down is restarted with \
+        description: "a guest that cannot migrate keeps its node in service; a guest that may be shut down is restarted with \
              the node",
         run: update::maintenance,
     },
     Scenario {
         name: "guests",
-        what: "snippets, replicas and storages are checked on each node, a running backup is awaited, and a copied \
+        description: "snippets, replicas and storages are checked on each node, a running backup is awaited, and a copied \
              disk is moved back",
         run: guests::all,
     },
     Scenario {
         name: "recover",
-        what: "each stuck state is diagnosed, the safe repairs are applied, and nothing else is changed",
+        description: "each stuck state is diagnosed, the safe repairs are applied, and nothing else is changed",
         run: recover::all,
     },
     Scenario {
         name: "trust",
-        what: "wrong host keys, bad certificates and root's keys are repaired, and other keys are left alone",
+        description: "wrong host keys, bad certificates and root's keys are repaired, and other keys are left alone",
         run: trust::all,
     },
     Scenario {
         name: "full-disk",
-        what: "a join that runs out of disk space is rolled back, and the node joins in the next run",
-        run: access::disk_is_full,
+        description: "a join that runs out of disk space is rolled back, and the node joins in the next run",
+        run: join_access::disk_is_full,
     },
     Scenario {
         name: "secrets",
-        what: "brokered joins and password joins leave no secret in output, journal, processes or files",
+        description: "brokered joins and password joins leave no secret in output, journal, processes or files",
         run: secrets::never_leak,
     },
     Scenario {
         name: "examples",
-        what: "every example behaves the same from the collection and from a role's library/",
+        description: "every example behaves the same from the collection and from a role's library/",
         run: examples::all,
     },
     Scenario {
         name: "packages",
-        what: "wheel, tarball, git URL and checkout each form a cluster with the README's commands, replace b4dcb61, \
+        description: "wheel, tarball, git URL and checkout each form a cluster with the README's commands, replace b4dcb61, \
              and uninstall cleanly",
         run: packages::every_method,
     },
     Scenario {
         name: "runner",
-        what: "site.yml runs under ansible-runner: transmit, worker, process",
+        description: "site.yml runs under ansible-runner: transmit, worker, process",
         run: controllers::runner,
     },
     Scenario {
         name: "newer-cores",
-        what: "the collection works with newer ansible-core versions and with Debian 13 as the controller",
+        description: "the collection works with newer ansible-core versions and with Debian 13 as the controller",
         run: controllers::newer_cores,
     },
 ];
@@ -356,37 +356,37 @@ const SCENARIOS: &[Scenario] = &[
 const LISTS: &[&[Scenario]] = &[
     playbooks::SCENARIOS,
     SCENARIOS,
-    commands::SCENARIOS,
+    recommended_commands::SCENARIOS,
     documented::SCENARIOS,
     tutorial::SCENARIOS,
-    killed::SCENARIOS,
-    concurrent::SCENARIOS,
-    together::SCENARIOS,
-    broken::SCENARIOS,
+    interrupted_joins::SCENARIOS,
+    concurrent_controllers::SCENARIOS,
+    concurrent_joins::SCENARIOS,
+    broken_states::SCENARIOS,
     inventories::SCENARIOS,
     simulated::SCENARIOS,
     upgrade::SCENARIOS,
     ceph::SCENARIOS,
     ceph_killed::SCENARIOS,
-    ceph_leave::SCENARIOS,
+    ceph_removal::SCENARIOS,
     ceph_filesystem::SCENARIOS,
     ceph_volumes::SCENARIOS,
-    ceph_next::SCENARIOS,
-    major::SCENARIOS,
+    ceph_upgrade::SCENARIOS,
+    major_upgrade::SCENARIOS,
     ha::SCENARIOS,
     ha_disarm::SCENARIOS,
     monitoring::SCENARIOS,
     provision::SCENARIOS,
     debian::SCENARIOS,
     interfaces::SCENARIOS,
-    machines::SCENARIOS,
-    boots::SCENARIOS,
-    day_after::SCENARIOS,
-    announced::SCENARIOS,
+    bonds::SCENARIOS,
+    vm_boot::SCENARIOS,
+    initial_setup::SCENARIOS,
+    previews::SCENARIOS,
     api_address::SCENARIOS,
     deploy::SCENARIOS,
-    own_role::SCENARIOS,
-    worst_day::SCENARIOS,
+    user_lab::SCENARIOS,
+    disaster_recovery::SCENARIOS,
 ];
 
 fn scenarios() -> impl Iterator<Item = &'static Scenario> {
@@ -395,7 +395,7 @@ fn scenarios() -> impl Iterator<Item = &'static Scenario> {
 
 /// Runs the scenarios given in `args`, or all scenarios if there are none.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
-    let chosen = select(args)?;
+    let selected = select(args)?;
     stage::for_tests(project)?;
     venv::ensure(project)?;
     let logs = project.target().join("acceptance");
@@ -411,16 +411,16 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         }
         outcome
     };
-    if let [scenario] = chosen[..] {
+    if let [scenario] = selected[..] {
         return match run_scenario(scenario) {
             Err(error) if !error.is::<CannotRun>() => {
                 Err(error.context(format!("see {}", logs.join(scenario.name).display())))
             }
-            outcome => outcome.inspect(|()| println!("{}", scenario.what)),
+            outcome => outcome.inspect(|()| println!("{}", scenario.description)),
         };
     }
     let mut failed = Vec::new();
-    for scenario in chosen {
+    for scenario in selected {
         let start = Instant::now();
         let (status, reason) = match run_scenario(scenario) {
             Ok(()) => ("ok", String::new()),
@@ -430,7 +430,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
                 ("FAILED", format!("\n{error:#}"))
             }
         };
-        println!("{:24} {status:7} {:>8}  {}{reason}", scenario.name, format_duration(start.elapsed()), scenario.what);
+        println!("{:24} {status:7} {:>8}  {}{reason}", scenario.name, format_duration(start.elapsed()), scenario.description);
     }
     if !failed.is_empty() {
         bail!("failed: {}; logs in {}", failed.join(", "), logs.display());
@@ -458,10 +458,10 @@ mod tests {
 
     #[test]
     fn every_scenario_is_a_long_test_unless_ci_runs_it() {
-        let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
+        let long_tests = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
         let missing = scenarios()
             .map(|scenario| scenario.name)
-            .filter(|name| long.iter().all(|test| test.name != *name));
+            .filter(|name| long_tests.iter().all(|test| test.name != *name));
         assert_eq!(
             Vec::from_iter(missing),
             Vec::from_iter(playbooks::SCENARIOS.iter().map(|scenario| scenario.name))

@@ -145,13 +145,13 @@ impl<'a> Bench<'a> {
             .arg(&playbook)
             .env("ANSIBLE_LIBRARY", self.dir.join("library"))
             .env("ANSIBLE_PIPELINING", if method.is_pipelined { "1" } else { "0" });
-        let all = steps::timed(self.project, play, |play| {
+        let timed_steps = steps::timed(self.project, play, |play| {
             ensure!(play.log(&log_file)?.success(), "{}: the play failed, see {}", method.label, log.display());
             Ok(())
         })?;
-        let all: Vec<f64> = all.iter().map(|step| step.duration.as_secs_f64() * 1e3).collect();
-        ensure!(all.len() == tasks + 1, "{}: unexpected number of timed tasks: {}", method.label, all.len());
-        Ok(all[1..].to_vec())
+        let durations: Vec<f64> = timed_steps.iter().map(|step| step.duration.as_secs_f64() * 1e3).collect();
+        ensure!(durations.len() == tasks + 1, "{}: unexpected number of timed tasks: {}", method.label, durations.len());
+        Ok(durations[1..].to_vec())
     }
 }
 
@@ -181,31 +181,31 @@ fn table(columns: &[Vec<f64>]) -> String {
 
 /// Describes whether the performance goals are met.
 fn verdict(columns: &[Vec<f64>]) -> String {
-    let word = |is_met: bool| if is_met { "met" } else { "**missed**" };
-    let is_near = columns.iter().all(|column| column[PLUGIN] / column[RAW] <= 1.2);
-    let faster = columns.iter().map(|column| column[PIPELINED_PYTHON] / column[PLUGIN]);
-    let is_fast = faster.clone().all(|times| times >= 4.0);
-    let faster: Vec<String> = faster.map(|times| format!("{times:.1} ×")).collect();
+    let label = |is_met: bool| if is_met { "met" } else { "**missed**" };
+    let is_close_to_raw = columns.iter().all(|column| column[PLUGIN] / column[RAW] <= 1.2);
+    let speedups = columns.iter().map(|column| column[PIPELINED_PYTHON] / column[PLUGIN]);
+    let is_fast_enough = speedups.clone().all(|speedup| speedup >= 4.0);
+    let speedups: Vec<String> = speedups.map(|speedup| format!("{speedup:.1} ×")).collect();
     format!(
         "Goals:\n\n- at most 1.2 × `raw`: {}\n- at least 4 × faster than the pipelined Python module: {} ({})\n",
-        word(is_near),
-        word(is_fast),
-        faster.join(" and ")
+        label(is_close_to_raw),
+        label(is_fast_enough),
+        speedups.join(" and ")
     )
 }
 
 fn conditions(project: &Project, rounds: usize) -> Result<String> {
     let first_line = |text: String| text.lines().next().unwrap_or_default().trim().to_owned();
-    let cpu = fs::read_to_string("/proc/cpuinfo")?;
+    let cpuinfo = fs::read_to_string("/proc/cpuinfo")?;
     let model =
-        cpu.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or("an unknown processor");
-    let core = venv::program(project, "ansible-playbook").arg("--version").read()?;
+        cpuinfo.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or("an unknown processor");
+    let ansible_version = venv::program(project, "ansible-playbook").arg("--version").read()?;
     Ok(format!(
         "Version {} on {} × {}, with {}. Rounds: {rounds}.\n",
         env!("CARGO_PKG_VERSION"),
         thread::available_parallelism()?,
         model.trim_start_matches(['\t', ' ', ':']),
-        first_line(core)
+        first_line(ansible_version)
     ))
 }
 

@@ -8,7 +8,7 @@ use std::{panic, thread};
 use anyhow::{Result, bail};
 
 use crate::lab::{self, Node};
-use crate::second_opinion;
+use crate::independent_check;
 use xtask::command::Cmd;
 use xtask::duration::format_duration;
 use xtask::project::Project;
@@ -28,11 +28,11 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         "in parallel: build the collection, install ansible-core, build the nodes' Debian image",
         || {
             thread::scope(|threads| {
-                let others = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
+                let handles = [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
                 stage::for_tests(project)?;
-                others
+                handles
                     .into_iter()
-                    .try_for_each(|one| one.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
+                    .try_for_each(|handle| handle.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
             })
         },
     )?;
@@ -43,7 +43,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     steps.run("check every node", || playbook(project, "check.yml", &[]).run())?;
     steps.run("verify the cluster with corosync's tools", || {
         let nodes = Node::first(NODES);
-        let views = second_opinion::await_healthy(&lab, &nodes, LINKS)?;
+        let views = independent_check::await_healthy(&lab, &nodes, LINKS)?;
         for (node, view) in views {
             println!("{node}: {view}");
         }
@@ -96,21 +96,21 @@ struct Steps {
 }
 
 impl Steps {
-    fn run(&mut self, what: &'static str, step: impl FnOnce() -> Result<()>) -> Result<()> {
-        eprintln!("\n== {what}");
+    fn run(&mut self, description: &'static str, step: impl FnOnce() -> Result<()>) -> Result<()> {
+        eprintln!("\n== {description}");
         let start = Instant::now();
         step()?;
-        self.durations.push((what, start.elapsed()));
+        self.durations.push((description, start.elapsed()));
         Ok(())
     }
 
     fn print(&self) {
         println!();
-        for (what, elapsed) in &self.durations {
-            println!("{:>10}  {what}", format_duration(*elapsed));
+        for (description, elapsed) in &self.durations {
+            println!("{:>10}  {description}", format_duration(*elapsed));
         }
-        let all = self.durations.iter().map(|(_, elapsed)| *elapsed).sum();
-        println!("{:>10}  total", format_duration(all));
+        let total = self.durations.iter().map(|(_, elapsed)| *elapsed).sum();
+        println!("{:>10}  total", format_duration(total));
     }
 }
 

@@ -23,14 +23,14 @@ const TIMEOUT_SECONDS: u64 = 60;
 /// Checks the given hosts, which are specified as `ssh` destinations.
 pub fn run(project: &Project, hosts: &[String]) -> Result<()> {
     ensure!(!hosts.is_empty(), "usage: cargo xtask exposure HOST… (for example, root@10.10.1.21)");
-    let page = page(project)?;
+    let page = load_page(project)?;
     let mut count = 0;
     for host in hosts {
         let ssh = Cmd::new("ssh").args([
             "-o",
             "BatchMode=yes",
             host,
-            &view::script(&page.files_elsewhere(), &page.limited_units()),
+            &view::script(&page.unprefixed_files(), &page.restricted_units()),
         ]);
         let findings = page.findings(&parse_output(host, &ssh.output()?)?);
         println!("{host}: {}", if findings.is_empty() { "matches the documentation" } else { "differs" });
@@ -43,21 +43,21 @@ pub fn run(project: &Project, hosts: &[String]) -> Result<()> {
 
 /// Verifies that every running lab node matches the documentation.
 pub fn check_lab(project: &Project) -> Result<()> {
-    let page = page(project)?;
-    let script = view::script(&page.files_elsewhere(), &page.limited_units());
-    let mut all = Vec::new();
+    let page = load_page(project)?;
+    let script = view::script(&page.unprefixed_files(), &page.restricted_units());
+    let mut all_findings = Vec::new();
     for node in Lab::running()? {
         let output = lab::exec(&node.container(), &["sh", "-c", &script], TIMEOUT_SECONDS)?;
         let findings = page.findings(&parse_output(&node.name(), &output)?);
-        all.extend(findings.into_iter().map(|finding| format!("{node}: {finding}")));
+        all_findings.extend(findings.into_iter().map(|finding| format!("{node}: {finding}")));
     }
-    if !all.is_empty() {
-        bail!("the following is not documented in {PAGE}:\n{}", all.join("\n"));
+    if !all_findings.is_empty() {
+        bail!("the following is not documented in {PAGE}:\n{}", all_findings.join("\n"));
     }
     Ok(())
 }
 
-fn page(project: &Project) -> Result<Page> {
+fn load_page(project: &Project) -> Result<Page> {
     Page::parse(&fs::read_to_string(project.path(PAGE))?).context(PAGE)
 }
 

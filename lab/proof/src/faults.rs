@@ -84,8 +84,8 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 
 /// Returns all cells of the matrix that are possible.
 fn all_cells() -> Vec<(Row, Column)> {
-    let of = |row: Row| Column::ALL.into_iter().map(move |column| (row, column));
-    Row::all().into_iter().flat_map(of).filter(|(row, column)| column.is_possible(row.operation)).collect()
+    let cells_of_row = |row: Row| Column::ALL.into_iter().map(move |column| (row, column));
+    Row::all().into_iter().flat_map(cells_of_row).filter(|(row, column)| column.is_possible(row.operation)).collect()
 }
 
 /// Runs the cells in parallel, with one group of nodes per worker. Returns the number of failed cells.
@@ -110,17 +110,17 @@ fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, opti
         lab.start(node)?;
     }
     lab.set_delays(false)?;
-    let (total, product, date) = (cells.len(), product(&program)?, Cmd::new("date").arg("+%F").read()?);
+    let (total, product, date) = (cells.len(), product_version(&program)?, Cmd::new("date").arg("+%F").read()?);
     let queue = Mutex::new(Queue { cells, completed: 0, failed: 0 });
     let start = Instant::now();
     std::thread::scope(|threads| -> Result<()> {
-        let running: Vec<_> = (0..workers)
-            .map(|number| {
+        let handles: Vec<_> = (0..workers)
+            .map(|worker_index| {
                 let (lab, queue, product, date, program) = (&lab, &queue, &product, date.trim(), &program);
                 threads.spawn(move || -> Result<()> {
-                    let mut group = Group::new(program, lab, number);
+                    let mut group = Group::new(program, lab, worker_index);
                     group.adopt_existing()?;
-                    while let Some((row, column)) = next_cell(queue, group.members(), number, workers) {
+                    while let Some((row, column)) = next_cell(queue, group.member_count(), worker_index, workers) {
                         let started = Instant::now();
                         let mut cell = run_with_retries(&mut group, row, column);
                         (cell.product, cell.date) = (product.clone(), date.to_owned());
@@ -143,7 +143,7 @@ fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, opti
                 })
             })
             .collect();
-        running.into_iter().try_for_each(|one| one.join().unwrap_or_else(|_| bail!("a worker panicked")))
+        handles.into_iter().try_for_each(|handle| handle.join().unwrap_or_else(|_| bail!("a worker panicked")))
     })?;
     lab.set_delays(true)?;
     let failed = queue.lock().unwrap_or_else(PoisonError::into_inner).failed;
@@ -156,22 +156,22 @@ fn run_cells(project: &Project, record: &Record, cells: Vec<(Row, Column)>, opti
 fn next_cell(
     queue: &Mutex<Queue>,
     members: Option<usize>,
-    number: usize,
+    worker_index: usize,
     workers: usize,
 ) -> Option<(Row, Column)> {
     let mut state = queue.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_mine =
-        |(row, _): &(Row, Column)| (row.operation <= Operation::JoinSecond) == number.is_multiple_of(2);
-    let fits = |(row, _): &(Row, Column)| Some(row.operation.members().0) == members;
-    let find = |wanted: &dyn Fn(&(Row, Column)) -> bool| state.cells.iter().position(wanted);
-    let at = match workers {
+    let is_preferred =
+        |(row, _): &(Row, Column)| (row.operation <= Operation::JoinSecond) == worker_index.is_multiple_of(2);
+    let matches_state = |(row, _): &(Row, Column)| Some(row.operation.member_counts().0) == members;
+    let find = |predicate: &dyn Fn(&(Row, Column)) -> bool| state.cells.iter().position(predicate);
+    let index = match workers {
         1 => 0,
-        _ => find(&|cell| is_mine(cell) && fits(cell))
-            .or_else(|| find(&is_mine))
-            .or_else(|| find(&fits))
+        _ => find(&|cell| is_preferred(cell) && matches_state(cell))
+            .or_else(|| find(&is_preferred))
+            .or_else(|| find(&matches_state))
             .unwrap_or(0),
     };
-    (!state.cells.is_empty()).then(|| state.cells.remove(at))
+    (!state.cells.is_empty()).then(|| state.cells.remove(index))
 }
 
 /// Runs a cell, and retries it if the fault was injected too late because the host was busy.
@@ -194,12 +194,12 @@ fn run_with_retries(group: &mut Group<'_>, row: Row, column: Column) -> Cell {
 
 fn parse(args: &[String]) -> Result<Options> {
     let mut options = Options { should_write: false, workers: WORKERS, binary: None, cells: Vec::new() };
-    let mut words = args.iter();
-    while let Some(word) = words.next() {
-        match word.as_str() {
+    let mut remaining = args.iter();
+    while let Some(arg) = remaining.next() {
+        match arg.as_str() {
             "--write" => options.should_write = true,
-            "--binary" => options.binary = Some(words.next().context(USAGE)?.into()),
-            "--workers" => options.workers = words.next().context(USAGE)?.parse().context(USAGE)?,
+            "--binary" => options.binary = Some(remaining.next().context(USAGE)?.into()),
+            "--workers" => options.workers = remaining.next().context(USAGE)?.parse().context(USAGE)?,
             other if other.starts_with('-') => bail!(USAGE),
             other => options.cells.push(other.to_owned()),
         }
@@ -210,7 +210,7 @@ fn parse(args: &[String]) -> Result<Options> {
 
 /// Returns the product version and a prefix of the binary's hash. A commit ID would not identify a binary passed with
 /// `--binary`.
-fn product(program: &Path) -> Result<String> {
+fn product_version(program: &Path) -> Result<String> {
     let hash =
         Sha256::digest(fs::read(program).with_context(|| format!("cannot read {}", program.display()))?);
     let hash: String = hash.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
@@ -223,8 +223,8 @@ mod tests {
 
     #[test]
     fn long_tests_list_exactly_the_matrix_rows() {
-        let long = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
-        let mut listed = Vec::from_iter(long.iter().filter_map(|test| test.name.strip_prefix("faults-")));
+        let long_tests = xtask::long_tests::read(&Project::locate().unwrap()).unwrap();
+        let mut listed = Vec::from_iter(long_tests.iter().filter_map(|test| test.name.strip_prefix("faults-")));
         let mut rows = Vec::from_iter(all_cells().iter().map(|(row, _)| row.id()));
         listed.sort_unstable();
         rows.sort();

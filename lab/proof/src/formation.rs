@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::demo::playbook;
 use crate::lab::Node;
 use crate::page::insert_or_append;
-use crate::{quorum_watch, second_opinion};
+use crate::{quorum_watch, independent_check};
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{stage, venv};
@@ -68,13 +68,13 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 
 fn parse(args: &[String]) -> Result<(Vec<u8>, bool)> {
     let (mut sizes, mut should_write) = (SIZES.to_vec(), false);
-    let mut words = args.iter();
-    while let Some(word) = words.next() {
-        match (word.as_str(), words.as_slice().first()) {
+    let mut remaining = args.iter();
+    while let Some(arg) = remaining.next() {
+        match (arg.as_str(), remaining.as_slice().first()) {
             ("--write", _) => should_write = true,
             ("--nodes", Some(list)) => {
                 sizes = list.split(',').map(|size| size.parse().context(USAGE)).collect::<Result<_>>()?;
-                words.next();
+                remaining.next();
             }
             _ => bail!(USAGE),
         }
@@ -101,7 +101,7 @@ fn form(project: &Project, count: u8, vars: &serde_json::Value) -> Result<(Durat
     let start = Instant::now();
     playbook(project, "site.yml", &["--forks", &forks, "-e", &format!("@{}", vars_file.display())]).run()?;
     let elapsed = start.elapsed();
-    second_opinion::await_healthy(&lab, &nodes, LINKS)?;
+    independent_check::await_healthy(&lab, &nodes, LINKS)?;
     let samples = quorum_watch::stop_and_verify(&lab, &nodes)?;
     eprintln!("== {count} nodes: none of {samples} corosync-quorumtool samples shows a loss of quorum");
     Ok((elapsed, load))
@@ -194,28 +194,28 @@ mod tests {
 
     #[test]
     fn rows_of_unmeasured_sizes_are_kept() {
-        let second = Duration::from_secs(1);
+        let one_second = Duration::from_secs(1);
         let row = |nodes, date: &str| Row {
             nodes,
-            serial: 2 * second,
-            batched: second,
+            serial: 2 * one_second,
+            batched: one_second,
             loads: ["0.10".to_owned(), "0.20".to_owned()],
             date: date.to_owned(),
         };
         let lines: BTreeMap<u8, String> = [3, 17].map(|nodes| (nodes, row(nodes, "then").line())).into();
         let document = insert_or_append("", MARKERS, SECTION, &table(&lines, "as measured")).unwrap();
-        let mut known = existing_rows(&document);
-        assert_eq!(known, lines);
-        known.insert(17, row(17, "now").line());
-        let text = table(&known, "as measured");
+        let mut rows = existing_rows(&document);
+        assert_eq!(rows, lines);
+        rows.insert(17, row(17, "now").line());
+        let text = table(&rows, "as measured");
         assert!(text.contains("| 3 | 2.0 s | 1.0 s | 2 | 2.0 | 0.10, 0.20 | then |\n"), "{text}");
         assert!(text.contains("| 17 | 2.0 s | 1.0 s | 5 | 2.0 | 0.10, 0.20 | now |\n"), "{text}");
     }
 
     #[test]
     fn sizes_are_parsed() {
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(parse(&words("--nodes 3,17 --write")).unwrap(), (vec![3, 17], true));
-        assert!(parse(&words("--nodes 1")).is_err() && parse(&words("more")).is_err());
+        let split = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        assert_eq!(parse(&split("--nodes 3,17 --write")).unwrap(), (vec![3, 17], true));
+        assert!(parse(&split("--nodes 1")).is_err() && parse(&split("more")).is_err());
     }
 }

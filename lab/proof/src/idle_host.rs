@@ -29,6 +29,6 @@ fn ticks() -> Result<(u64, u64)> {
     let stat = fs::read_to_string("/proc/stat")?;
     let line = stat.lines().next().context("/proc/stat")?;
     let fields: Vec<u64> =
-        line.split_whitespace().skip(1).take(8).filter_map(|word| word.parse().ok()).collect();
+        line.split_whitespace().skip(1).take(8).filter_map(|field| field.parse().ok()).collect();
     Ok((fields.get(3).copied().context("/proc/stat has no idle time")?, fields.iter().sum()))
 }

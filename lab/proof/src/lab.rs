@@ -2,7 +2,7 @@
 //! line. The commands are implemented in the `lab-nodes` crate, and the parts that only this project's tests need are
 //! in `lab/`.
 
-mod bad_networks;
+mod impairments;
 mod machine;
 mod rack;
 mod selftest;
@@ -18,7 +18,7 @@ use lab_nodes::base::KEYRING;
 use lab_nodes::image::Recipe;
 use lab_nodes::{lock, log_progress};
 
-pub use bad_networks::BadNetworks;
+pub use impairments::NetworkImpairments;
 pub use lab_nodes::engine::exec;
 pub use lab_nodes::layout::{CLUSTER, LINKS, Node};
 pub use lab_nodes::{Lab, layout};
@@ -64,18 +64,18 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         Some((command, rest)) => (command.as_str(), rest),
         None => ("help", args),
     };
-    let words: Vec<&str> = rest.iter().map(String::as_str).collect();
+    let arguments: Vec<&str> = rest.iter().map(String::as_str).collect();
     // These commands would interfere with each other if they ran concurrently.
-    let changes = ["up", "down", "add", "reset", "start", "stop", "kill", "cut", "heal", "disk", "selftest"];
-    let _lock = if changes.contains(&command) { Some(lock::acquire(&project.lab())?) } else { None };
-    match (command, words.as_slice()) {
+    let mutating_commands = ["up", "down", "add", "reset", "start", "stop", "kill", "cut", "heal", "disk", "selftest"];
+    let _lock = if mutating_commands.contains(&command) { Some(lock::acquire(&project.lab())?) } else { None };
+    match (command, arguments.as_slice()) {
         ("help" | "--help" | "-h", _) => print!("{HELP}"),
         ("up", options) => {
             let mut options = Options::parse(options, &["--nodes", "--disks", "--emulator"])?;
             let count = options.number("--nodes")?;
             let mut lab = open(project)?;
             lab.disks = options.number("--disks")?;
-            options.emulator(&mut lab)?;
+            options.apply_emulator(&mut lab)?;
             for node in lab.up(count.unwrap_or(layout::DEFAULT_NODES))? {
                 log_progress(&format!("{node} has an outdated image or different disks: recreate it with `cargo xtask lab reset`"));
             }
@@ -85,7 +85,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             let mut options = Options::parse(nodes, &["--disks", "--emulator"])?;
             let mut lab = open(project)?;
             lab.disks = options.number("--disks")?;
-            options.emulator(&mut lab)?;
+            options.apply_emulator(&mut lab)?;
             match (command, options.nodes()?.as_slice()) {
                 ("add", []) => bail!("specify the node to add, for example: cargo xtask lab add pve4"),
                 ("add", nodes) => lab.add(nodes)?,
@@ -127,7 +127,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         ("selftest", options) => {
             let mut options = Options::parse(options, &["--emulator"])?;
             let mut lab = open(project)?;
-            options.emulator(&mut lab)?;
+            options.apply_emulator(&mut lab)?;
             selftest::run(&lab)?;
         }
         _ => bail!("invalid command: cargo xtask lab {}\n\n{HELP}", args.join(" ")),
@@ -167,11 +167,11 @@ struct Options {
 }
 
 impl Options {
-    fn parse(args: &[&str], known: &[&str]) -> Result<Options> {
+    fn parse(args: &[&str], value_options: &[&str]) -> Result<Options> {
         let mut options = Options { values: Vec::new(), positional: Vec::new() };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
-            if known.contains(arg) {
+            if value_options.contains(arg) {
                 let value = args.next().with_context(|| format!("{arg} requires a value"))?;
                 options.values.push((arg.to_string(), value.to_string()));
             } else if arg.starts_with('-') {
@@ -184,20 +184,20 @@ impl Options {
     }
 
     fn take(&mut self, name: &str) -> Option<String> {
-        let at = self.values.iter().position(|(given, _)| given == name)?;
-        Some(self.values.remove(at).1)
+        let index = self.values.iter().position(|(option, _)| option == name)?;
+        Some(self.values.remove(index).1)
     }
 
     fn number(&mut self, name: &str) -> Result<Option<u8>> {
-        self.take(name).map(|word| word.parse().with_context(|| format!("{name} requires a number"))).transpose()
+        self.take(name).map(|value| value.parse().with_context(|| format!("{name} requires a number"))).transpose()
     }
 
-    fn emulator(&mut self, lab: &mut Lab<'_>) -> Result<()> {
+    fn apply_emulator(&mut self, lab: &mut Lab<'_>) -> Result<()> {
         self.take("--emulator").map_or(Ok(()), |path| lab.use_emulator(path.into()))
     }
 
     fn nodes(&self) -> Result<Vec<Node>> {
-        self.positional.iter().map(|word| word.parse()).collect()
+        self.positional.iter().map(|value| value.parse()).collect()
     }
 }
 

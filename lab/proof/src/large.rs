@@ -46,7 +46,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
                      |--:|--:|--:|--:|---|--:|--:|\n"
         .to_owned();
     for count in SIZES {
-        simulation.fresh(count)?;
+        simulation.reset(count)?;
         let (first, second) = (simulation.cost(count, "first")?, simulation.cost(count, "again")?);
         let per_node = first.seconds / f64::from(count);
         let (bar, kilobytes) =
@@ -84,16 +84,16 @@ impl<'a> Simulation<'a> {
         Ok(Simulation { project, dir: dir.to_owned() })
     }
 
-    fn state(&self, file: &str) -> PathBuf {
+    fn state_path(&self, file: &str) -> PathBuf {
         self.dir.join("state").join(file)
     }
 
     /// Resets the simulation to `count` standalone nodes.
-    pub fn fresh(&self, count: u32) -> Result<()> {
-        tree::remove(&self.state(""))?;
+    pub fn reset(&self, count: u32) -> Result<()> {
+        tree::remove(&self.state_path(""))?;
         ["nodes", "members", "claims"]
             .iter()
-            .try_for_each(|name| fs::create_dir_all(self.state(name)))?;
+            .try_for_each(|name| fs::create_dir_all(self.state_path(name)))?;
         self.grow(count)
     }
 
@@ -101,7 +101,7 @@ impl<'a> Simulation<'a> {
     pub fn grow(&self, count: u32) -> Result<()> {
         let mut inventory = "[proxmox_nodes]\n".to_owned();
         for number in 1..=count {
-            fs::write(self.state(&format!("nodes/pve{number}")), "")?;
+            fs::write(self.state_path(&format!("nodes/pve{number}")), "")?;
             writeln!(
                 inventory,
                 "pve{number} ansible_host=10.88.0.{} ansible_target_log_info=pve{number}",
@@ -109,42 +109,42 @@ impl<'a> Simulation<'a> {
             )?;
         }
         inventory += "[proxmox_nodes:vars]\ncluster_name=oracle\nansible_connection=local\n";
-        Ok(fs::write(self.state("hosts.ini"), inventory)?)
+        Ok(fs::write(self.state_path("hosts.ini"), inventory)?)
     }
 
     /// Enables HA in the simulated cluster.
     pub fn use_ha(&self) -> Result<()> {
-        Ok(fs::write(self.state("ha"), "")?)
+        Ok(fs::write(self.state_path("ha"), "")?)
     }
 
     /// Makes a module call fail. `call` is `HOST MODULE`, followed by the module's state if it has one.
-    pub fn fail(&self, call: &str) -> Result<()> {
-        Ok(fs::write(self.state(call), "")?)
+    pub fn fail_call(&self, call: &str) -> Result<()> {
+        Ok(fs::write(self.state_path(call), "")?)
     }
 
     /// Returns the last action on the lock of each node that was locked.
-    pub fn claims(&self) -> Result<Vec<String>> {
-        tree::list(&self.state("claims"))?.iter().map(|claim| Ok(fs::read_to_string(claim)?)).collect()
+    pub fn lock_actions(&self) -> Result<Vec<String>> {
+        tree::list(&self.state_path("claims"))?.iter().map(|path| Ok(fs::read_to_string(path)?)).collect()
     }
 
     /// Replaces text in the cluster's corosync.conf.
-    pub fn edit(&self, from: &str, to: &str) -> Result<()> {
-        let conf = fs::read_to_string(self.state("corosync.conf"))?;
+    pub fn edit_corosync_conf(&self, from: &str, to: &str) -> Result<()> {
+        let conf = fs::read_to_string(self.state_path("corosync.conf"))?;
         ensure!(conf.contains(from), "corosync.conf does not contain {from:?}");
-        Ok(fs::write(self.state("corosync.conf"), conf.replace(from, to))?)
+        Ok(fs::write(self.state_path("corosync.conf"), conf.replace(from, to))?)
     }
 
     /// Returns the number of nodes that are running as cluster members.
-    pub fn members(&self) -> Result<u32> {
-        Ok(u32::try_from(fs::read_dir(self.state("members"))?.count())?)
+    pub fn member_count(&self) -> Result<u32> {
+        Ok(u32::try_from(fs::read_dir(self.state_path("members"))?.count())?)
     }
 
     /// Runs `site.yml`.
-    pub fn site(&self, label: &str) -> Result<Run> {
+    pub fn run_site(&self, label: &str) -> Result<Run> {
         let to_string = |path: PathBuf| path.display().to_string();
         Play::new(self.project, "sddc.pve.site", self.dir.join(format!("{label}.log")))
-            .inventory(self.state("hosts.ini"))
-            .env("SIMULATED", &to_string(self.state("")))
+            .inventory(self.state_path("hosts.ini"))
+            .env("SIMULATED", &to_string(self.state_path("")))
             .env("ANSIBLE_COLLECTIONS_PATH", &to_string(self.dir.join("collections")))
             .env("ANSIBLE_REMOTE_TMP", &to_string(self.dir.join("tmp")))
             .env("ANSIBLE_NO_TARGET_SYSLOG", "1")
@@ -152,14 +152,14 @@ impl<'a> Simulation<'a> {
     }
 
     fn cost(&self, count: u32, label: &str) -> Result<Cost> {
-        fs::write(self.state("calls"), "")?;
+        fs::write(self.state_path("calls"), "")?;
         let before = child_ticks()?;
-        let run = self.site(&format!("{count}-{label}"))?;
+        let run = self.run_site(&format!("{count}-{label}"))?;
         let (mut ticks, mut bytes) = (child_ticks()? - before, 0);
-        ensure!(run.is_success && self.members()? == count, "{count} nodes, {label}: {}", run.messages());
-        for call in fs::read_to_string(self.state("calls"))?.lines() {
-            let (sent, node_ticks) = call.split_once(' ').context("expected two numbers for each call")?;
-            bytes += sent.parse::<u64>()?;
+        ensure!(run.is_success && self.member_count()? == count, "{count} nodes, {label}: {}", run.messages());
+        for call in fs::read_to_string(self.state_path("calls"))?.lines() {
+            let (size, node_ticks) = call.split_once(' ').context("expected two numbers for each call")?;
+            bytes += size.parse::<u64>()?;
             ticks = ticks.saturating_sub(node_ticks.parse()?);
         }
         Ok(Cost { seconds: ticks as f64 / TICKS_PER_SECOND, bytes, tasks: run.output.matches("\nTASK [").count() })

@@ -1,9 +1,9 @@
 //! The lab, and the tests and benchmarks that run on it. This file only dispatches the commands that `cargo xtask`
 //! delegates to this program; each command has its own file. Several commands pause an operation with `stop_at_step`,
-//! and query corosync directly with `second_opinion` and `quorum_watch`.
+//! and query corosync directly with `independent_check` and `quorum_watch`.
 
 mod acceptance;
-mod against;
+mod compare;
 mod bench;
 mod idle_host;
 mod demo;
@@ -15,7 +15,7 @@ mod large;
 mod measure;
 mod page;
 mod quorum_watch;
-mod second_opinion;
+mod independent_check;
 mod sizes;
 mod soak;
 mod steps;
@@ -35,9 +35,9 @@ fn main() -> ExitCode {
 fn run(args: &[String]) -> Result<()> {
     let project = Project::locate()?;
     lab::layout::select(xtask::lab_number::number())?;
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
+    let arguments: Vec<&str> = args.iter().map(String::as_str).collect();
     let rest = args.get(1..).unwrap_or_default();
-    match words.as_slice() {
+    match arguments.as_slice() {
         ["acceptance", ..] => acceptance::run(&project, rest),
         ["bench", ..] => bench::run(&project, rest),
         ["demo", ..] => demo::run(&project, rest),
@@ -49,7 +49,7 @@ fn run(args: &[String]) -> Result<()> {
         ["measure", ..] => measure::run(&project, rest),
         ["soak", ..] => soak::run(&project, rest),
         // The short soak run that the test command uses.
-        ["layer", "soak"] => soak::layer(&project),
+        ["layer", "soak"] => soak::run_short(&project),
         _ => bail!("invalid arguments {args:?}: run `cargo xtask` to list the commands"),
     }
 }

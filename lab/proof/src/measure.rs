@@ -1,6 +1,6 @@
 //! `cargo xtask measure [--write]`: measures the durations for BENCHMARKS.md in the lab, with PVE's delays on, and
-//! reports where the time is spent. `second_opinion` decides whether the cluster is healthy, and `against` compares
-//! with another commit.
+//! reports where the time is spent. `independent_check` decides whether the cluster is healthy, and `compare`
+//! implements the comparison with another commit.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,7 +14,7 @@ use crate::demo::playbook;
 use crate::lab::{CLUSTER, LINKS, Lab, Node};
 use crate::page::insert_or_append;
 use crate::steps::{self, Step};
-use crate::{against, formation, second_opinion};
+use crate::{compare, formation, independent_check};
 use xtask::command::Cmd;
 use xtask::project::Project;
 use xtask::{build, stage, venv};
@@ -51,9 +51,9 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let should_write = match args {
         [] => false,
         [flag] if flag == "--write" => true,
-        [flag, commit] if flag == "--against" => return against::run(project, commit, against::ROUNDS),
+        [flag, commit] if flag == "--against" => return compare::run(project, commit, compare::ROUNDS),
         [flag, commit, rounds] if flag == "--against" => {
-            return against::run(project, commit, rounds.parse().context("ROUNDS must be a number")?);
+            return compare::run(project, commit, rounds.parse().context("ROUNDS must be a number")?);
         }
         _ => bail!("usage: cargo xtask measure [--write | --against COMMIT [ROUNDS]]"),
     };
@@ -75,46 +75,46 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     formation::prepare(project, NODES)?;
     copy_binary(&binary.path, &nodes)?;
     let args = preflight_args(&lab, &nodes)?;
-    let names = ["`pve_preflight` before a join, CPU time", "`pve_preflight` before a join, elapsed time"];
-    rows.extend(module_rows(&lab, nodes[2], "pve_preflight", "a prepared node", names, &args, Some(PREFLIGHT_LIMIT))?);
+    let labels = ["`pve_preflight` before a join, CPU time", "`pve_preflight` before a join, elapsed time"];
+    rows.extend(module_rows(&lab, nodes[2], "pve_preflight", "a prepared node", labels, &args, Some(PREFLIGHT_LIMIT))?);
     for method in ["brokered", "api"] {
         eprintln!("== {method}: fresh nodes");
         lab.reset(&nodes)?;
-        let (fresh, steps) = run_site(project, method)?;
+        let (first_run, steps) = run_site(project, method)?;
         eprintln!(
             "== {method}: breakdown of the {} by file and step\n{}",
-            seconds(fresh),
+            seconds(first_run),
             steps::report(&steps)
         );
-        second_opinion::await_healthy(&lab, &nodes, LINKS.len() as u8)?;
+        independent_check::await_healthy(&lab, &nodes, LINKS.len() as u8)?;
         let joins = join_durations(&lab, &nodes, method)?;
-        let (what, join) = match method {
+        let (label, join_label) = match method {
             "brokered" => {
                 ("`site.yml`, three fresh nodes to a validated cluster", "join of one node, `brokered`")
             }
             _ => ("the same with `pve_join_method: api`", "join of one node, `api`"),
         };
-        rows.push(Row(what, seconds(fresh), "elapsed time of `ansible-playbook`".into()));
-        let each: Vec<String> = joins.iter().map(|join| seconds(*join)).collect();
-        let how = match method {
+        rows.push(Row(label, seconds(first_run), "elapsed time of `ansible-playbook`".into()));
+        let durations: Vec<String> = joins.iter().map(|join_label| seconds(*join_label)).collect();
+        let description = match method {
             "brokered" => {
                 "duration in each joining node's audit log; its API restarts while the next batch joins"
             }
             _ => "duration in each joining node's audit log, including the API restart",
         };
-        rows.push(Row(join, each.join(", "), how.into()));
+        rows.push(Row(join_label, durations.join(", "), description.into()));
         if method == "brokered" {
-            let (again, _) = run_site(project, method)?;
+            let (second_run, _) = run_site(project, method)?;
             rows.push(Row(
                 "`site.yml`, second run with nothing to do",
-                seconds(again),
+                seconds(second_run),
                 "elapsed time of `ansible-playbook`".into(),
             ));
         }
     }
     copy_binary(&binary.path, &nodes)?;
     let preflight = preflight_args(&lab, &nodes)?;
-    for (module, names, args, limit) in [
+    for (module, labels, args, limit) in [
         (
             "pve_cluster_info",
             ["`pve_cluster_info`, CPU time", "`pve_cluster_info`, elapsed time"],
@@ -128,7 +128,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
             Some(PREFLIGHT_LIMIT),
         ),
     ] {
-        rows.extend(module_rows(&lab, nodes[0], module, "a member of a three-node cluster", names, &args, limit)?);
+        rows.extend(module_rows(&lab, nodes[0], module, "a member of a three-node cluster", labels, &args, limit)?);
     }
 
     let table = table(&rows, &conditions()?);
@@ -155,8 +155,8 @@ fn run_site(project: &Project, method: &str) -> Result<(Duration, Vec<Step>)> {
 
 fn copy_binary(binary: &Path, nodes: &[Node]) -> Result<()> {
     nodes.iter().try_for_each(|node| {
-        let to = format!("{}:/root/pve", node.container());
-        Cmd::new("docker").arg("cp").arg(binary).arg(to).read().map(drop)
+        let destination = format!("{}:/root/pve", node.container());
+        Cmd::new("docker").arg("cp").arg(binary).arg(destination).read().map(drop)
     })
 }
 
@@ -165,20 +165,20 @@ fn module_rows(
     lab: &Lab<'_>,
     node: Node,
     module: &str,
-    on: &str,
-    names: [&'static str; 2],
+    node_description: &str,
+    labels: [&'static str; 2],
     args: &Value,
     limit: Option<Duration>,
 ) -> Result<[Row; 2]> {
-    let (process, wall) = time_module(lab, node, module, args)?;
+    let (cpu_time, elapsed) = time_module(lab, node, module, args)?;
     if let Some(limit) = limit {
-        ensure!(wall <= limit, "{module} took {wall:?} on {on}, which exceeds the limit of {limit:?}");
+        ensure!(elapsed <= limit, "{module} took {elapsed:?} on {node_description}, which exceeds the limit of {limit:?}");
     }
-    let how = format!("user and system time, including child processes; mean of {RUNS} runs on {on}");
+    let description = format!("user and system time, including child processes; mean of {RUNS} runs on {node_description}");
     let milliseconds = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1e3);
     Ok([
-        Row(names[0], milliseconds(process), how),
-        Row(names[1], milliseconds(wall), format!("median of the same {RUNS} runs")),
+        Row(labels[0], milliseconds(cpu_time), description),
+        Row(labels[1], milliseconds(elapsed), format!("median of the same {RUNS} runs")),
     ])
 }
 
@@ -187,45 +187,45 @@ fn time_module(lab: &Lab<'_>, node: Node, module: &str, args: &Value) -> Result<
     lab.write(node, "/root/pve.args", &json!({ "ANSIBLE_MODULE_ARGS": args }).to_string())?;
     let output = lab.exec_checked(node, &["bash", "-c", TIMING_SCRIPT, "look", &RUNS.to_string(), module])?;
     let (runs, total) = output.trim_end().rsplit_once('\n').context("no run was timed")?;
-    let wall = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
-    let wall = median(wall.collect::<Result<_>>()?).context("no run was timed")?;
-    let process = total.split(' ').map(|seconds| Ok(seconds.parse::<f64>()?)).sum::<Result<f64>>()?;
-    Ok((Duration::from_secs_f64(process / RUNS as f64), wall))
+    let elapsed = runs.lines().map(|line| Ok(Duration::from_micros(line.trim().parse()?)));
+    let elapsed = median(elapsed.collect::<Result<_>>()?).context("no run was timed")?;
+    let cpu_time = total.split(' ').map(|seconds| Ok(seconds.parse::<f64>()?)).sum::<Result<f64>>()?;
+    Ok((Duration::from_secs_f64(cpu_time / RUNS as f64), elapsed))
 }
 
 /// Returns `pve_preflight` arguments that run all checks, including the facts about the other nodes that a play would
 /// supply.
 fn preflight_args(lab: &Lab<'_>, nodes: &[Node]) -> Result<Value> {
-    let mut known = Vec::new();
+    let mut node_facts = Vec::new();
     for node in nodes {
         let command = "echo '{}' | /root/pve pve_cluster_info -";
         let output: Value = serde_json::from_str(&lab.exec_checked(*node, &["sh", "-c", command])?)?;
         let links: Vec<Value> =
             LINKS.iter().map(|link| json!({ "number": link.0, "address": node.address(*link) })).collect();
         let address = node.address(LINKS[0]);
-        known
+        node_facts
             .push(json!({ "name": node.name(), "address": address, "links": links, "info": output["info"] }));
     }
     // The lab nodes have no Proxmox VE repository. A check reports this, but it must not fail the module.
-    Ok(json!({ "cluster_name": CLUSTER, "nodes": known, "bridges": [LINKS[0].nic()], "report_only": true }))
+    Ok(json!({ "cluster_name": CLUSTER, "nodes": node_facts, "bridges": [LINKS[0].nic()], "report_only": true }))
 }
 
 /// Returns the duration of each join, as recorded in the node's audit log.
 fn join_durations(lab: &Lab<'_>, nodes: &[Node], method: &str) -> Result<Vec<Duration>> {
-    let mut found = Vec::new();
+    let mut durations = Vec::new();
     for node in nodes {
         let log = lab.exec(*node, &["cat", "/var/log/pve-cluster-audit.jsonl"])?;
         for line in String::from_utf8_lossy(&log.stdout).lines() {
-            found.extend(parse_join_duration(line, method)?);
+            durations.extend(parse_join_duration(line, method)?);
         }
     }
     ensure!(
-        found.len() + 1 == nodes.len(),
+        durations.len() + 1 == nodes.len(),
         "unexpected number of joins: {} {method} joins are recorded on {} nodes",
-        found.len(),
+        durations.len(),
         nodes.len()
     );
-    Ok(found)
+    Ok(durations)
 }
 
 fn parse_join_duration(line: &str, method: &str) -> Result<Option<Duration>> {
@@ -255,8 +255,8 @@ fn conditions() -> Result<String> {
 
 fn table(rows: &[Row], conditions: &str) -> String {
     let mut table = format!("{conditions}\n\n| what | measured | how |\n|---|---|---|\n");
-    for Row(what, value, how) in rows {
-        let _ = writeln!(table, "| {what} | {value} | {how} |");
+    for Row(label, value, description) in rows {
+        let _ = writeln!(table, "| {label} | {value} | {description} |");
     }
     table
 }
@@ -270,14 +270,14 @@ mod tests {
         let line = |operation: &str, method: &str, result: &str| {
             format!(r#"{{"operation":"{operation}","method":"{method}","result":"{result}","duration":1.5}}"#)
         };
-        let counted = |line: &str| parse_join_duration(line, "api").unwrap();
-        assert_eq!(counted(&line("join", "api", "succeeded")), Some(Duration::from_millis(1500)));
+        let parse = |line: &str| parse_join_duration(line, "api").unwrap();
+        assert_eq!(parse(&line("join", "api", "succeeded")), Some(Duration::from_millis(1500)));
         for other in [
             line("admit", "api", "succeeded"),
             line("join", "ssh", "succeeded"),
             line("join", "api", "failed"),
         ] {
-            assert_eq!(counted(&other), None);
+            assert_eq!(parse(&other), None);
         }
         assert!(parse_join_duration("half a li", "api").is_err());
     }

@@ -23,9 +23,9 @@ const MAX_GAP_SECONDS: f64 = 30.0;
 /// The quorum state of a node at one point in time.
 #[derive(Debug, PartialEq)]
 pub struct Sample {
-    at: f64,
+    uptime: f64,
     members: u32,
-    expected: u32,
+    expected_votes: u32,
     is_quorate: bool,
 }
 
@@ -33,11 +33,11 @@ pub struct Sample {
 pub fn start(lab: &Lab<'_>, nodes: &[Node], interval: Duration) -> Result<()> {
     for node in nodes {
         lab.write(*node, "/run/watch.sh", WATCH_SCRIPT)?;
-        let line = format!(
+        let command = format!(
             "rm -f /run/seen; touch /run/watching /run/seen; setsid sh /run/watch.sh {} </dev/null >/dev/null 2>&1 &",
             interval.as_secs_f64()
         );
-        lab.exec_checked(*node, &["sh", "-c", &line])?;
+        lab.exec_checked(*node, &["sh", "-c", &command])?;
     }
     Ok(())
 }
@@ -58,14 +58,14 @@ pub fn stop_and_verify(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
     let mut count = 0;
     for node in nodes {
         let samples = samples(&stop(lab, *node)?)?;
-        let quorate = samples.iter().filter(|sample| sample.is_quorate).count();
-        ensure!(quorate > 3, "{node} was quorate in only {quorate} samples: {samples:?}");
+        let quorate_count = samples.iter().filter(|sample| sample.is_quorate).count();
+        ensure!(quorate_count > 3, "{node} was quorate in only {quorate_count} samples: {samples:?}");
         let lost = losses(&samples);
         ensure!(lost.is_empty(), "{node} lost quorum in the samples {lost:?}; all samples: {samples:?}");
         let gap = longest_gap(&samples);
         ensure!(gap < MAX_GAP_SECONDS, "{node} was not watched for {gap:.0} s");
         println!(
-            "  {node}: {} samples, {quorate} of them quorate, at most {gap:.1} s apart",
+            "  {node}: {} samples, {quorate_count} of them quorate, at most {gap:.1} s apart",
             samples.len()
         );
         count += samples.len();
@@ -74,24 +74,24 @@ pub fn stop_and_verify(lab: &Lab<'_>, nodes: &[Node]) -> Result<usize> {
 }
 
 fn parse_sample(line: &str) -> Result<Sample> {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let [at, members, expected, verdict] = words[..] else { bail!("invalid sample: {line:?}") };
-    let number = |word: &str| word.parse().with_context(|| format!("invalid number in {line:?}"));
-    let at = at.parse().with_context(|| format!("invalid time in {line:?}"))?;
-    Ok(Sample { at, members: number(members)?, expected: number(expected)?, is_quorate: verdict == "Yes" })
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let [uptime, members, expected, quorate_flag] = fields[..] else { bail!("invalid sample: {line:?}") };
+    let number = |field: &str| field.parse().with_context(|| format!("invalid number in {line:?}"));
+    let uptime = uptime.parse().with_context(|| format!("invalid time in {line:?}"))?;
+    Ok(Sample { uptime, members: number(members)?, expected_votes: number(expected)?, is_quorate: quorate_flag == "Yes" })
 }
 
-/// Returns the samples without quorum that follow the first quorate one. The exception is the first node while it is
-/// still alone in its cluster: it has no quorum while it waits for the first batch, which has two nodes.
+/// Returns the samples without quorum that follow the first quorate one. One case is exempt: while the first node is
+/// still alone in its cluster, it has no quorum until the first batch of two nodes has joined.
 fn losses(samples: &[Sample]) -> Vec<&Sample> {
-    let is_first = |index: usize| {
+    let was_always_alone = |index: usize| {
         let mut earlier = samples[..index].iter().filter(|sample| sample.is_quorate);
         // For a moment, corosync already expects the second vote but still reports quorum.
         earlier.all(|sample| sample.members == 1)
     };
-    let is_waiting = |index, sample: &Sample| sample.members == 1 && sample.expected <= 3 && is_first(index);
-    let once_quorate = samples.iter().enumerate().skip_while(|(_, sample)| !sample.is_quorate);
-    let lost = once_quorate.filter(|(index, sample)| !sample.is_quorate && !is_waiting(*index, sample));
+    let is_waiting = |index, sample: &Sample| sample.members == 1 && sample.expected_votes <= 3 && was_always_alone(index);
+    let since_first_quorum = samples.iter().enumerate().skip_while(|(_, sample)| !sample.is_quorate);
+    let lost = since_first_quorum.filter(|(index, sample)| !sample.is_quorate && !is_waiting(*index, sample));
     lost.map(|(_, sample)| sample).collect()
 }
 
@@ -101,7 +101,7 @@ pub fn without_quorum(samples: &[Sample]) -> Vec<&Sample> {
 }
 
 fn longest_gap(samples: &[Sample]) -> f64 {
-    samples.windows(2).map(|pair| pair[1].at - pair[0].at).fold(0.0, f64::max)
+    samples.windows(2).map(|pair| pair[1].uptime - pair[0].uptime).fold(0.0, f64::max)
 }
 
 #[cfg(test)]

@@ -26,13 +26,13 @@ pub fn table(project: &Project) -> Result<String> {
     let mut table =
         "| module | typical | ten times as many | time ratio | at the limit |\n|---|---|---|--:|---|\n"
             .to_owned();
-    for (module, what, typical, maximum) in CASES {
+    for (module, items, typical, maximum) in CASES {
         let cell = |count| {
             let (milliseconds, megabytes) = cost(&program, module, count)?;
-            anyhow::Ok((milliseconds, format!("{count} {what}: {milliseconds:.0} ms, {megabytes:.0} MB")))
+            anyhow::Ok((milliseconds, format!("{count} {items}: {milliseconds:.0} ms, {megabytes:.0} MB")))
         };
-        let (few, many, limit) = (cell(typical)?, cell(10 * typical)?, cell(maximum)?);
-        writeln!(table, "| `{module}` | {} | {} | {:.1} | {} |", few.1, many.1, many.0 / few.0, limit.1)?;
+        let (typical_cell, tenfold_cell, limit_cell) = (cell(typical)?, cell(10 * typical)?, cell(maximum)?);
+        writeln!(table, "| `{module}` | {} | {} | {:.1} | {} |", typical_cell.1, tenfold_cell.1, tenfold_cell.0 / typical_cell.0, limit_cell.1)?;
     }
     Ok(table)
 }
@@ -41,10 +41,10 @@ pub fn table(project: &Project) -> Result<String> {
 fn cost(program: &Path, module: &str, count: u32) -> Result<(f64, f64)> {
     let mut rounds: Vec<(f64, f64)> = Vec::new();
     for _ in 0..ROUNDS {
-        let printed = Cmd::new(program).args([module, &count.to_string()]).read()?;
-        let (microseconds, kilobytes) = printed.trim().split_once(' ').context("expected two numbers for each call")?;
+        let output = Cmd::new(program).args([module, &count.to_string()]).read()?;
+        let (microseconds, kilobytes) = output.trim().split_once(' ').context("expected two numbers for each call")?;
         rounds.push((microseconds.parse::<f64>()? / 1e3, kilobytes.parse::<f64>()? / 1e3));
     }
-    rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
+    rounds.sort_by(|a, b| a.0.total_cmp(&b.0));
     Ok(rounds[ROUNDS / 2])
 }

@@ -13,7 +13,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::lab::{Lab, Node};
-use crate::second_opinion;
+use crate::independent_check;
 use counters::NodeCounters;
 use record::{Record, Round};
 use xtask::command::Cmd;
@@ -46,19 +46,19 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
 }
 
 /// Runs the short soak test that the test command uses.
-pub fn layer(project: &Project) -> Result<()> {
+pub fn run_short(project: &Project) -> Result<()> {
     stage::for_tests(project)?;
     soak(project, &Options { rounds: SHORT_RUN_ROUNDS, should_write: false, should_restart: true })
 }
 
 fn parse(args: &[String]) -> Result<Options> {
     let mut options = Options { rounds: ROUNDS, should_write: false, should_restart: false };
-    let mut words = args.iter();
-    while let Some(word) = words.next() {
-        match word.as_str() {
+    let mut remaining = args.iter();
+    while let Some(arg) = remaining.next() {
+        match arg.as_str() {
             "--write" => options.should_write = true,
             "--restart" => options.should_restart = true,
-            "--rounds" => options.rounds = words.next().context(USAGE)?.parse().context(USAGE)?,
+            "--rounds" => options.rounds = remaining.next().context(USAGE)?.parse().context(USAGE)?,
             _ => bail!(USAGE),
         }
     }
@@ -87,14 +87,14 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
 /// Runs the remaining rounds.
 fn run_remaining_rounds(project: &Project, options: &Options, setup: &Setup<'_>, record: &mut Record) -> Result<()> {
     setup.reset_nodes()?;
-    let identity = setup.identity()?;
+    let machine_ids = setup.machine_ids()?;
     while record.rounds.len() < options.rounds {
         let number = record.rounds.len() + 1;
-        let round = setup.run_round(number, &identity, record).or_else(|error| {
+        let round = setup.run_round(number, &machine_ids, record).or_else(|error| {
             record.fail(number, &format!("{error:#}"))?;
             Err(error.context(format!("round {number} failed; see the logs in {}", setup.dir.display())))
         })?;
-        println!("round {number}: {}", round.line());
+        println!("round {number}: {}", round.summary());
         record.add(round)?;
         if options.should_write {
             // Write after each round, so that an interrupted run keeps its measurements.
@@ -138,9 +138,9 @@ impl<'a> Setup<'a> {
         self.lab.up(NODES)?;
         self.lab.set_delays(false)?;
         let inventory = fs::read_to_string(self.project.lab_inventory())?;
-        let last = format!("{} ", self.nodes[2]);
-        let two: Vec<&str> = inventory.lines().filter(|line| !line.starts_with(&last)).collect();
-        fs::write(&self.two_node_inventory, two.join("\n") + "\n")?;
+        let last_node_prefix = format!("{} ", self.nodes[2]);
+        let lines: Vec<&str> = inventory.lines().filter(|line| !line.starts_with(&last_node_prefix)).collect();
+        fs::write(&self.two_node_inventory, lines.join("\n") + "\n")?;
         if self.run_playbook("begin", "reset.yml", 3, &[CONFIRM]).is_err() {
             println!("resetting the nodes failed, so they are being recreated");
             self.lab.reset(&self.nodes)?;
@@ -150,17 +150,17 @@ impl<'a> Setup<'a> {
 
     /// Returns the nodes' machine IDs, which distinguish them from earlier nodes with the same names. Counters are only
     /// comparable on the same nodes.
-    fn identity(&self) -> Result<String> {
+    fn machine_ids(&self) -> Result<String> {
         let ids = self.nodes.iter().map(|node| self.lab.exec_checked(*node, &["cat", "/etc/machine-id"]));
         Ok(ids.collect::<Result<Vec<_>>>()?.concat().split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
     /// Runs one round, which starts and ends with standalone nodes.
-    fn run_round(&self, number: usize, identity: &str, record: &Record) -> Result<Round> {
+    fn run_round(&self, number: usize, machine_ids: &str, record: &Record) -> Result<Round> {
         let nodes = &self.nodes;
         let before = self.cpu_time()?;
         let mut round =
-            Round { number, nodes: identity.to_owned(), load_before: load()?, ..Round::default() };
+            Round { number, machine_ids: machine_ids.to_owned(), load_before: load_average()?, ..Round::default() };
         let start = Instant::now();
         let mut timed = |label: &str, playbook: &str, hosts: u8, vars: &[&str]| -> Result<()> {
             let start = Instant::now();
@@ -169,26 +169,26 @@ impl<'a> Setup<'a> {
             Ok(())
         };
         timed("form", "site.yml", 2, &[])?;
-        second_opinion::await_healthy(self.lab, &nodes[..2], LINKS)?;
+        independent_check::await_healthy(self.lab, &nodes[..2], LINKS)?;
         timed("add", "site.yml", 3, &[])?;
-        second_opinion::await_healthy(self.lab, nodes, LINKS)?;
+        independent_check::await_healthy(self.lab, nodes, LINKS)?;
         timed("rejoin", "rejoin.yml", 3, &["pve_rejoin=pve3"])?;
-        second_opinion::await_healthy(self.lab, nodes, LINKS)?;
-        let clustered = self.collect_counters(record, identity, |round| &round.together)?;
+        independent_check::await_healthy(self.lab, nodes, LINKS)?;
+        let clustered = self.collect_counters(record, machine_ids, |round| &round.clustered)?;
         timed("remove", "remove.yml", 3, &["pve_remove=pve3"])?;
-        second_opinion::await_healthy(self.lab, &nodes[..2], LINKS)?;
+        independent_check::await_healthy(self.lab, &nodes[..2], LINKS)?;
         timed("reset", "reset.yml", 3, &[CONFIRM])?;
         self.verify_standalone()?;
-        let standalone = self.collect_counters(record, identity, |round| &round.apart)?;
+        let standalone = self.collect_counters(record, machine_ids, |round| &round.standalone)?;
         round.seconds = start.elapsed().as_secs_f64();
-        round.process_seconds = self.cpu_time()? - before;
-        round.load_after = load()?;
-        let reported = |when: &'static str, leaks: Vec<String>| {
-            leaks.into_iter().map(move |leak| format!("{when}: {leak}"))
+        round.cpu_seconds = self.cpu_time()? - before;
+        round.load_after = load_average()?;
+        let with_phase = |phase: &'static str, leaks: Vec<String>| {
+            leaks.into_iter().map(move |leak| format!("{phase}: {leak}"))
         };
         round.leaks =
-            reported("in the cluster", clustered.1).chain(reported("after the reset", standalone.1)).collect();
-        (round.together, round.apart) = (clustered.0, standalone.0);
+            with_phase("in the cluster", clustered.1).chain(with_phase("after the reset", standalone.1)).collect();
+        (round.clustered, round.standalone) = (clustered.0, standalone.0);
         Ok(round)
     }
 
@@ -197,22 +197,22 @@ impl<'a> Setup<'a> {
     fn collect_counters(
         &self,
         record: &Record,
-        identity: &str,
+        machine_ids: &str,
         select: impl Fn(&Round) -> &NodeCounters,
     ) -> Result<(NodeCounters, Vec<String>)> {
         for node in &self.nodes {
             self.lab.close_connections(*node)?;
         }
         let earlier: Vec<&NodeCounters> =
-            record.rounds.iter().filter(|round| round.nodes == identity).map(select).collect();
+            record.rounds.iter().filter(|round| round.machine_ids == machine_ids).map(select).collect();
         counters::collect(self.lab, &self.nodes, &earlier)
     }
 
     /// Verifies that no node has cluster files or a running corosync.
     fn verify_standalone(&self) -> Result<()> {
         for node in &self.nodes {
-            let line = format!("{}; ls /etc/pve/nodes; pgrep -x corosync", second_opinion::LIST_CLUSTER_FILES);
-            let output = self.lab.exec(*node, &["sh", "-c", &line])?;
+            let command = format!("{}; ls /etc/pve/nodes; pgrep -x corosync", independent_check::LIST_CLUSTER_FILES);
+            let output = self.lab.exec(*node, &["sh", "-c", &command])?;
             let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             ensure!(output == node.name(), "{node} has leftovers after its reset: {output:?}");
         }
@@ -263,7 +263,7 @@ fn child_cpu_time() -> Result<f64> {
     Ok((ticks(13).context("cutime")? + ticks(14).context("cstime")?) / 100.0)
 }
 
-fn load() -> Result<f64> {
+fn load_average() -> Result<f64> {
     let text = fs::read_to_string("/proc/loadavg").context("/proc/loadavg")?;
     text.split(' ').next().unwrap_or_default().parse().context("/proc/loadavg")
 }
@@ -274,12 +274,12 @@ mod tests {
 
     #[test]
     fn command_line_is_parsed() {
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        let split = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
         let expected = Options { rounds: 7, should_write: true, should_restart: false };
-        assert_eq!(parse(&words("--rounds 7 --write")).unwrap(), expected);
+        assert_eq!(parse(&split("--rounds 7 --write")).unwrap(), expected);
         assert_eq!(parse(&[]).unwrap().rounds, ROUNDS);
-        for wrong in ["--rounds", "--rounds x", "--rounds 0", "more"] {
-            assert!(parse(&words(wrong)).is_err(), "{wrong}");
+        for invalid in ["--rounds", "--rounds x", "--rounds 0", "more"] {
+            assert!(parse(&split(invalid)).is_err(), "{invalid}");
         }
     }
 

@@ -26,16 +26,16 @@ pub struct Step {
 
 /// Runs the `ansible-playbook` command `play` through `run` with task timing enabled, and returns the timed steps.
 pub fn timed(project: &Project, play: Cmd, run: impl FnOnce(Cmd) -> Result<()>) -> Result<Vec<Step>> {
-    let times = project.lab().join("task-times.txt");
+    let timings_file = project.lab().join("task-times.txt");
     // Remove the previous play's timings, in case this play writes none.
-    let _ = fs::remove_file(&times);
+    let _ = fs::remove_file(&timings_file);
     run(play
         .env("ANSIBLE_CALLBACK_PLUGINS", project.path(CALLBACK))
         .env("ANSIBLE_CALLBACKS_ENABLED", "task_times")
         .env("PYTHONDONTWRITEBYTECODE", "1")
-        .env("TASK_TIMES", &times))?;
-    let text = fs::read_to_string(&times).with_context(|| format!("cannot read {}", times.display()))?;
-    text.lines().map(|line| parse_line(line).with_context(|| format!("{}: {line:?}", times.display()))).collect()
+        .env("TASK_TIMES", &timings_file))?;
+    let text = fs::read_to_string(&timings_file).with_context(|| format!("cannot read {}", timings_file.display()))?;
+    text.lines().map(|line| parse_line(line).with_context(|| format!("{}: {line:?}", timings_file.display()))).collect()
 }
 
 fn parse_line(line: &str) -> Option<Step> {
@@ -47,14 +47,14 @@ fn parse_line(line: &str) -> Option<Step> {
 /// Lists the steps in order, grouped by file. Steps and files below the reporting threshold are omitted.
 pub fn report(steps: &[Step]) -> String {
     let mut text = String::new();
-    for part in steps.chunk_by(|one, next| one.source == next.source) {
-        let duration: Duration = part.iter().map(|step| step.duration).sum();
-        let long: Vec<&Step> = part.iter().filter(|step| step.duration >= REPORT_THRESHOLD).collect();
+    for group in steps.chunk_by(|previous, next| previous.source == next.source) {
+        let duration: Duration = group.iter().map(|step| step.duration).sum();
+        let slow_steps: Vec<&Step> = group.iter().filter(|step| step.duration >= REPORT_THRESHOLD).collect();
         if duration < REPORT_THRESHOLD {
             continue;
         }
-        let _ = writeln!(text, "{:>7.1} s  {}", duration.as_secs_f64(), part[0].source);
-        for step in long {
+        let _ = writeln!(text, "{:>7.1} s  {}", duration.as_secs_f64(), group[0].source);
+        for step in slow_steps {
             let _ = writeln!(text, "{:>15.1} s  {}", step.duration.as_secs_f64(), step.name);
         }
     }

@@ -28,7 +28,7 @@ except OSError:
 libc = ctypes.CDLL(None)
 events = libc.inotify_init1(0o4000)
 libc.inotify_add_watch(events, folder.encode(), 0x80)
-# A step is looked for in an operation that was cut off, too: the next run may go on with it.
+# A named step is also searched for in an interrupted operation, because the next run may resume it.
 seen = set(glob.glob(folder + "/*.json")) if wanted.isdigit() else set()
 print("ready", flush=True)
 
@@ -67,7 +67,7 @@ while time.monotonic() < limit:
                 if wanted.isdigit():
                     print("ended", flush=True)
                     sys.exit()
-                # The step may be one of the next operation.
+                # The step may belong to the next operation.
                 seen.add(path)
                 continue
             if step is None or not stopped():
@@ -164,8 +164,8 @@ impl Drop for Watcher {
 }
 
 fn parse(text: &str) -> Result<Option<Paused>> {
-    let mut words = text.trim().splitn(4, ' ');
-    match (words.next(), words.next(), words.next(), words.next()) {
+    let mut fields = text.trim().splitn(4, ' ');
+    match (fields.next(), fields.next(), fields.next(), fields.next()) {
         (Some("ended"), None, ..) => Ok(None),
         (Some("struck"), Some(id), Some(late), Some(name)) => {
             Ok(Some(Paused { id: id.to_owned(), steps_late: late.parse()?, name: name.to_owned() }))
@@ -190,7 +190,7 @@ pub fn kill_at(lab: &Lab<'_>, node: Node, step: &str) -> Result<()> {
     let has_step = format!(
         "grep -ls running /var/lib/sddc-pve/operations/*.json | xargs -r grep -l '{step}' | grep -q ."
     );
-    wait::catch(lab, node, &has_step, &format!("systemctl kill --signal=KILL {UNIT}"))
+    wait::run_when(lab, node, &has_step, &format!("systemctl kill --signal=KILL {UNIT}"))
 }
 
 /// Waits until no operation is running on the node. Every operation has its own deadline, so it finishes eventually.

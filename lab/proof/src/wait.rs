@@ -1,5 +1,5 @@
-//! Waits for conditions. All waits share one timeout that is only reached if something hangs, because evaluating
-//! durations is the job of the benchmarks.
+//! Waits for conditions. All waits share one generous timeout, which only expires if something hangs. Durations are
+//! evaluated by the benchmarks instead.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ pub use lab_nodes::ready::until;
 use crate::lab::{Lab, Node};
 
 /// Retries `attempt` until it succeeds. On timeout, the error includes the last failure.
-pub fn until_ok<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    until(what, || Ok(attempt().map_err(|error| format!("{error:#}"))))
+pub fn until_ok<T>(description: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    until(description, || Ok(attempt().map_err(|error| format!("{error:#}"))))
 }
 
 /// Waits until a shell command succeeds on a node. On timeout, the error includes the command's last output.
@@ -21,7 +21,7 @@ pub fn on(lab: &Lab<'_>, node: Node, condition: &str) -> Result<()> {
 
 /// Runs `action` as soon as `condition` holds. The loop runs on the node, because the condition may hold for less time
 /// than one remote query takes.
-pub fn catch(lab: &Lab<'_>, node: Node, condition: &str, action: &str) -> Result<()> {
+pub fn run_when(lab: &Lab<'_>, node: Node, condition: &str, action: &str) -> Result<()> {
     let script = format!("until {condition}; do sleep 0.02; done; {action}");
     let limit = HANG_TIMEOUT.as_secs();
     // Apply the timeout on the node too. Otherwise the loop would keep running there and affect a later scenario.

@@ -41,12 +41,12 @@ fn severity(check: &Check) -> &'static str {
 
 /// Returns the module's documentation with a note for each of its checks.
 fn with_checks(spec: &Spec) -> Spec {
-    let own = checks::by_module().into_iter().filter(|(module, _)| *module == spec.name);
-    let added = own
+    let module_tables = checks::by_module().into_iter().filter(|(module, _)| *module == spec.name);
+    let check_notes = module_tables
         .flat_map(|(_, table)| table)
         .map(|check| format!("Check V({}) ({}). {}", check.id, severity(&check), check.doc));
     // Leaking is harmless because this program exits immediately.
     let notes: Vec<&'static str> =
-        spec.notes.iter().copied().chain(added.map(|note| &*note.leak())).collect();
+        spec.notes.iter().copied().chain(check_notes.map(|note| &*note.leak())).collect();
     Spec { notes: notes.leak(), ..*spec }
 }

@@ -28,7 +28,7 @@ use site::{Call, Caller};
 static MODULES: &[&Module] = &[
     &Module {
         spec: &site::SPEC,
-        run: |call| run_and_log(call, |host| site::run(&host.fresh()?.node(), call, host)),
+        run: |call| run_and_log(call, |host| site::run(&host.fresh_fake()?.node(), call, host)),
     },
     &Module { spec: pve_preflight::MODULE.spec, run: |call| task(call, Call::Preflight) },
     &Module { spec: pve_cluster_create::MODULE.spec, run: |call| task(call, Call::Create) },
@@ -62,10 +62,10 @@ fn run_and_log(
     let state_dir = std::env::var_os("SIMULATED").context("SIMULATED is not set")?.into();
     let mut host = Host { name: call.target_log_info.clone().context("ansible_target_log_info is not set")?, state_dir };
     let result = run(&mut host);
-    let returned = result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
+    let result_size = result.as_ref().map_or_else(|failure| size(&failure.data), |outcome| size(&outcome.data));
     let mut calls =
         File::options().create(true).append(true).open(host.state_dir.join("calls")).context("calls")?;
-    let line = format!("{} {}\n", size(&call.params) + returned, ticks()?);
+    let line = format!("{} {}\n", size(&call.params) + result_size, ticks()?);
     calls.write_all(line.as_bytes()).context("calls")?;
     result
 }
@@ -106,32 +106,32 @@ impl Caller for Host {
             Call::Join(args) => ("pve_cluster_join", format!("{:?}", args.state)),
             _ => ("", String::new()),
         };
-        let (state, done) = (state.to_lowercase(), Outcome::unchanged("simulated"));
+        let (state, unchanged) = (state.to_lowercase(), Outcome::unchanged("simulated"));
         let name = format!("{} {module} {state}", self.name);
         if self.state_dir.join(name.trim_end()).exists() {
             return Err(Failure::new(format!("simulated failure of {}", name.trim_end())));
         }
         Ok(match (call, state.as_str()) {
-            (call @ Call::EvaluateLinks(_), _) => return (&self.fresh()?.node()).call(call, is_check),
-            (Call::Preflight(_), _) => done.with("checks", passed_checks()),
-            (Call::Responder(_), "listening") => done.with("listener", self.listener(&[])?),
-            (Call::Responder(_), _) => done.with("listener", self.listener(&self.others()?)?),
-            (Call::Measure(_), _) => done.with("row", self.row()?),
+            (call @ Call::EvaluateLinks(_), _) => return (&self.fresh_fake()?.node()).call(call, is_check),
+            (Call::Preflight(_), _) => unchanged.with("checks", passed_checks()),
+            (Call::Responder(_), "listening") => unchanged.with("listener", self.listener(&[])?),
+            (Call::Responder(_), _) => unchanged.with("listener", self.listener(&self.peers()?)?),
+            (Call::Measure(_), _) => unchanged.with("row", self.probe_row()?),
             (Call::Create(_), "present") => {
                 self.write("corosync.conf", &golden::file_in("05-single-node/files/corosync-conf-pve"))?;
                 self.become_member()?
             }
-            (Call::Create(_), state) => self.write(&format!("claims/{}", self.name), state).map(|()| done)?,
+            (Call::Create(_), state) => self.write(&format!("claims/{}", self.name), state).map(|()| unchanged)?,
             (Call::Member(args), "present") => self.admit(&args.nodes)?,
             (Call::Join(_), "requested") => {
-                done.with("join_request", json!({ "public_key": "k".repeat(44) }))
+                unchanged.with("join_request", json!({ "public_key": "k".repeat(44) }))
             }
             (Call::Join(_), "present") => self.become_member()?,
             (Call::Validate(_), _) => {
                 let fake = self.fake()?;
-                done.with("view", View::of(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
+                unchanged.with("view", View::of(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
             }
-            _ => done,
+            _ => unchanged,
         })
     }
 }
@@ -145,7 +145,7 @@ fn passed_checks() -> Vec<Finding> {
 }
 
 impl Host {
-    fn fresh(&self) -> Result<Fake> {
+    fn fresh_fake(&self) -> Result<Fake> {
         Ok(Fake::standalone(&self.name, &address(&self.name)?))
     }
 
@@ -157,13 +157,13 @@ impl Host {
         Ok(CorosyncConf::parse(&fs::read_to_string(self.state_dir.join("corosync.conf"))?)?)
     }
 
-    fn names(&self, dir: &str) -> Result<Vec<String>> {
+    fn list_dir(&self, dir: &str) -> Result<Vec<String>> {
         let entries = fs::read_dir(self.state_dir.join(dir)).with_context(|| format!("cannot read the directory {dir}"))?;
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
-    fn others(&self) -> Result<Vec<String>> {
-        Ok(self.names("nodes")?.into_iter().filter(|name| *name != self.name).collect())
+    fn peers(&self) -> Result<Vec<String>> {
+        Ok(self.list_dir("nodes")?.into_iter().filter(|name| *name != self.name).collect())
     }
 
     fn become_member(&self) -> Result<Outcome> {
@@ -181,15 +181,15 @@ impl Host {
         }
         conf.increment_version();
         self.write("corosync.conf", &conf.render())?;
-        let material = base64::encode(conf.render().as_bytes());
-        let material: Value = names.into_iter().map(|name| (name, material.clone())).collect();
-        Ok(Outcome::changed("simulated").with("join_material", material))
+        let join_data = base64::encode(conf.render().as_bytes());
+        let join_data: Value = names.into_iter().map(|name| (name, join_data.clone())).collect();
+        Ok(Outcome::changed("simulated").with("join_material", join_data))
     }
 
     fn fake(&self) -> Result<Fake> {
-        let (members, address) = (self.names("members")?, address(&self.name)?);
+        let (members, address) = (self.list_dir("members")?, address(&self.name)?);
         if !members.contains(&self.name) {
-            return self.fresh();
+            return self.fresh_fake();
         }
         let fake = Fake::member(&self.name, &address, &self.conf()?.render());
         let pem = |content: &str| {
@@ -208,23 +208,23 @@ impl Host {
 
     /// Gathers the node's facts and adds unique host keys of the same length as those that Debian generates.
     fn facts_of(&self, fake: &Fake) -> Result<NodeFacts> {
-        let own = number(&self.name)?;
+        let own_number = number(&self.name)?;
         let key = |(algorithm, length): (&str, usize)| HostKey {
             algorithm: algorithm.to_owned(),
-            key: format!("{own:A>length$}"),
-            fingerprint: format!("SHA256:{length}{own:A>40}"),
+            key: format!("{own_number:A>length$}"),
+            fingerprint: format!("SHA256:{length}{own_number:A>40}"),
         };
         let host_keys = [("ssh-ed25519", 68), ("ecdsa-sha2-nistp256", 140), ("ssh-rsa", 544)].map(key).into();
         Ok(NodeFacts { host_keys, ..gather(&fake.node(), Duration::from_secs(1)) })
     }
 
-    fn listener(&self, heard: &[String]) -> Result<Value> {
+    fn listener(&self, senders: &[String]) -> Result<Value> {
         let links = vec![Endpoint { number: 0, address: address(&self.name)?, port: 5405, is_fallback_port: false }];
-        let heard = heard.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
-        Ok(Listener { node: self.name.clone(), links, probe_counts: heard }.to_json())
+        let senders = senders.iter().map(|node| ProbeCount { node: node.clone(), link: 0, count: PROBES }).collect();
+        Ok(Listener { node: self.name.clone(), links, probe_counts: senders }.to_json())
     }
 
-    fn row(&self) -> Result<Value> {
+    fn probe_row(&self) -> Result<Value> {
         let path = |to: String| -> Result<Path> {
             Ok(Path {
                 address: address(&to)?,
@@ -238,7 +238,7 @@ impl Host {
                 ..Path::default()
             })
         };
-        let paths = self.others()?.into_iter().map(path).collect::<Result<_>>()?;
+        let paths = self.peers()?.into_iter().map(path).collect::<Result<_>>()?;
         Ok(Row { node: self.name.clone(), paths, corosync: None }.to_json())
     }
 }

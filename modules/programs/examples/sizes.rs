@@ -47,19 +47,19 @@ fn timed<A: Options>(
     let start = clock.monotonic();
     let call = with_check_mode(invocation(module, serde_json::from_str(&text)?), true);
     let result = Value::from(fields(run_module(run, &fake.node(), &call)));
-    let printed = result.to_string();
+    let output = result.to_string();
     let elapsed = clock.monotonic().saturating_sub(start);
-    ensure!(result["failed"] != true, "{printed:.1000}");
+    ensure!(result["failed"] != true, "{output:.1000}");
     Ok(elapsed)
 }
 
-/// Returns `count` standalone nodes, each with the facts that `part` selects.
-fn nodes(count: u32, part: fn(formats::facts::NodeFacts) -> Value) -> Vec<Value> {
+/// Returns `count` standalone nodes, each with the facts that `select` extracts.
+fn nodes(count: u32, select: fn(formats::facts::NodeFacts) -> Value) -> Vec<Value> {
     let node = |number| {
         let (name, address) = (format!("pve{number}"), format!("10.88.0.{}", 10 + number));
         let mut facts = gather(&Fake::standalone(&name, &address).node(), Duration::from_secs(1));
         facts.host_keys.clear();
-        json!({ "name": name, "address": address, "info": part(facts) })
+        json!({ "name": name, "address": address, "info": select(facts) })
     };
     (1..=count).map(node).collect()
 }

@@ -203,11 +203,11 @@ fn cluster_health() -> Vec<Check> {
 
 /// The messages of the Proxmox checklists have no rows, because the checklist supplies their text and remedy.
 fn upgrade_text() -> String {
-    let known: Vec<String> = upgrade::releases::topic_ids().map(|id| format!("`{id}`")).collect();
+    let known_ids: Vec<String> = upgrade::releases::topic_ids().map(|id| format!("`{id}`")).collect();
     format!(
         "To accept a finding, add its ID to `pve_upgrade_accept`. Known messages of the checklists `pve8to9` \
          and `pbs3to4` have these IDs: {}. Any other message gets an ID made of the checklist's name and its \
          first words, such as `pve8to9-storage-enabled-but-not-active`.",
-        known.join(", ")
+        known_ids.join(", ")
     )
 }

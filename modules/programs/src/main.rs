@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         [_, command] if command == password::COMMAND => print_result(password::restore_as_unit(&Node::real())),
         [_, command] if command == disarm::COMMAND => print_result(disarm::arm_as_unit(&Node::real())),
         [_, command] if command == start::COMMAND => print_result(start::at_boot(&Node::real())),
-        [_, command, part @ ..] if command == member::COMMAND => print_result(member::run_step(&Node::real(), part)),
+        [_, command, step_args @ ..] if command == member::COMMAND => print_result(member::run_step(&Node::real(), step_args)),
         [_, command, seconds @ ..] if command == shutdown::COMMAND && seconds.len() < 2 => {
             // Ignore write errors, because the reader of the output may run in one of the guests that are shut down.
             let print_line = |line: String| _ = writeln!(std::io::stdout(), "{line}");
@@ -60,14 +60,14 @@ fn main() -> ExitCode {
         [_, command, cluster] if command == address::RENEW_COMMAND => exit_code(address::renew(&Node::real(), cluster)),
         [_, command, id] if command == protocol::COMMAND => match pvecm::serve(&Node::real(), id) {
             None => send_reply(&answer::respond_to_token_request(&Node::real(), id, &read_request())),
-            Some(served) => serve(served),
+            Some(response) => serve(response),
         },
         [_, command] if command == answer::ADMIT => {
             send_reply(&answer::respond_to_admin_request(&Node::real(), &read_request()))
         }
         [_, command, verb] if command == "audit" && verb == "verify" => {
             match pve_audit_info::verify(&Node::real()) {
-                Ok(is_good) => ExitCode::from(u8::from(!is_good)),
+                Ok(is_intact) => ExitCode::from(u8::from(!is_intact)),
                 Err(error) => {
                     eprintln!("{error:#}");
                     ExitCode::from(2)
@@ -92,9 +92,9 @@ fn print_result(outcome: anyhow::Result<impl std::fmt::Display>) -> ExitCode {
 }
 
 fn read_request() -> String {
-    let mut question = String::new();
-    let read = std::io::stdin().lock().take(answer::MAX_REQUEST_SIZE).read_to_string(&mut question);
-    read.map(|_| question).unwrap_or_default()
+    let mut request = String::new();
+    let result = std::io::stdin().lock().take(answer::MAX_REQUEST_SIZE).read_to_string(&mut request);
+    result.map(|_| request).unwrap_or_default()
 }
 
 fn send_reply(reply: &protocol::Reply) -> ExitCode {
@@ -103,8 +103,8 @@ fn send_reply(reply: &protocol::Reply) -> ExitCode {
 }
 
 /// Prints the output that pvecm requested, or executes rsync to deliver it.
-fn serve(served: Result<Response, impl std::fmt::Display>) -> ExitCode {
-    let error = match served {
+fn serve(response: Result<Response, impl std::fmt::Display>) -> ExitCode {
+    let error = match response {
         Ok(Response::Output(text)) => {
             print!("{text}");
             return ExitCode::SUCCESS;

@@ -22,7 +22,7 @@ const REPORTERS: [(&str, &[&str]); 7] = [
 ];
 
 /// The ways in which code reports an ID. The group captures a string literal, a bare ID, a constant or a variable.
-const FORMS: [&str; 7] = [
+const ID_PATTERNS: [&str; 7] = [
     r#"Finding::(?:error|of_check)\(\s*([^,]+),"#,
     r#"\bfault\(\s*("[^"]*"|[A-Z_]+),"#,
     r#"\brefuse_if\([^";]*,\s*("[^"]*"),"#,
@@ -32,7 +32,7 @@ const FORMS: [&str; 7] = [
     r#"_ignore=(\{[A-Z_]+\})"#,
 ];
 
-/// The files that report an ID from a variable, with the IDs that [`FORMS`] therefore cannot find.
+/// The files that report an ID from a variable, with the IDs that [`ID_PATTERNS`] therefore cannot find.
 const FROM_VARIABLES: [(&str, &[&str]); 7] = [
     ("base/formats/src/check.rs", &[]),
     ("base/formats/src/finding.rs", &[]),
@@ -62,12 +62,12 @@ fn each_refusal_table_has_exactly_the_ids_that_its_code_reports() {
     let mut reported = reported(&sources);
     reported.retain(|(_, id)| !CHECK_IDS.contains(&id.as_str()) && !INTERNAL.contains(&id.as_str()));
     for (title, paths) in REPORTERS {
-        let (own, others): (Vec<_>, Vec<_>) =
+        let (table_ids, remaining): (Vec<_>, Vec<_>) =
             reported.into_iter().partition(|(file, _)| paths.iter().any(|path| file.starts_with(path)));
-        reported = others;
+        reported = remaining;
         let table = tables.iter().find(|table| table.title == title).expect(title);
-        let own: BTreeSet<&str> = own.iter().map(|(_, id)| id.as_str()).collect();
-        assert_eq!(own, ids(&table.checks), "the IDs in the code (left) and in the table {title:?} (right)");
+        let table_ids: BTreeSet<&str> = table_ids.iter().map(|(_, id)| id.as_str()).collect();
+        assert_eq!(table_ids, ids(&table.checks), "the IDs in the code (left) and in the table {title:?} (right)");
     }
     assert!(reported.is_empty(), "no table describes {reported:?}");
 }
@@ -125,18 +125,19 @@ fn ids(table: &[Check]) -> BTreeSet<&'static str> {
 
 /// Returns every ID that the sources report, with the path of its file.
 fn reported(sources: &[Source]) -> Vec<(PathBuf, String)> {
-    let forms = FORMS.map(|form| Regex::new(form).expect("a valid pattern"));
-    let mut found = Vec::new();
+    let patterns = ID_PATTERNS.map(|pattern| Regex::new(pattern).expect("a valid pattern"));
+    let mut found_ids = Vec::new();
     for source in sources {
-        for captures in forms.iter().flat_map(|form| form.captures_iter(&source.code)) {
+        for captures in patterns.iter().flat_map(|pattern| pattern.captures_iter(&source.code)) {
             let ids = resolve(&captures[1], captures[0].ends_with(','), source, sources);
-            found.extend(ids.into_iter().map(|id| (source.path.clone(), id)));
+            found_ids.extend(ids.into_iter().map(|id| (source.path.clone(), id)));
         }
     }
-    found
+    found_ids
 }
 
-/// Returns the IDs that an argument of a call, or else a part of a message, stands for.
+/// Returns the IDs that `text` stands for. The text is a call argument if `is_argument` is set, and otherwise a part of
+/// a message.
 fn resolve(text: &str, is_argument: bool, source: &Source, sources: &[Source]) -> Vec<String> {
     let is_literal = if is_argument { text.starts_with('"') } else { !text.starts_with('{') };
     let name = text.trim_matches(['"', '{', '}']).rsplit(':').next().unwrap_or_default();
@@ -156,8 +157,8 @@ fn resolve(text: &str, is_argument: bool, source: &Source, sources: &[Source]) -
 fn constant(name: &str, source: &Source, sources: &[Source]) -> String {
     let definition = format!("const {name}: &str = \"");
     let same_crate = sources.iter().filter(|other| other.path.iter().next() == source.path.iter().next());
-    let found = std::iter::once(source).chain(same_crate).find_map(|file| file.code.split_once(&definition));
-    let Some((_, rest)) = found else {
+    let definition_match = std::iter::once(source).chain(same_crate).find_map(|file| file.code.split_once(&definition));
+    let Some((_, rest)) = definition_match else {
         panic!("{} reports {name}, which is not a string constant of its crate", source.path.display());
     };
     rest.split('"').next().unwrap_or_default().to_owned()
@@ -188,10 +189,10 @@ fn read(root: &Path, directory: &Path, sources: &mut Vec<Source>) {
             read(root, &path, sources);
         } else if [".rs", ".py", ".yml", ".j2"].into_iter().any(|extension| name.ends_with(extension)) {
             let text = std::fs::read_to_string(root.join(&path)).expect("a source file");
-            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            let production_code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
             let is_comment =
-                |line: &str| ["//", "# "].into_iter().any(|start| line.trim_start().starts_with(start));
-            let lines: Vec<&str> = product.lines().filter(|line| !is_comment(line)).collect();
+                |line: &str| ["//", "# "].into_iter().any(|prefix| line.trim_start().starts_with(prefix));
+            let lines: Vec<&str> = production_code.lines().filter(|line| !is_comment(line)).collect();
             sources.push(Source { path, code: lines.join("\n") });
         }
     }

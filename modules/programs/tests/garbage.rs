@@ -126,13 +126,13 @@ const FRAGMENTS: [&str; 16] = [
 /// A mutation of a text: the position, the length to replace, and the index of the replacement.
 type Mutation = (f64, usize, usize);
 
-fn mutate(text: &str, changes: &[Mutation]) -> String {
-    changes.iter().fold(text.to_owned(), |text, (position, length, word)| {
+fn mutate(text: &str, mutations: &[Mutation]) -> String {
+    mutations.iter().fold(text.to_owned(), |text, (position, length, fragment_index)| {
         let boundary =
-            |at: usize| (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+            |index: usize| (0..=index.min(text.len())).rev().find(|index| text.is_char_boundary(*index)).unwrap_or(0);
         let start = boundary((text.len() as f64 * position) as usize);
         let end = boundary(start + length).max(start);
-        let replacement = FRAGMENTS.get(*word).copied().unwrap_or(&text);
+        let replacement = FRAGMENTS.get(*fragment_index).copied().unwrap_or(&text);
         format!("{}{replacement}{}", &text[..start], &text[end..])
     })
 }
@@ -184,7 +184,7 @@ proptest! {
     fn corrupt_files_and_program_output_never_cause_a_panic(
         files in proptest::collection::vec((0..FILES.len(), 0..FILES.len()), 1..5),
         programs in proptest::collection::vec((0..OUTPUTS.len(), 0..OUTPUTS.len()), 0..3),
-        changes in proptest::collection::vec((0.0..1.0_f64, 0_usize..40, 0_usize..20), 0..5),
+        mutations in proptest::collection::vec((0.0..1.0_f64, 0_usize..40, 0_usize..20), 0..5),
         is_member in any::<bool>(),
     ) {
         let (mut fake, desired) = fresh_node_with_peers();
@@ -193,11 +193,11 @@ proptest! {
         }
         for (path, content) in files {
             // Usually mutate the file's own content, and occasionally that of another file.
-            let content = if changes.len() > 3 { content } else { path };
-            fake.write(FILES[path].0, mutate(FILES[content].1, &changes));
+            let content = if mutations.len() > 3 { content } else { path };
+            fake.write(FILES[path].0, mutate(FILES[content].1, &mutations));
         }
         for (program, text) in programs {
-            let (program, text) = (OUTPUTS[program].0, mutate(OUTPUTS[if changes.len() > 3 { text } else { program }].1, &changes));
+            let (program, text) = (OUTPUTS[program].0, mutate(OUTPUTS[if mutations.len() > 3 { text } else { program }].1, &mutations));
             fake.on(move |_, cmd| {
                 let output = Output { code: Some(0), stdout: text.clone(), stderr: String::new() };
                 (cmd.program == program).then_some(Ok(output))

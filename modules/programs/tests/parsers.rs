@@ -23,16 +23,16 @@ const PARSERS: &[Parser] = &[
         if let Ok(conf) = CorosyncConf::parse(text) {
             // Rendering a parsed file, with nodes and links in order, must give text that parses to the same
             // configuration.
-            let written = conf.render();
-            assert_eq!(CorosyncConf::parse(&written).expect("rendered text can be parsed").render(), written, "{text:?}");
+            let rendered = conf.render();
+            assert_eq!(CorosyncConf::parse(&rendered).expect("rendered text can be parsed").render(), rendered, "{text:?}");
         }
     }),
     ("/etc/network/interfaces", |text| {
         use formats::interfaces::{Interfaces, edit};
         let Ok(file) = Interfaces::parse(text) else { return };
-        let mut bare = file.clone();
-        bare.by_name.values_mut().for_each(|one| *one = Default::default());
-        _ = (file.body(), edit(text, &bare, &file.differing(&bare)));
+        let mut cleared = file.clone();
+        cleared.by_name.values_mut().for_each(|item| *item = Default::default());
+        _ = (file.body(), edit(text, &cleared, &file.differing(&cleared)));
     }),
     ("corosync-quorumtool -s", |text| _ = quorumtool::parse(text)),
     ("corosync-cfgtool -s", |text| _ = cfgtool::parse_status(text)),
@@ -128,7 +128,7 @@ fn read_all(dir: &Path, texts: &mut Vec<String>) {
         let body = body.split("===== stderr =====").next().unwrap_or(body);
         // Some transcripts contain several files in a row. The first one ends at a brace that is followed by an empty
         // line.
-        texts.extend(body.rfind("}\n\n").map(|at| body[..at + 3].to_owned()));
+        texts.extend(body.rfind("}\n\n").map(|index| body[..index + 3].to_owned()));
         texts.push(body.to_owned());
     }
 }
@@ -136,13 +136,13 @@ fn read_all(dir: &Path, texts: &mut Vec<String>) {
 /// A mutation of a text: its kind, position and length, and the index of a fragment or of another text.
 type Mutation = (u8, f64, usize, usize);
 
-fn apply_mutation(text: &str, (what, position, length, other): Mutation) -> String {
+fn apply_mutation(text: &str, (kind, position, length, other): Mutation) -> String {
     let boundary =
-        |at: usize| (at.min(text.len())..=text.len()).find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        |index: usize| (index.min(text.len())..=text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(0);
     let start = boundary((text.len() as f64 * position) as usize);
     let end = boundary(start + length);
     let (before, middle, after) = (&text[..start], &text[start..end], &text[end..]);
-    match what % 6 {
+    match kind % 6 {
         0 => format!("{before}{after}"),
         1 => before.to_owned(),
         2 => format!("{before}{middle}{middle}{after}"),
@@ -150,8 +150,8 @@ fn apply_mutation(text: &str, (what, position, length, other): Mutation) -> Stri
         4 => format!("{before}{}{after}", FRAGMENTS[other % FRAGMENTS.len()]),
         _ => {
             let other = &corpus()[other % corpus().len()];
-            let from = (0..=other.len() / 2).rev().find(|at| other.is_char_boundary(*at)).unwrap_or(0);
-            format!("{before}{}{after}", &other[from..])
+            let offset = (0..=other.len() / 2).rev().find(|index| other.is_char_boundary(*index)).unwrap_or(0);
+            format!("{before}{}{after}", &other[offset..])
         }
     }
 }
@@ -160,10 +160,10 @@ proptest! {
     #[test]
     fn mutated_transcripts_never_make_a_parser_panic(
         seed in 0_usize..1000,
-        changes in proptest::collection::vec((any::<u8>(), 0.0..1.0_f64, 0_usize..60, 0_usize..1000), 1..6),
+        mutations in proptest::collection::vec((any::<u8>(), 0.0..1.0_f64, 0_usize..60, 0_usize..1000), 1..6),
     ) {
         let text = corpus()[seed % corpus().len()].clone();
-        let text = changes.into_iter().fold(text, |text, one| apply_mutation(&text, one));
+        let text = mutations.into_iter().fold(text, |text, item| apply_mutation(&text, item));
         for (_, parse) in PARSERS {
             parse(&text);
         }
@@ -198,7 +198,8 @@ fn huge_inputs(size: usize) -> Vec<(&'static str, String)> {
     let repeated = |unit: &str| unit.repeat(size / unit.len());
     let mut distinct = String::with_capacity(size + 40);
     let mut number = 0_u64;
-    // This text has the longest lines, and many of them are needed to expose a parser that searches all earlier lines.
+    // This text needs a minimum size: its lines are the longest, and it takes many lines to expose a parser that
+    // searches all earlier ones.
     while distinct.len() < size.max(512 << 10) {
         number += 1;
         distinct.push_str(&format!("10.{number} STREAM\n"));
@@ -239,12 +240,12 @@ fn huge_input_neither_overflows_the_stack_nor_hangs_a_parser() {
         Some(mib) => (mib << 20, 30 + 5 * mib),
         None => (128 << 10, 5),
     };
-    for (what, text) in huge_inputs(size) {
+    for (description, text) in huge_inputs(size) {
         for (name, parse) in PARSERS {
             let before = cpu_ticks();
             parse(&text);
             let spent = cpu_ticks() - before;
-            assert!(spent < 100 * seconds, "{name} took {} s on {what}", spent / 100);
+            assert!(spent < 100 * seconds, "{name} took {} s on {description}", spent / 100);
         }
     }
 }
@@ -256,6 +257,6 @@ fn generated_cases_depend_only_on_the_seed() {
     let config = ProptestConfig::default();
     assert!(matches!(config.rng_seed, RngSeed::Fixed(_)), "run this through cargo, or set PROPTEST_RNG_SEED");
     assert!(config.failure_persistence.is_none());
-    let first = || TestRunner::default().rng().next_u64();
-    assert_eq!(first(), first());
+    let first_number = || TestRunner::default().rng().next_u64();
+    assert_eq!(first_number(), first_number());
 }

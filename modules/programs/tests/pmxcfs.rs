@@ -35,7 +35,7 @@ fn stop_guests(fake: &Fake) -> anyhow::Result<String> {
     member::run_step(&fake.node(), &["guests", "60", "0"].map(str::to_owned))
 }
 
-fn failure<T>(result: anyhow::Result<T>) -> String {
+fn error_text<T>(result: anyhow::Result<T>) -> String {
     result.err().map(|error| format!("{error:#}")).unwrap_or_default()
 }
 
@@ -60,7 +60,7 @@ fn shutdown_records_the_guests_even_if_the_members_are_unknown() {
 #[test]
 fn shutdown_without_pmxcfs_does_not_record_an_empty_guest_list() {
     let fake = unmounted();
-    assert!(failure(stop_guests(&fake)).contains(NOT_MOUNTED));
+    assert!(error_text(stop_guests(&fake)).contains(NOT_MOUNTED));
     assert_eq!(Hold::load(&fake.node()).unwrap(), None);
 }
 
@@ -77,7 +77,7 @@ fn battery_shutdown_reports_unknown_members_and_powers_off_in_time() {
         });
         let mut lines = Vec::new();
         let result = shutdown::run_on_battery(&fake.node(), Some("60"), |line| lines.push(line));
-        assert!(failure(result).contains("the shutdown is incomplete"));
+        assert!(error_text(result).contains("the shutdown is incomplete"));
         assert!(lines[..2].concat().contains("the other members are unknown"), "{lines:?}");
         assert_eq!(lines.last().unwrap(), "power the nodes off: pve1");
         assert!(fake.machine().clock < Duration::from_secs(15));
@@ -88,9 +88,9 @@ fn battery_shutdown_reports_unknown_members_and_powers_off_in_time() {
 fn node_without_pmxcfs_does_not_count_as_empty_idle_or_started() {
     let fake = unmounted();
     let node = fake.node();
-    assert!(failure(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED));
+    assert!(error_text(maintenance::ensure_empty(&node, Deadline::after(&node, LIMIT))).contains(NOT_MOUNTED));
     assert!(
-        failure(maintenance::idle::wait_until_idle(&node, Deadline::after(&node, LIMIT)))
+        error_text(maintenance::idle::wait_until_idle(&node, Deadline::after(&node, LIMIT)))
             .contains(NOT_MOUNTED)
     );
     let call = invocation(&pve_start::MODULE, json!({"cluster_name": "oracle"}));
@@ -101,31 +101,31 @@ fn node_without_pmxcfs_does_not_count_as_empty_idle_or_started() {
 fn no_reader_treats_an_unmounted_pmxcfs_as_empty() {
     type Reader = fn(&Node) -> String;
     let readers: &[(&str, Reader)] = &[
-        ("corosync.conf", |node| failure(observe::shared_conf(node))),
-        ("guests", |node| failure(observe::all_guests(node))),
-        ("a guest", |node| failure(tools::guests::config(node, "pve1", tools::guests::Kind::Qemu, 100))),
-        ("nodes", |node| failure(observe::known_node_names(node))),
-        ("an address", |node| failure(tools::member_ssh::address(node, "pve2"))),
-        ("storages", |node| failure(observe::storage_list(node))),
-        ("mappings", |node| failure(observe::mappings(node))),
-        ("replication", |node| failure(observe::replicas::jobs(node))),
-        ("HA resources", |node| failure(ha::Config::read(node))),
-        ("HA manager", |node| failure(tools::lrm::ManagerStatus::read(node))),
-        ("watchdog", |node| failure(observe::gather::is_ha_active(node, "pve1"))),
-        ("Ceph", |node| failure(tools::ceph::risks(node))),
-        ("Ceph daemons", |node| failure(tools::ceph::daemons_on(node, "pve2"))),
-        ("Ceph facts", |node| failure(ceph::facts::gather(node, LIMIT))),
-        ("firewall", |node| failure(tools::pve_firewall::edit(node, str::to_owned))),
-        ("maintenance", |node| failure(maintenance::in_maintenance(node))),
-        ("maintenance record", |node| failure(maintenance::Record::load(node, "pve1"))),
-        ("keys", |node| failure(membership::credential::authorized_keys::token_ids(node))),
-        ("settings", |node| failure(membership::local_config::settings(node))),
-        ("datacenter", |node| failure(datacenter::Config::read(node))),
-        ("users", |node| failure(datacenter::access::Config::read(node))),
+        ("corosync.conf", |node| error_text(observe::shared_conf(node))),
+        ("guests", |node| error_text(observe::all_guests(node))),
+        ("a guest", |node| error_text(tools::guests::config(node, "pve1", tools::guests::Kind::Qemu, 100))),
+        ("nodes", |node| error_text(observe::known_node_names(node))),
+        ("an address", |node| error_text(tools::member_ssh::address(node, "pve2"))),
+        ("storages", |node| error_text(observe::storage_list(node))),
+        ("mappings", |node| error_text(observe::mappings(node))),
+        ("replication", |node| error_text(observe::replicas::jobs(node))),
+        ("HA resources", |node| error_text(ha::Config::read(node))),
+        ("HA manager", |node| error_text(tools::lrm::ManagerStatus::read(node))),
+        ("watchdog", |node| error_text(observe::gather::is_ha_active(node, "pve1"))),
+        ("Ceph", |node| error_text(tools::ceph::risks(node))),
+        ("Ceph daemons", |node| error_text(tools::ceph::daemons_on(node, "pve2"))),
+        ("Ceph facts", |node| error_text(ceph::facts::gather(node, LIMIT))),
+        ("firewall", |node| error_text(tools::pve_firewall::edit(node, str::to_owned))),
+        ("maintenance", |node| error_text(maintenance::in_maintenance(node))),
+        ("maintenance record", |node| error_text(maintenance::Record::load(node, "pve1"))),
+        ("keys", |node| error_text(membership::credential::authorized_keys::token_ids(node))),
+        ("settings", |node| error_text(membership::local_config::settings(node))),
+        ("datacenter", |node| error_text(datacenter::Config::read(node))),
+        ("users", |node| error_text(datacenter::access::Config::read(node))),
     ];
     let fake = unmounted();
-    let wrong = readers.iter().filter(|(_, read)| !read(&fake.node()).contains(NOT_MOUNTED));
-    assert_eq!(Vec::from_iter(wrong.map(|(name, _)| *name)), [""; 0]);
+    let offenders = readers.iter().filter(|(_, read)| !read(&fake.node()).contains(NOT_MOUNTED));
+    assert_eq!(Vec::from_iter(offenders.map(|(name, _)| *name)), [""; 0]);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn wait_survives_a_long_pmxcfs_restart() {
 
 #[test]
 fn reset_is_refused_while_guests_or_ha_state_are_unknown() {
-    let with = |path: &str| {
+    let with_truncated = |path: &str| {
         let fake = Fake::member("pve1", "10.88.0.11", &conf_with_second_node());
         fake.write(path, "{\"state\": \"act");
         fake
@@ -152,7 +152,7 @@ fn reset_is_refused_while_guests_or_ha_state_are_unknown() {
     with_leftovers.write("/etc/corosync/authkey", "key");
     with_leftovers.machine().stop("pve-cluster.service");
     let lrm = "/etc/pve/nodes/pve1/lrm_status";
-    for (fake, cause) in [(unmounted(), NOT_MOUNTED), (with_leftovers, NOT_MOUNTED), (with(lrm), lrm)] {
+    for (fake, cause) in [(unmounted(), NOT_MOUNTED), (with_leftovers, NOT_MOUNTED), (with_truncated(lrm), lrm)] {
         let before = state(&fake);
         let result = reset(&fake);
         assert!(result["msg"].to_string().contains(cause), "{result:?}");
@@ -172,7 +172,7 @@ fn node_with_unknown_guests_cannot_join() {
 fn empty_corosync_conf_is_not_treated_as_a_cluster_without_nodes() {
     let fake = with_guest();
     fake.write("/etc/pve/corosync.conf", "");
-    assert!(failure(observe::shared_conf(&fake.node())).contains("/etc/corosync/corosync.conf"));
+    assert!(error_text(observe::shared_conf(&fake.node())).contains("/etc/corosync/corosync.conf"));
 }
 
 #[test]

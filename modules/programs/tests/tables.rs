@@ -6,13 +6,13 @@ use ansible_module::{Kind, MAX_INPUT_BYTES, MAX_INPUT_VALUES, Module, ListLimit,
 use module_support::limits;
 use serde_json::{Map, Value};
 
-fn all() -> Vec<&'static Module> {
+fn all_modules() -> Vec<&'static Module> {
     [&programs::modules(), machines::modules::ON_INSTALLERS, lab_modules::MODULES].concat()
 }
 
 #[test]
 fn option_tables_have_no_defects() {
-    for module in all() {
+    for module in all_modules() {
         assert_eq!(soundness::defects(module.spec), [""; 0], "{}", module.spec.name);
     }
 }
@@ -25,7 +25,7 @@ fn modules_used_only_by_roles_are_marked_as_internal() {
             .is_some_and(|text| text.starts_with("Internal: "))
     };
     let mut internal: Vec<&str> =
-        all().into_iter().filter(is_marked).map(|module| module.spec.name).collect();
+        all_modules().into_iter().filter(is_marked).map(|module| module.spec.name).collect();
     internal.sort_unstable();
     let expected = "pve_ceph_plan_info pve_cluster_findings_info pve_cluster_plan_info pve_inventory_info \
                     pve_leave_plan_info pve_link_findings_info pve_link_probe pve_link_probe_info pve_qdevice \
@@ -36,7 +36,7 @@ fn modules_used_only_by_roles_are_marked_as_internal() {
 
 #[test]
 fn every_timeout_has_a_range() {
-    for module in all() {
+    for module in all_modules() {
         for option in module.spec.options.iter().filter(|option| option.name.ends_with("timeout")) {
             assert!(option.range.is_some(), "{}: {}", module.spec.name, option.name);
         }
@@ -49,8 +49,8 @@ fn list_options_enforce_the_documented_limits() {
     for ListLimit { count, remedy } in [limits::NODES, limits::GUESTS, limits::INTERFACES, ListLimit::DEFAULT] {
         assert!(page.contains(&format!("| {count} | {remedy} |")), "{count}: {remedy}");
     }
-    for most in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {
-        assert!(page.contains(&format!("| {most} | |")), "{most}");
+    for maximum in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {
+        assert!(page.contains(&format!("| {maximum} | |")), "{maximum}");
     }
     for module in [&programs::modules(), machines::modules::ON_INSTALLERS].concat() {
         for option in module.spec.options.iter().filter(|option| option.kind == Kind::List) {
@@ -60,15 +60,15 @@ fn list_options_enforce_the_documented_limits() {
                 "interfaces" => limits::INTERFACES.count,
                 _ => option.most.unwrap_or(ListLimit::DEFAULT).count,
             };
-            let refusals = |count| {
+            let length_error_index = |count| {
                 let args = Map::from_iter([(option.name.to_owned(), vec![Value::Null; count].into())]);
                 let problems = validate(module.spec.options, &module.spec.relations, args).problems;
                 problems.iter().position(|problem| problem.class == Class::Length)
             };
-            let place = format!("{}: {}", module.spec.name, option.name);
-            assert_eq!(refusals(limit + 1), Some(0), "{place}");
+            let label = format!("{}: {}", module.spec.name, option.name);
+            assert_eq!(length_error_index(limit + 1), Some(0), "{label}");
             // A real cluster only comes close to the limit for nodes, so test acceptance up to that size.
-            assert_eq!(refusals(limit.min(limits::NODES.count)), None, "{place}");
+            assert_eq!(length_error_index(limit.min(limits::NODES.count)), None, "{label}");
         }
     }
 }

@@ -5,8 +5,8 @@ use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::commands::typed;
-use super::form::await_members;
+use super::recommended_commands::typed;
+use super::cluster_formation::await_members;
 use super::health::assert_single_cause;
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
@@ -47,13 +47,13 @@ const DISK_CONTENTS: [(&str, &str, &str); 5] = [
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph",
-        what: "ceph.yml builds a healthy pool from empty disks, is idempotent, and does not modify a disk that is in \
+        description: "ceph.yml builds a healthy pool from empty disks, is idempotent, and does not modify a disk that is in \
              use",
         run: healthy_pool,
     },
     Scenario {
         name: "ceph-faults",
-        what: "a different network, a full disk and an offline node are reported; a failed disk is identified and \
+        description: "a different network, a full disk and an offline node are reported; a failed disk is identified and \
              replaced; no object is lost",
         run: faults,
     },

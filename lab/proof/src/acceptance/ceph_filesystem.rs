@@ -33,7 +33,7 @@ print(total.hexdigest())
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-filesystem",
-    what: "with separate database disks, a device class and a CephFS, a disk is replaced and a metadata server moves \
+    description: "with separate database disks, a device class and a CephFS, a disk is replaced and a metadata server moves \
          without losing a file",
     run: filesystem,
 }];

@@ -14,7 +14,7 @@ const INITIAL_STEPS: [&str; 3] = ["write ceph.conf", "make a monitor", "make a m
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-killed",
-    what: "ceph.yml resumes after being killed at each of its steps, and no object is lost",
+    description: "ceph.yml resumes after being killed at each of its steps, and no object is lost",
     run: killed_at_each_step,
 }];
 

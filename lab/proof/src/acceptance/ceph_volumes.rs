@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::disk;
-use super::commands::typed_by;
+use super::recommended_commands::typed_by;
 use super::scene::{Scene, ensure_eq};
 use crate::lab::{Machine, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-volumes",
-    what: "ceph.yml encrypts OSDs, puts two on one disk and a database on another, is idempotent, and frees all disks \
+    description: "ceph.yml encrypts OSDs, puts two on one disk and a database on another, is idempotent, and frees all disks \
          again",
     run: volumes,
 }];

@@ -16,7 +16,7 @@ use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "debian",
-    what: "plain Debian servers become a cluster; a server that a package or a reboot makes unreachable rolls back, \
+    description: "plain Debian servers become a cluster; a server that a package or a reboot makes unreachable rolls back, \
          and a killed run resumes",
     run: rented_servers,
 }];

@@ -11,7 +11,7 @@ use super::{ha, monitoring};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "deploy",
-    what: "one run turns three fresh nodes into a cluster with Ceph, HA and monitoring, and the next run changes \
+    description: "one run turns three fresh nodes into a cluster with Ceph, HA and monitoring, and the next run changes \
          nothing",
     run: whole_site,
 }];
@@ -24,7 +24,7 @@ fn whole_site(scene: &Scene<'_>) -> Result<()> {
     scene.sh(nodes[0], ha::STORAGE)?;
     scene.sh(nodes[0], ha::CT)?;
     nodes.iter().try_for_each(|node| scene.sh(*node, ha::MAIL).map(drop))?;
-    scene.lab.provide_packages(nodes, &super::commands::NODE_PACKAGES)?;
+    scene.lab.provide_packages(nodes, &super::recommended_commands::NODE_PACKAGES)?;
     scene.lab.provide_packages(&[host], &monitoring::HOST_PACKAGES)?;
     scene.lab.write(host, "/root/receiver.py", monitoring::RECEIVER)?;
     scene.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;

@@ -8,12 +8,12 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::commands::NODE_PACKAGES;
+use super::recommended_commands::NODE_PACKAGES;
 use super::ha::{CT, MAIL, STORAGE};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
 use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::second_opinion;
+use crate::independent_check;
 use xtask::newcomer::{Newcomer, inventories, readme_commands};
 use xtask::package;
 use xtask::tree;
@@ -23,12 +23,12 @@ pub(super) const TUTORIAL: &str = "docs/tutorial.md";
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "docs",
-        what: "every documented inventory works, and the README's commands form a cluster without any additions",
+        description: "every documented inventory works, and the README's commands form a cluster without any additions",
         run: first_steps,
     },
     Scenario {
         name: "docs-daily",
-        what: "the documented commands for a running cluster, for HA and for removing nodes work as written",
+        description: "the documented commands for a running cluster, for HA and for removing nodes work as written",
         run: daily_operations,
     },
 ];
@@ -391,7 +391,7 @@ fn first_steps(scene: &Scene<'_>) -> Result<()> {
     fs::remove_dir_all(reader.user.home().join("group_vars"))?;
     reader.generate_inventory()?;
     reader.run_lines(FORMING)?;
-    second_opinion::await_healthy(&scene.lab, &reader.nodes, 1)?;
+    independent_check::await_healthy(&scene.lab, &reader.nodes, 1)?;
     // All other documented inventories must describe the same cluster.
     for page in pages(scene.project.root())? {
         for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::commands::typed;
+use super::recommended_commands::typed;
 use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;
 
@@ -21,7 +21,7 @@ pub(super) const MAIL: &str = "printf '#!/bin/sh\\n' >/usr/sbin/sendmail; chmod 
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ha",
-    what: "ha.yml refuses every setup that would not work and is idempotent, and the guests of a killed node restart \
+    description: "ha.yml refuses every setup that would not work and is idempotent, and the guests of a killed node restart \
          on another node",
     run: set_up,
 }];

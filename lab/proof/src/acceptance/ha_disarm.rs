@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
 use super::Scenario;
-use super::killed::{Victim, kill_victim};
+use super::interrupted_joins::{Victim, kill_victim};
 use super::play::{Play, Run};
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::Node;
@@ -34,12 +34,12 @@ const RESET_STEP: usize = 3;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ha-disarm",
-        what: "a join, a reset and a rejoin disarm HA if allowed to, and HA is armed again after a kill",
+        description: "a join, a reset and a rejoin disarm HA if allowed to, and HA is armed again after a kill",
         run: all,
     },
     Scenario {
         name: "ha-frozen",
-        what: "a member dies while HA is disarmed; check.yml lists its frozen guest, and the documented steps recover \
+        description: "a member dies while HA is disarmed; check.yml lists its frozen guest, and the documented steps recover \
              it",
         run: frozen,
     },
@@ -59,7 +59,7 @@ fn frozen(scene: &Scene<'_>) -> Result<()> {
     )?;
     ensure!(run.is_success, "{}", run.messages());
     scene.lab.kill(dead)?;
-    super::form::await_members(scene, first, 2)?;
+    super::cluster_formation::await_members(scene, first, 2)?;
     scene.sh(first, "ha-manager crm-command arm-ha")?;
     scene.wait_until(first, "ha-manager status | grep 'fencing armed'")?;
     let check = scene.play("check.yml", "check").args(["-e", "pve_validate_timeout=1"]).run()?;

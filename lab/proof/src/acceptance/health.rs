@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::play::Run;
 use super::scene::Scene;
 use crate::lab::Node;

@@ -11,7 +11,7 @@ use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "network",
-    what: "bridges, addresses and routes are added and removed; a change that breaks the connection or a corosync link \
+    description: "bridges, addresses and routes are added and removed; a change that breaks the connection or a corosync link \
          is rolled back",
     run: on_members,
 }];

@@ -16,18 +16,18 @@ use super::Scenario;
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "inventories",
-        what: "every common form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a \
+        description: "every common form of inventory forms a cluster: addresses, FQDNs, other groups, a local node, ports, a \
              jump host, sudo, a vault",
         run: forms::all,
     },
     Scenario {
         name: "wrong-inventories",
-        what: "an inventory with a mistake in one host is refused on a single screen of output, and no node is changed",
+        description: "an inventory with a mistake in one host is refused on a single screen of output, and no node is changed",
         run: invalid::all,
     },
     Scenario {
         name: "inventory-names",
-        what: "playbooks accept a node's inventory name or its cluster name, and report an empty group",
+        description: "playbooks accept a node's inventory name or its cluster name, and report an empty group",
         run: arguments::all,
     },
 ];

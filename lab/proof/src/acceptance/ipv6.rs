@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::link_probe::{ensure_outcome, plays};
 use super::scene::{PASSWORD, Scene, ensure_eq};
-use crate::lab::{BadNetworks, LINKS, Node};
+use crate::lab::{NetworkImpairments, LINKS, Node};
 
 /// Probes fresh nodes with and without injected faults, and forms a cluster. The last node then joins again through the
 /// API's IPv6 address.
@@ -65,7 +65,7 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
     let probe = |label: &str| scene.tasks(label, plays(nodes, 60), &args);
     let good = probe("good")?;
     ensure_outcome(&good, false, &["12 paths between 3 nodes are fit for corosync", "2/2", "1500"])?;
-    let bad = BadNetworks::new(&scene.lab)?;
+    let bad = NetworkImpairments::new(&scene.lab)?;
     let [from, to] = [nodes[1], nodes[2]].map(|node| node.address_v6(LINKS[1]));
     bad.drop_matching(&format!("ip6 saddr {from} ip6 daddr {to} udp dport 5406"))?;
     let run = probe("one-way")?;
@@ -74,7 +74,7 @@ fn probe_links(scene: &Scene<'_>, nodes: &[Node], inventory: &std::path::Path) -
     ensure_outcome(&run, true, &["[ERROR links-pass] link 1: ", &words])?;
     println!("  one-way block: {words}");
 
-    let mut bad = BadNetworks::new(&scene.lab)?;
+    let mut bad = NetworkImpairments::new(&scene.lab)?;
     bad.limit_mtu(nodes[2], LINKS[1], 1400)?;
     let run = probe("mtu")?;
     drop(bad);

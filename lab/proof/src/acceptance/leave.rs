@@ -7,7 +7,7 @@ use std::thread;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::{quorum_watch, stop_at_step};

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
-use crate::lab::{BadNetworks, LINKS, Node};
+use crate::lab::{NetworkImpairments, LINKS, Node};
 
 const UNIT: &str = "sddc-pve-link-probe.service";
 /// The key for the probes that this scenario runs directly. The scenario searches for it in places where it must not
@@ -78,7 +78,7 @@ fn faults(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
     let [one, two, three] = [nodes[0], nodes[1], nodes[2]];
     let at = |node: Node, link: usize| node.address(LINKS[link]);
     let before = scene.baseline(nodes)?;
-    let faulty_networks = || BadNetworks::new(&scene.lab);
+    let faulty_networks = || NetworkImpairments::new(&scene.lab);
     let ensure_reported = |run: &Run, is_refused: bool, what: &str, fragments: &[&str]| -> Result<()> {
         ensure_outcome(run, is_refused, fragments).with_context(|| what.to_owned())?;
         scene.ensure_unchanged_except(&before, &["/root/.ansible"]).with_context(|| what.to_owned())?;
@@ -276,7 +276,7 @@ fn ensure_no_listeners(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
 /// Verifies that site.yml refuses a faulty network before it changes any cluster configuration, and that it forms a
 /// cluster on a healthy network, even with a single fork.
 fn role(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    let bad = BadNetworks::new(&scene.lab)?;
+    let bad = NetworkImpairments::new(&scene.lab)?;
     let three = nodes[2].address(LINKS[1]);
     bad.drop_matching(&format!("ip daddr {three} udp dport 5406"))?;
     let run = scene.play("site.yml", "site-blocked").run()?;

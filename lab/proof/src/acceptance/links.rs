@@ -35,7 +35,7 @@ pub fn change(scene: &Scene<'_>) -> Result<()> {
             cluster.play(playbook, &format!("preview-{playbook}"), &[])?.args(["--check"]).succeed()?;
         ensure_eq(&format!("changes predicted by {playbook}"), &Vec::<String>::new(), &preview.changed)?;
     }
-    let bare = super::networks::without_links(scene)?;
+    let bare = super::link_networks::without_links(scene)?;
     ensure_refused(&scene.play("links.yml", "bare").inventory(bare).run()?, &["names no link"])?;
 
     let ring = cluster.ring_ids()?;
@@ -97,7 +97,7 @@ pub fn rolled_back(scene: &Scene<'_>) -> Result<()> {
     thread::scope(|threads| {
         threads.spawn(|| play.run());
         ahead.await_paused()?.context("the link operation finished before it could be stopped")?;
-        super::killed::kill_controller(nodes, &marker)
+        super::interrupted_joins::kill_controller(nodes, &marker)
     })?;
     stop_at_step::resume(&scene.lab, nodes[0])?;
     stop_at_step::await_finished(&scene.lab, nodes[0])?;

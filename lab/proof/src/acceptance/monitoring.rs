@@ -9,8 +9,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use super::Scenario;
-use super::commands::NODE_PACKAGES;
-use super::commands::typed;
+use super::recommended_commands::NODE_PACKAGES;
+use super::recommended_commands::typed;
 use super::qdevice::inventory;
 use super::scene::{QUICK_ARGS, Scene, Baseline, ensure_refused, ensure_eq};
 use crate::lab::Node;
@@ -67,12 +67,12 @@ const LEFTOVERS: &str = "ls -d /etc/systemd/system/sddc-pve-metrics* /etc/system
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "monitoring",
-        what: "monitoring.yml collects metrics from every node, and a disconnected link triggers a notification",
+        description: "monitoring.yml collects metrics from every node, and a disconnected link triggers a notification",
         run: sample,
     },
     Scenario {
         name: "monitoring-faults",
-        what: "each fault sends one notification, a node in maintenance sends none, the dashboard has data, and \
+        description: "each fault sends one notification, a node in maintenance sends none, the dashboard has data, and \
              removal leaves nothing behind",
         run: all,
     },

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::scene::{Scene, ensure_eq};
-use crate::{against, second_opinion};
+use crate::{compare, independent_check};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, readme_commands};
 use xtask::package;
@@ -20,7 +20,7 @@ const SET_NAMES: &str = "sed -i 's/^node\\([123]\\)$/pve\\1/' hosts.ini";
 pub fn every_method(scene: &Scene<'_>) -> Result<()> {
     let packages = package::package(scene.project, &scene.dir().join("packages"))?;
     let url = format!("git+file://{}", scene.project.root().display());
-    let previous = against::packages(scene.project, PREVIOUS_RELEASE)?;
+    let previous = compare::packages(scene.project, PREVIOUS_RELEASE)?;
     for (name, has_rust, install, uninstall) in [
         ("wheel", false, "pip install ./", "pip uninstall"),
         ("tarball", false, "ansible-galaxy collection install ./", "rm -r "),
@@ -104,5 +104,5 @@ fn form_cluster(scene: &Scene<'_>, user: &mut Newcomer, work_dir: &Path) -> Resu
         user.run_in(work_dir, &line)?;
     }
     // An inventory with only host names results in one link.
-    second_opinion::await_healthy(&scene.lab, &nodes, 1).map(drop)
+    independent_check::await_healthy(&scene.lab, &nodes, 1).map(drop)
 }

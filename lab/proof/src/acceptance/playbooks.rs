@@ -20,17 +20,17 @@ use crate::lab::Node;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "playbooks",
-        what: "site.yml forms a three-node cluster, and check.yml reports it as healthy",
+        description: "site.yml forms a three-node cluster, and check.yml reports it as healthy",
         run: |scene| run_stages(scene, &scene.fresh(3)?, CORE),
     },
     Scenario {
         name: "playbooks-three",
-        what: "the playbooks that maintain a cluster work on three nodes",
+        description: "the playbooks that maintain a cluster work on three nodes",
         run: |scene| run_stages(scene, &scene.formed(3)?, THREE_NODES),
     },
     Scenario {
         name: "playbooks-pair",
-        what: "the remaining playbooks work on two nodes and a host outside their cluster",
+        description: "the remaining playbooks work on two nodes and a host outside their cluster",
         run: |scene| run_stages(scene, &scene.fresh(3)?, TWO_NODES),
     },
 ];

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::commands::typed;
+use super::recommended_commands::typed;
 use super::play::Run;
 use super::qdevice;
 use super::scene::{Scene, ensure_failed, ensure_refused, ensure_eq};
@@ -20,7 +20,7 @@ const GUEST: &str = "/etc/pve/nodes/pve1/qemu-server/100.conf";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "provision",
-    what: "each host gets its own answer file once, is reached with the host keys that it reported, and is listed as \
+    description: "each host gets its own answer file once, is reached with the host keys that it reported, and is listed as \
          failed if it never reports",
     run: three_machines,
 }];

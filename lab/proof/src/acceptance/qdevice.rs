@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::play::Run;
 use super::scene::{Scene, ensure_refused, ensure_eq};
 use crate::lab::{LINKS, Node};

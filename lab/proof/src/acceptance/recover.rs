@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::credentials::links;
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::play::Run;
 use super::scene::Scene;
 use crate::lab::{LINKS, Node};

@@ -4,7 +4,7 @@
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::scene::{PASSWORD, Scene, ensure_refused};
 use crate::lab::{LINKS, Node};
 

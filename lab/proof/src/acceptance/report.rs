@@ -27,7 +27,7 @@ pub fn every_cluster_state(scene: &Scene<'_>) -> Result<()> {
     hostile_input(scene, &nodes)?;
 
     scene.lab.kill(nodes[2])?;
-    super::form::await_members(scene, nodes[0], 2)?;
+    super::cluster_formation::await_members(scene, nodes[0], 2)?;
     let degraded = generate(scene, "sick", &[])?;
     ensure_contains(&degraded, &["<strong>Needs attention</strong>", "1 of 3 nodes does not answer", "members-complete"])?;
     ensure_contains(&degraded, &[">2 of 3</span>", "2 present ≥ 2 needed: the next vote that is lost costs quorum"])?;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::container::Container;
 use super::play::{Play, Run};
 use crate::lab::{Lab, Node};
-use crate::{second_opinion, wait};
+use crate::{independent_check, wait};
 use xtask::project::Project;
 
 /// The root password of every lab node.
@@ -117,8 +117,8 @@ impl<'a> Scene<'a> {
     pub fn formed(&self, count: u8) -> Result<Vec<Node>> {
         let nodes = Node::first(count);
         if Lab::nodes()? == nodes
-            && second_opinion::inspect(&self.lab, &nodes)
-                .is_ok_and(|views| second_opinion::problems(&views, LINK_COUNT).is_empty())
+            && independent_check::inspect(&self.lab, &nodes)
+                .is_ok_and(|views| independent_check::problems(&views, LINK_COUNT).is_empty())
         {
             self.lab.set_delays(self.has_delays)?;
             return Ok(nodes);
@@ -188,7 +188,7 @@ impl<'a> Scene<'a> {
 
     /// Waits until corosync reports that the nodes form one quorate cluster with all links up and a shared /etc/pve.
     pub fn await_healthy(&self, nodes: &[Node]) -> Result<()> {
-        second_opinion::await_healthy(&self.lab, nodes, LINK_COUNT).map(drop)
+        independent_check::await_healthy(&self.lab, nodes, LINK_COUNT).map(drop)
     }
 
     /// Records the files, membership and unit states of the nodes, for comparison after a refused operation.

@@ -10,13 +10,13 @@ use crate::large::Simulation;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "large",
-        what: "the 33rd node is refused while corosync uses the old timeouts; after the suggested fix the cluster \
+        description: "the 33rd node is refused while corosync uses the old timeouts; after the suggested fix the cluster \
              grows to 50 nodes",
         run: growth_respects_the_watchdog,
     },
     Scenario {
         name: "released",
-        what: "no node stays locked, whichever step of forming the cluster fails",
+        description: "no node stays locked, whichever step of forming the cluster fails",
         run: locks_are_released,
     },
 ];
@@ -33,10 +33,10 @@ fn locks_are_released(scene: &Scene<'_>) -> Result<()> {
         "pve1 pve_cluster_member present",
         "pve2 pve_cluster_join present",
     ] {
-        simulation.fresh(3)?;
-        simulation.fail(call)?;
-        ensure_refused(&simulation.site(call)?, &[call]).context(call)?;
-        ensure_eq(call, &vec!["unlocked".to_owned(); 3], &simulation.claims()?)?;
+        simulation.reset(3)?;
+        simulation.fail_call(call)?;
+        ensure_refused(&simulation.run_site(call)?, &[call]).context(call)?;
+        ensure_eq(call, &vec!["unlocked".to_owned(); 3], &simulation.lock_actions()?)?;
     }
     Ok(())
 }
@@ -44,19 +44,19 @@ fn locks_are_released(scene: &Scene<'_>) -> Result<()> {
 fn growth_respects_the_watchdog(scene: &Scene<'_>) -> Result<()> {
     let simulation = Simulation::new(scene.project, &scene.dir())?;
     let ensure_forms = |label: &str, count: u32| {
-        let run = simulation.site(label)?;
+        let run = simulation.run_site(label)?;
         ensure!(run.is_success, "{label}: {}", run.messages());
-        ensure_eq("members", &count, &simulation.members()?)
+        ensure_eq("members", &count, &simulation.member_count()?)
     };
-    simulation.fresh(32)?;
+    simulation.reset(32)?;
     ensure_forms("form", 32)?;
-    simulation.edit("  token_coefficient: 125\n", "")?;
+    simulation.edit_corosync_conf("  token_coefficient: 125\n", "")?;
     simulation.use_ha()?;
     simulation.grow(33)?;
     let fragments = ["pve33", "with 33 nodes corosync needs 50 s", "token_coefficient: 125"];
-    ensure_refused(&simulation.site("refused")?, &fragments)?;
-    ensure_eq("members", &32, &simulation.members()?)?;
-    simulation.edit("totem {\n", "totem {\n  token_coefficient: 125\n")?;
+    ensure_refused(&simulation.run_site("refused")?, &fragments)?;
+    ensure_eq("members", &32, &simulation.member_count()?)?;
+    simulation.edit_corosync_conf("totem {\n", "totem {\n  token_coefficient: 125\n")?;
     simulation.grow(50)?;
     ensure_forms("grow", 50)
 }

@@ -6,7 +6,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 
 use super::Scenario;
-use super::commands::NODE_PACKAGES;
+use super::recommended_commands::NODE_PACKAGES;
 use super::documented::Reader;
 use super::documented::TUTORIAL;
 use super::ha::MAIL;
@@ -17,7 +17,7 @@ use xtask::report::Browser;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "tutorial",
-    what: "each command of the tutorial prints what the page shows",
+    description: "each command of the tutorial prints what the page shows",
     // The page shows the output produced with the timing of real nodes.
     run: |scene| follow(&scene.with_disks(1)?.with_delays()?),
 }];

@@ -106,7 +106,7 @@ fn kill_during_dpkg(scene: &Scene<'_>, node: Node) -> Result<Run> {
     let kill = format!("systemctl kill --signal=KILL {}", stop_at_step::UNIT);
     thread::scope(|threads| {
         let play = threads.spawn(|| scene.play("update.yml", "struck").run());
-        wait::catch(&scene.lab, node, is_configuring, &kill)?;
+        wait::run_when(&scene.lab, node, is_configuring, &kill)?;
         play.join().map_err(|_| anyhow!("the playbook thread panicked"))?
     })
 }

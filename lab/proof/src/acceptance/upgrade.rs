@@ -19,27 +19,27 @@ use home::Home;
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "upgrade",
-        what: "files written by users of c968fe2 still work on a cluster formed by that release",
+        description: "files written by users of c968fe2 still work on a cluster formed by that release",
         run: |scene| run_users(scene, "c968fe2", c968fe2::USERS),
     },
     Scenario {
         name: "upgrade-b4dcb61",
-        what: "files written by users of b4dcb61 still work on a cluster formed by that release",
+        description: "files written by users of b4dcb61 still work on a cluster formed by that release",
         run: |scene| run_users(scene, "b4dcb61", b4dcb61::USERS),
     },
     Scenario {
         name: "upgrade-cut-off",
-        what: "interrupted joins, admissions and removals started by an earlier release are resumed",
+        description: "interrupted joins, admissions and removals started by an earlier release are resumed",
         run: |scene| RELEASES.iter().try_for_each(|release| interrupted::all(scene, release)),
     },
     Scenario {
         name: "upgrade-qdevice",
-        what: "a quorum device set up by an earlier release keeps voting, and its removal leaves nothing behind",
+        description: "a quorum device set up by an earlier release keeps voting, and its removal leaves nothing behind",
         run: |scene| RELEASES.iter().try_for_each(|release| existing_setup::device(scene, release)),
     },
     Scenario {
         name: "upgrade-methods",
-        what: "nodes join a cluster of an earlier release with every credential that a member issues, and through its \
+        description: "nodes join a cluster of an earlier release with every credential that a member issues, and through its \
              dedicated user",
         run: |scene| RELEASES.iter().try_for_each(|release| existing_setup::methods(scene, release)),
     },

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::qdevice::inventory;
 use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use crate::lab::Node;

@@ -20,7 +20,7 @@ pub struct Page {
 /// A table row, with its cells keyed by column heading.
 #[derive(Debug)]
 struct Row {
-    first: String,
+    first_cell: String,
     cells: BTreeMap<String, String>,
 }
 
@@ -49,49 +49,49 @@ impl Page {
             };
             ensure!(cells.len() == headings.len(), "a row has the wrong number of cells ({}): {line}", cells.len());
             let first = cells[0].clone();
-            table.push(Row { first, cells: headings.iter().cloned().zip(cells).collect() });
+            table.push(Row { first_cell: first, cells: headings.iter().cloned().zip(cells).collect() });
         }
         for (name, table) in [("port", &page.ports), ("file", &page.files), ("unit", &page.units)] {
             ensure!(!table.is_empty(), "there is no table whose first column is {name:?}");
         }
         for row in &page.files {
-            row.mode().with_context(|| format!("the row for {} has no valid mode", row.first))?;
+            row.mode().with_context(|| format!("the row for {} has no valid mode", row.first_cell))?;
         }
         Ok(page)
     }
 
     /// Returns the units that are documented as restricting their clients.
-    pub fn limited_units(&self) -> Vec<&str> {
+    pub fn restricted_units(&self) -> Vec<&str> {
         self.ports.iter().flat_map(|row| units(row.cell("who gets an answer"))).collect()
     }
 
     /// Returns the documented files whose path does not identify them as belonging to the collection.
-    pub fn files_elsewhere(&self) -> Vec<&str> {
+    pub fn unprefixed_files(&self) -> Vec<&str> {
         self.files.iter().flat_map(Row::names).filter(|path| !path.contains("sddc")).collect()
     }
 
     /// Returns everything on the host that is undocumented or differs from the documentation.
     pub fn findings(&self, view: &View) -> Vec<String> {
-        let sockets = view.sockets.iter().filter(|socket| !socket.is_local());
-        let sockets = sockets.filter_map(|socket| self.check_socket(socket, &view.limited));
+        let sockets = view.sockets.iter().filter(|socket| !socket.is_loopback());
+        let sockets = sockets.filter_map(|socket| self.check_socket(socket, &view.restricted_units));
         let files = view.files.iter().filter_map(|file| self.check_file(file));
         let units = view.units.iter().filter_map(|unit| self.check_unit(unit));
         sockets.chain(files).chain(units).collect()
     }
 
-    fn check_socket(&self, socket: &Socket, limited: &[String]) -> Option<String> {
+    fn check_socket(&self, socket: &Socket, restricted: &[String]) -> Option<String> {
         let Socket { protocol, address, port } = socket;
-        let reported = format!("{protocol} port {port} at {address}");
+        let description = format!("{protocol} port {port} at {address}");
         let Some(row) = self.ports.iter().find(|row| row.has_port(protocol, *port)) else {
-            return Some(format!("{reported} is not documented"));
+            return Some(format!("{description} is not documented"));
         };
-        let at = row.cell("listens at");
-        if at == "loopback" || socket.is_wildcard() && at != "all addresses" {
-            return Some(format!("{reported}: it should only listen at {at}"));
+        let listen_address = row.cell("listens at");
+        if listen_address == "loopback" || socket.is_wildcard() && listen_address != "all addresses" {
+            return Some(format!("{description}: it should only listen at {listen_address}"));
         }
-        let unlimited =
-            units(row.cell("who gets an answer")).find(|unit| !limited.iter().any(|has| has == unit));
-        unlimited.map(|unit| format!("{reported}: {unit} does not restrict its clients"))
+        let unrestricted =
+            units(row.cell("who gets an answer")).find(|unit| !restricted.iter().any(|name| name == unit));
+        unrestricted.map(|unit| format!("{description}: {unit} does not restrict its clients"))
     }
 
     /// Checks a file against the row with the longest matching path.
@@ -137,7 +137,7 @@ impl Row {
     }
 
     fn names(&self) -> impl Iterator<Item = &str> {
-        quoted(&self.first)
+        quoted(&self.first_cell)
     }
 
     fn is_temporary(&self) -> bool {
@@ -151,12 +151,12 @@ impl Row {
     /// Returns whether the row covers a port. The first cell has a form such as `TCP 3300, 6789` or `UDP 5405–5412`.
     fn has_port(&self, protocol: &str, port: u16) -> bool {
         let numbers =
-            self.first.split([' ', ',']).filter(|word| word.starts_with(|c: char| c.is_ascii_digit()));
+            self.first_cell.split([' ', ',']).filter(|word| word.starts_with(|c: char| c.is_ascii_digit()));
         let mut ranges = numbers.map(|word| {
             let (first, last) = word.split_once('–').unwrap_or((word, word));
             (first.parse::<u16>().ok(), last.parse::<u16>().ok())
         });
-        self.first.contains(protocol) && ranges.any(|(first, last)| first <= Some(port) && Some(port) <= last)
+        self.first_cell.contains(protocol) && ranges.any(|(first, last)| first <= Some(port) && Some(port) <= last)
     }
 }
 
@@ -172,14 +172,14 @@ fn units(text: &str) -> impl Iterator<Item = &str> {
 
 /// Matches `text` against a pattern in which `*` stands for any characters except a slash.
 fn matches_pattern(pattern: &str, text: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
-    let Some(text) = text.strip_prefix(start) else { return false };
-    let reach = text.find('/').unwrap_or(text.len());
-    (0..=reach).any(|at| text.is_char_boundary(at) && matches_pattern(rest, &text[at..]))
+    let Some((prefix, rest)) = pattern.split_once('*') else { return pattern == text };
+    let Some(text) = text.strip_prefix(prefix) else { return false };
+    let segment_end = text.find('/').unwrap_or(text.len());
+    (0..=segment_end).any(|index| text.is_char_boundary(index) && matches_pattern(rest, &text[index..]))
 }
 
 fn is_below(dir: &str, path: &str) -> bool {
-    path.match_indices('/').any(|(at, _)| matches_pattern(dir, &path[..at]))
+    path.match_indices('/').any(|(index, _)| matches_pattern(dir, &path[..index]))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ pub struct View {
     /// The collection's running units.
     pub units: Vec<String>,
     /// The units that restrict their clients.
-    pub limited: Vec<String>,
+    pub restricted_units: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -29,8 +29,8 @@ pub struct File {
 }
 
 impl Socket {
-    pub fn is_local(&self) -> bool {
-        ["127.", "::1", "::ffff:127."].iter().any(|start| self.address.starts_with(start))
+    pub fn is_loopback(&self) -> bool {
+        ["127.", "::1", "::ffff:127."].iter().any(|prefix| self.address.starts_with(prefix))
     }
 
     pub fn is_wildcard(&self) -> bool {
@@ -63,10 +63,10 @@ impl View {
     pub fn parse(text: &str) -> Result<View> {
         let mut view = View::default();
         for line in text.lines() {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            match words.as_slice() {
-                ["socket", protocol, _, _, _, at, ..] => {
-                    let (address, port) = at.rsplit_once(':').context(line.to_owned())?;
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            match fields.as_slice() {
+                ["socket", protocol, _, _, _, local_address, ..] => {
+                    let (address, port) = local_address.rsplit_once(':').context(line.to_owned())?;
                     let address = address.split('%').next().unwrap_or(address);
                     view.sockets.push(Socket {
                         protocol: (*protocol).to_owned(),
@@ -80,7 +80,7 @@ impl View {
                     path: line.splitn(4, ' ').last().unwrap_or_default().to_owned(),
                 }),
                 ["unit", name, ..] => view.units.push((*name).to_owned()),
-                ["limit", name] => view.limited.push((*name).to_owned()),
+                ["limit", name] => view.restricted_units.push((*name).to_owned()),
                 _ => bail!("{line:?}"),
             }
         }

@@ -21,9 +21,9 @@ use crate::wait;
 /// Timeout in seconds for the operation into which the fault is injected.
 const FAULTED_TIMEOUT_SECONDS: u64 = 30;
 /// The playbook that a refusal recommends when commands on one node are not enough.
-const RECOVER: &str = "sddc.pve.recover";
+const RECOVER_PLAYBOOK: &str = "sddc.pve.recover";
 /// The configuration file of the guest that the joining node imports.
-const GUEST: &str = "/etc/pve/local/lxc/300.conf";
+const GUEST_CONFIG: &str = "/etc/pve/local/lxc/300.conf";
 /// The size of a clock jump, in seconds.
 const DAY: i64 = 86_400;
 
@@ -34,20 +34,20 @@ struct CellRun<'g> {
     column: Column,
     nodes: Vec<Node>,
     target: Node,
-    other: Option<Node>,
+    peer: Option<Node>,
     /// The nodes that are powered on before the fault.
-    live: Vec<Node>,
+    powered_on: Vec<Node>,
     nonce: String,
 }
 
 /// Runs a cell. Afterwards, the group's state is either verified or marked as unknown.
 pub fn run_cell(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell> {
-    group.bring_to(row.operation.members().0)?;
+    group.bring_to(row.operation.member_counts().0)?;
     group.invalidate();
     let start = Instant::now();
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let (nodes, operation) = (group.nodes.clone(), row.operation);
-    let live = match operation {
+    let running_count = match operation {
         Operation::Create => 1,
         Operation::AdmitSecond | Operation::JoinSecond | Operation::Remove => 2,
         _ => 3,
@@ -56,9 +56,9 @@ pub fn run_cell(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell>
         lab: group.lab,
         row,
         column,
-        target: nodes[operation.runs_on()],
-        other: operation.other().map(|other| nodes[other]),
-        live: nodes[..live].to_vec(),
+        target: nodes[operation.target_index()],
+        peer: operation.peer().map(|other| nodes[other]),
+        powered_on: nodes[..running_count].to_vec(),
         nodes,
         nonce: format!("nonce-{}-{}-{now}", row.id(), column.id()),
     };
@@ -73,22 +73,22 @@ pub fn run_cell(group: &mut Group<'_>, row: Row, column: Column) -> Result<Cell>
             let is_removed = controller.remove(&mut attempt, &cell_run.nodes[..2], cell_run.nodes[2], true)?;
             ensure!(is_removed, "cannot remove the node that was reset: {}", attempt.text());
         }
-        Operation::JoinGuests => _ = verify::sh(cell_run.lab, cell_run.target, &format!("rm {GUEST}"))?,
+        Operation::JoinGuests => _ = verify::sh(cell_run.lab, cell_run.target, &format!("rm {GUEST_CONFIG}"))?,
         Operation::Remove => {
             cell_run.lab.plug_in(cell_run.nodes[2], None)?;
             let (controller, mut attempt) = (Controller::new(cell_run.lab, TIMEOUT_SECONDS), Attempt::default());
-            let is_reset = controller.leave(&mut attempt, cell_run.nodes[2], "cluster")?;
+            let is_reset = controller.reset_node(&mut attempt, cell_run.nodes[2], "cluster")?;
             ensure!(is_reset, "cannot reset the node that was removed: {}", attempt.text());
             verify::standalone(cell_run.lab, cell_run.nodes[2])?;
         }
         _ => {}
     }
     if operation == Operation::Reset || column == Column::DiskFull {
-        verify::healthy_cluster(cell_run.lab, &cell_run.nodes[..operation.members().1])?;
+        verify::healthy_cluster(cell_run.lab, &cell_run.nodes[..operation.member_counts().1])?;
     }
     // A killed pvecm or pvesh leaves PVE's own lock behind for two minutes, which must not affect the next cell.
     verify::sh(cell_run.lab, cell_run.nodes[0], "rmdir /etc/pve/priv/lock/file-* 2>/dev/null; true")?;
-    group.set_verified(operation.members().1);
+    group.set_verified(operation.member_counts().1);
     Ok(cell)
 }
 
@@ -102,36 +102,36 @@ impl CellRun<'_> {
             verify::quorate(lab, &self.nodes[..2], 2)?;
         }
         if operation == Operation::JoinGuests {
-            verify::sh(lab, self.target, &format!("echo 'hostname: {}' >{GUEST}", self.nonce))?;
+            verify::sh(lab, self.target, &format!("echo 'hostname: {}' >{GUEST_CONFIG}", self.nonce))?;
         }
         if operation == Operation::Links {
             let mut attempt = Attempt::default();
-            let is_ready = Controller::new(lab, TIMEOUT_SECONDS).number_second_link(&mut attempt, &self.nodes, 2)?;
+            let is_ready = Controller::new(lab, TIMEOUT_SECONDS).renumber_second_link(&mut attempt, &self.nodes, 2)?;
             ensure!(is_ready, "changing the links failed without an injected fault: {}", attempt.text());
         }
         verify::write_shared(lab, self.nodes[0], "nonce", &self.nonce)?;
         if let Some(joiner) = self.joining_node() {
             verify::write_shared(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
-        self.column.prepare(lab, &self.live, self.target)?;
-        if self.column == Column::DiskFull && operation.members().0 > 0 {
+        self.column.prepare(lab, &self.powered_on, self.target)?;
+        if self.column == Column::DiskFull && operation.member_counts().0 > 0 {
             wait::on(lab, self.nodes[0], verify::IS_WRITABLE)?;
         }
         // Wait until every member has the data. A member cannot lose data that it never received.
-        for node in self.live.iter().take(operation.members().0) {
+        for node in self.powered_on.iter().take(operation.member_counts().0) {
             verify::shared_file(lab, *node, "nonce", &self.nonce).context("before the fault")?;
         }
         let bystanders: Vec<Node> = operation.bystanders().iter().map(|index| self.nodes[*index]).collect();
         let must_keep_quorum = !self.column.breaks_quorum(operation);
         quorum_watch::start(lab, &bystanders, Duration::from_millis(400))?;
 
-        let (first, paused) = self.first_attempt()?;
+        let (first_attempt, paused) = self.first_attempt()?;
         let state = self.state(&paused.id)?;
         self.verify_after_fault(&state).context("before the rerun")?;
         let mut cell = Cell::new(self.row, self.column);
-        cell.first = first.text();
-        if first.is_success && state == "succeeded" {
-            cell.outcome = Outcome::ByItself;
+        cell.first_attempt = first_attempt.text();
+        if first_attempt.is_success && state == "succeeded" {
+            cell.outcome = Outcome::Unaffected;
         } else {
             let rerun = Controller::new(lab, TIMEOUT_SECONDS).perform(operation, &self.nodes)?;
             cell.rerun = rerun.text();
@@ -140,10 +140,10 @@ impl CellRun<'_> {
                 self.apply_remedy(&mut cell)?;
             }
         }
-        self.verify_goal().with_context(|| format!("the final state is wrong; first attempt: {}; rerun: {}", cell.first, cell.rerun))?;
+        self.verify_goal().with_context(|| format!("the final state is wrong; first attempt: {}; rerun: {}", cell.first_attempt, cell.rerun))?;
         verify::watched_quorum(lab, &bystanders, must_keep_quorum)?;
         self.verify_data()?;
-        lab.verify_root_login(&self.live, "at the end")?;
+        lab.verify_root_login(&self.powered_on, "at the end")?;
         verify::sh(lab, self.nodes[0], "rm -f /etc/pve/nonce /etc/pve/nonce-own")?;
         Ok(cell)
     }
@@ -154,7 +154,7 @@ impl CellRun<'_> {
         let controller = Controller::new(lab, FAULTED_TIMEOUT_SECONDS);
         let watcher = stop_at_step::watch(self.target, operation.kind(), self.row.step)?;
         thread::scope(|threads| {
-            let first = threads.spawn(|| controller.perform(operation, &self.nodes));
+            let first_attempt = threads.spawn(|| controller.perform(operation, &self.nodes));
             let injected = watcher.await_paused().and_then(|paused| match paused {
                 Some(paused) => self.inject_fault(&controller, &paused).map(|()| paused),
                 None => bail!("the operation finished before reaching the step"),
@@ -162,12 +162,12 @@ impl CellRun<'_> {
             if injected.is_err() {
                 let _ = stop_at_step::resume(lab, self.target);
             }
-            let first = first.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
-            let paused = injected.with_context(|| format!("the first attempt reported: {}", first.text()))?;
+            let first_attempt = first_attempt.join().map_err(|_| anyhow!("the controller's thread panicked"))??;
+            let paused = injected.with_context(|| format!("the first attempt reported: {}", first_attempt.text()))?;
             if self.column == Column::Clock {
                 column::shift_timestamps(lab, self.target, if self.jumps_backwards() { DAY } else { -DAY })?;
             }
-            Ok((first, paused))
+            Ok((first_attempt, paused))
         })
     }
 
@@ -179,7 +179,7 @@ impl CellRun<'_> {
             self.nodes.iter().fold(paused.name.clone(), |name, node| name.replace(&node.name(), "NODE"));
         ensure!(paused.steps_late == 0, "the operation was paused {} steps too late: this host is too busy", paused.steps_late);
         ensure!(name == self.row.name(), "step {} is {name:?}, expected {:?}", self.row.step, self.row.name());
-        column.inject(lab, &self.live, self.target, self.other)?;
+        column.inject(lab, &self.powered_on, self.target, self.peer)?;
         if matches!(column, Column::ControllerKilled | Column::NodeOff) {
             controller.kill()?;
         }
@@ -189,25 +189,25 @@ impl CellRun<'_> {
         if column != Column::NodeOff {
             stop_at_step::await_finished(lab, self.target)?;
         }
-        let reachable: Vec<Node> = self.live.iter().copied().filter(|node| !self.is_unreachable(*node)).collect();
-        let access = lab.verify_root_login(&reachable, "during the fault");
-        column.clear(lab, &self.live, self.target, self.other)?;
-        access
+        let reachable: Vec<Node> = self.powered_on.iter().copied().filter(|node| !self.is_unreachable(*node)).collect();
+        let login_result = lab.verify_root_login(&reachable, "during the fault");
+        column.clear(lab, &self.powered_on, self.target, self.peer)?;
+        login_result
     }
 
     /// Verifies the conditions that must hold as soon as the fault has been cleared.
     fn verify_after_fault(&self, state: &str) -> Result<()> {
         let lab = self.lab;
-        let unreachable: Vec<Node> = self.live.iter().copied().filter(|node| self.is_unreachable(*node)).collect();
+        let unreachable: Vec<Node> = self.powered_on.iter().copied().filter(|node| self.is_unreachable(*node)).collect();
         lab.verify_root_login(&unreachable, "after the fault")?;
         verify::shared_file(lab, self.nodes[0], "nonce", &self.nonce)?;
         if let Some(joiner) = self.joining_node().filter(|joiner| *joiner == self.target && state == "rolled_back") {
             verify::shared_file(lab, joiner, "nonce-own", &format!("own-{}", self.nonce))?;
         }
-        if matches!(self.column, Column::NodeOff | Column::OtherOff | Column::LinkCut) {
+        if matches!(self.column, Column::NodeOff | Column::PeerOff | Column::LinkCut) {
             // A single member that has admitted a second node does not regain quorum by waiting.
-            let is_lone = matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
-            let period = Duration::from_secs(if is_lone { 6 } else { 25 });
+            let is_single_member = matches!(self.row.operation, Operation::AdmitSecond | Operation::JoinSecond);
+            let period = Duration::from_secs(if is_single_member { 6 } else { 25 });
             wait::at_most(lab, self.nodes[0], verify::IS_WRITABLE, period)?;
         }
         Ok(())
@@ -216,12 +216,12 @@ impl CellRun<'_> {
     /// Handles a refused rerun: applies the remedy from the refusal, then verifies that the next run succeeds.
     fn apply_remedy(&self, cell: &mut Cell) -> Result<()> {
         let controller = Controller::new(self.lab, TIMEOUT_SECONDS);
-        let remedy = match cell.rerun.contains(RECOVER) {
+        let remedy = match cell.rerun.contains(RECOVER_PLAYBOOK) {
             true => {
-                let members = &self.nodes[..self.row.operation.members().1];
+                let members = &self.nodes[..self.row.operation.member_counts().1];
                 let recovered = controller.recover(members)?;
-                ensure!(recovered.is_success, "{RECOVER} failed: {}", recovered.text());
-                format!("{RECOVER} -e pve_recover=apply")
+                ensure!(recovered.is_success, "{RECOVER_PLAYBOOK} failed: {}", recovered.text());
+                format!("{RECOVER_PLAYBOOK} -e pve_recover=apply")
             }
             false => self.run_remedy_commands(cell)?,
         };
@@ -238,7 +238,7 @@ impl CellRun<'_> {
         ensure!(
             !commands.is_empty(),
             "the rerun failed without suggesting a remedy; first attempt: {}; rerun: {}",
-            cell.first,
+            cell.first_attempt,
             cell.rerun
         );
         // Retry until corosync has noticed the missing node, pmxcfs has noticed the new votes, and the lock left by an
@@ -254,14 +254,14 @@ impl CellRun<'_> {
                 verify::standalone(lab, nodes[2])?;
                 verify::quorate(lab, &nodes[..2], 2)
             }
-            operation => verify::healthy_cluster(lab, &nodes[..operation.members().1]),
+            operation => verify::healthy_cluster(lab, &nodes[..operation.member_counts().1]),
         }
     }
 
     /// Verifies that all data is where it belongs.
     fn verify_data(&self) -> Result<()> {
         let (lab, nodes) = (self.lab, &self.nodes);
-        for node in &self.live {
+        for node in &self.powered_on {
             verify::shared_file(lab, *node, "nonce", &self.nonce)?;
         }
         if let Some(joiner) = self.joining_node() {
@@ -285,7 +285,7 @@ impl CellRun<'_> {
     fn is_unreachable(&self, node: Node) -> bool {
         match self.column {
             Column::NodeOff | Column::LinkCut => node == self.target,
-            Column::OtherOff => Some(node) == self.other,
+            Column::PeerOff => Some(node) == self.peer,
             _ => false,
         }
     }
@@ -312,25 +312,25 @@ impl CellRun<'_> {
 /// Derives the outcome from the state in the operation's journal before and after the rerun.
 fn outcome(before: &str, after: &str) -> Outcome {
     match (before, after) {
-        ("succeeded", _) => Outcome::Done,
+        ("succeeded", _) => Outcome::AlreadySucceeded,
         ("rolled_back", _) => Outcome::RolledBack,
-        ("running", "succeeded") => Outcome::Finished,
-        ("running", "rolled_back") => Outcome::Undone,
-        _ => Outcome::WentOn,
+        ("running", "succeeded") => Outcome::CompletedByRerun,
+        ("running", "rolled_back") => Outcome::RolledBackByRerun,
+        _ => Outcome::Continued,
     }
 }
 
 /// Extracts the commands from a message: the quoted parts that start with a program that is run on members.
 fn commands(text: &str) -> Vec<String> {
-    let mut found: Vec<String> = Vec::new();
+    let mut extracted: Vec<String> = Vec::new();
     for quoted in text.split('"').skip(1).step_by(2) {
-        let is_new = !found.iter().any(|known| known == quoted);
+        let is_new = !extracted.iter().any(|command| command == quoted);
         let is_command = quoted.starts_with("pvecm ") || quoted.starts_with("systemctl restart ");
         if is_command && !quoted.contains("add") && is_new {
-            found.push(quoted.to_owned());
+            extracted.push(quoted.to_owned());
         }
     }
-    found
+    extracted
 }
 
 #[cfg(test)]
@@ -348,9 +348,9 @@ mod tests {
 
     #[test]
     fn outcome_is_derived_from_the_journal_states() {
-        assert_eq!(outcome("running", "succeeded"), Outcome::Finished);
-        assert_eq!(outcome("running", "rolled_back"), Outcome::Undone);
+        assert_eq!(outcome("running", "succeeded"), Outcome::CompletedByRerun);
+        assert_eq!(outcome("running", "rolled_back"), Outcome::RolledBackByRerun);
         assert_eq!(outcome("rolled_back", "rolled_back"), Outcome::RolledBack);
-        assert_eq!(outcome("failed", "failed"), Outcome::WentOn);
+        assert_eq!(outcome("failed", "failed"), Outcome::Continued);
     }
 }

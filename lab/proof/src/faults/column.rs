@@ -16,7 +16,7 @@ pub enum Column {
     /// The node that runs the operation loses power.
     NodeOff,
     /// The other node involved loses power.
-    OtherOff,
+    PeerOff,
     /// Both links of the node are cut.
     LinkCut,
     /// The node's disk is full.
@@ -24,23 +24,23 @@ pub enum Column {
     /// The node's pmxcfs rejects writes.
     ReadOnly,
     /// corosync fails to start on the node.
-    CorosyncRefuses,
+    CorosyncFailsToStart,
     /// The API of every node responds with status 500.
     ApiFails,
     /// The API of every node never responds.
     ApiHangs,
     /// The API of every node presents a different certificate.
-    ApiForeign,
+    ApiWrongCertificate,
     /// The node's clock jumps.
     Clock,
 }
 
-/// The mount point of the small disk. It holds the directories in the next constant, which cover everything that an
-/// operation writes outside /etc/pve and /run.
+/// The mount point of the small disk. The disk holds `SMALL_DISK_DIRS`, which cover everything that an operation writes
+/// outside /etc/pve and /run.
 const SMALL_DISK: &str = "/mnt/small";
 const SMALL_DISK_DIRS: &str =
     "/var/lib/sddc-pve /var/lib/pve-cluster /var/lib/corosync /etc/corosync /etc/ssh /root/.ssh /var/log";
-const FOREIGN_CERTIFICATE: &str = "/root/foreign.pem";
+const WRONG_CERTIFICATE: &str = "/root/foreign.pem";
 
 impl Column {
     /// All faults, in column order.
@@ -48,14 +48,14 @@ impl Column {
         Self::Killed,
         Self::ControllerKilled,
         Self::NodeOff,
-        Self::OtherOff,
+        Self::PeerOff,
         Self::LinkCut,
         Self::DiskFull,
         Self::ReadOnly,
-        Self::CorosyncRefuses,
+        Self::CorosyncFailsToStart,
         Self::ApiFails,
         Self::ApiHangs,
-        Self::ApiForeign,
+        Self::ApiWrongCertificate,
         Self::Clock,
     ];
 
@@ -65,21 +65,21 @@ impl Column {
             Self::Killed => "killed",
             Self::ControllerKilled => "controller-killed",
             Self::NodeOff => "node-off",
-            Self::OtherOff => "other-off",
+            Self::PeerOff => "other-off",
             Self::LinkCut => "link-cut",
             Self::DiskFull => "disk-full",
             Self::ReadOnly => "pmxcfs-read-only",
-            Self::CorosyncRefuses => "corosync-refuses",
+            Self::CorosyncFailsToStart => "corosync-refuses",
             Self::ApiFails => "api-500",
             Self::ApiHangs => "api-hangs",
-            Self::ApiForeign => "api-certificate",
+            Self::ApiWrongCertificate => "api-certificate",
             Self::Clock => "clock",
         }
     }
 
     /// Returns whether the fault applies to an operation. Creating a cluster involves no other node.
     pub fn is_possible(self, operation: Operation) -> bool {
-        self != Self::OtherOff || operation.other().is_some()
+        self != Self::PeerOff || operation.peer().is_some()
     }
 
     /// Returns whether the fault kills the operation itself.
@@ -91,9 +91,9 @@ impl Column {
     /// is already offline.
     pub fn breaks_quorum(self, operation: Operation) -> bool {
         match operation {
-            Operation::Remove => matches!(self, Self::NodeOff | Self::OtherOff | Self::LinkCut),
+            Operation::Remove => matches!(self, Self::NodeOff | Self::PeerOff | Self::LinkCut),
             Operation::AdmitThird => matches!(self, Self::NodeOff | Self::LinkCut),
-            Operation::JoinThird | Operation::JoinGuests | Operation::Reset => self == Self::OtherOff,
+            Operation::JoinThird | Operation::JoinGuests | Operation::Reset => self == Self::PeerOff,
             Operation::Links => false,
             _ => true,
         }
@@ -105,31 +105,31 @@ impl Column {
             // corosync has a private /tmp, so it only sees the mounts that existed when it started and has to be
             // restarted. The systemd journal is trimmed because it would not fit on the small disk after many cells.
             Self::DiskFull => {
-                let lines = format!(
+                let script = format!(
                     "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; journalctl --quiet --rotate --vacuum-size=16M; mkdir -p {SMALL_DISK}; mount -t tmpfs -o size=96m,mode=755 tmpfs {SMALL_DISK}; \
                      for dir in {SMALL_DISK_DIRS}; do mkdir -p $dir {SMALL_DISK}$dir; chmod --reference=$dir {SMALL_DISK}$dir; \
                      cp -a $dir/. {SMALL_DISK}$dir/; mount --bind {SMALL_DISK}$dir $dir; done; \
                      test \"$was\" != active || systemctl start corosync; systemctl start pve-cluster"
                 );
-                lab.exec_checked(target, &["sh", "-c", &lines])?;
+                lab.exec_checked(target, &["sh", "-c", &script])?;
                 wait::on(lab, target, "test -e /etc/pve/.members")
             }
-            Self::ApiForeign => nodes.iter().try_for_each(|node| {
-                let lines = format!(
-                    "test -e {FOREIGN_CERTIFICATE} || openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=foreign -days 2 \
+            Self::ApiWrongCertificate => nodes.iter().try_for_each(|node| {
+                let script = format!(
+                    "test -e {WRONG_CERTIFICATE} || openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=foreign -days 2 \
                      -keyout /root/foreign.key -out /root/foreign.crt 2>/dev/null; \
-                     cat /root/foreign.key /root/foreign.crt >{FOREIGN_CERTIFICATE}"
+                     cat /root/foreign.key /root/foreign.crt >{WRONG_CERTIFICATE}"
                 );
-                lab.exec_checked(*node, &["sh", "-c", &lines]).map(drop)
+                lab.exec_checked(*node, &["sh", "-c", &script]).map(drop)
             }),
             _ => Ok(()),
         }
     }
 
     /// Injects the fault while the operation is paused. The caller is responsible for killing the controller.
-    pub fn inject(self, lab: &Lab<'_>, nodes: &[Node], target: Node, other: Option<Node>) -> Result<()> {
-        let shell = |node: Node, line: &str| lab.exec_checked(node, &["sh", "-c", line]).map(drop);
-        let api = |fault: &str| {
+    pub fn inject(self, lab: &Lab<'_>, nodes: &[Node], target: Node, peer: Option<Node>) -> Result<()> {
+        let shell = |node: Node, command: &str| lab.exec_checked(node, &["sh", "-c", command]).map(drop);
+        let inject_api_fault = |fault: &str| {
             let faults = format!("{{\"api\":[{fault}]}}");
             nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, Some(&faults)))
         };
@@ -137,7 +137,7 @@ impl Column {
             Self::Killed => crate::stop_at_step::kill(lab, target),
             Self::ControllerKilled => Ok(()),
             Self::NodeOff => lab.kill(target),
-            Self::OtherOff => other.map_or(Ok(()), |other| lab.kill(other)),
+            Self::PeerOff => peer.map_or(Ok(()), |peer| lab.kill(peer)),
             Self::LinkCut => lab.unplug(target, None),
             Self::DiskFull => shell(
                 target,
@@ -147,11 +147,11 @@ impl Column {
             ),
             Self::ReadOnly => lab.set_emulator_faults(target, Some(r#"{"pmxcfs":"read-only"}"#)),
             // The lab's built-in fault only takes effect when pmxcfs starts, but some operations start corosync first.
-            Self::CorosyncRefuses => shell(target, "chmod 0644 /usr/sbin/corosync"),
-            Self::ApiFails => api(r#"{"path":"/","status":500}"#),
-            Self::ApiHangs => api(r#"{"path":"/","hang":true}"#),
-            Self::ApiForeign => nodes.iter().try_for_each(|node| {
-                lab.set_emulator_faults(*node, Some(&format!("{{\"wrong_certificate\":\"{FOREIGN_CERTIFICATE}\"}}")))?;
+            Self::CorosyncFailsToStart => shell(target, "chmod 0644 /usr/sbin/corosync"),
+            Self::ApiFails => inject_api_fault(r#"{"path":"/","status":500}"#),
+            Self::ApiHangs => inject_api_fault(r#"{"path":"/","hang":true}"#),
+            Self::ApiWrongCertificate => nodes.iter().try_for_each(|node| {
+                lab.set_emulator_faults(*node, Some(&format!("{{\"wrong_certificate\":\"{WRONG_CERTIFICATE}\"}}")))?;
                 shell(*node, "systemctl reload-or-restart pveproxy")
             }),
             Self::Clock => {
@@ -162,18 +162,18 @@ impl Column {
     }
 
     /// Clears the fault after the operation has finished.
-    pub fn clear(self, lab: &Lab<'_>, nodes: &[Node], target: Node, other: Option<Node>) -> Result<()> {
-        let shell = |node: Node, line: &str| lab.exec_checked(node, &["sh", "-c", line]).map(drop);
+    pub fn clear(self, lab: &Lab<'_>, nodes: &[Node], target: Node, peer: Option<Node>) -> Result<()> {
+        let shell = |node: Node, command: &str| lab.exec_checked(node, &["sh", "-c", command]).map(drop);
         match self {
             Self::Killed | Self::ControllerKilled => Ok(()),
             Self::NodeOff => lab.start(target),
-            Self::OtherOff => other.map_or(Ok(()), |other| lab.start(other)),
+            Self::PeerOff => peer.map_or(Ok(()), |peer| lab.start(peer)),
             Self::LinkCut => lab.plug_in(target, None),
             Self::DiskFull => shell(target, &format!("rm {SMALL_DISK}/filler")),
             Self::ReadOnly => lab.set_emulator_faults(target, None),
-            Self::CorosyncRefuses => shell(target, "chmod 0755 /usr/sbin/corosync"),
+            Self::CorosyncFailsToStart => shell(target, "chmod 0755 /usr/sbin/corosync"),
             Self::ApiFails | Self::ApiHangs => nodes.iter().try_for_each(|node| lab.set_emulator_faults(*node, None)),
-            Self::ApiForeign => nodes.iter().try_for_each(|node| {
+            Self::ApiWrongCertificate => nodes.iter().try_for_each(|node| {
                 lab.set_emulator_faults(*node, None)?;
                 shell(*node, "systemctl reload-or-restart pveproxy")
             }),
@@ -184,12 +184,12 @@ impl Column {
 
 /// Moves the contents of the small disk back to their original locations, without involving the operation.
 pub fn remove_small_disk(lab: &Lab<'_>, target: Node) -> Result<()> {
-    let lines = format!(
+    let script = format!(
         "set -e; was=$(systemctl is-active corosync || true); systemctl stop pve-cluster corosync; for dir in {SMALL_DISK_DIRS}; do \
          umount -l $dir; test $dir = /var/log || find $dir -mindepth 1 -delete; cp -a {SMALL_DISK}$dir/. $dir/; done; umount {SMALL_DISK}; \
          test $was != active || systemctl start corosync; systemctl start pve-cluster; systemctl try-restart ssh"
     );
-    lab.exec_checked(target, &["sh", "-c", &lines]).map(drop)
+    lab.exec_checked(target, &["sh", "-c", &script]).map(drop)
 }
 
 /// Simulates a clock jump by shifting the timestamps stored on a node: those of the journals, of the cluster locks, and
@@ -230,6 +230,6 @@ mod tests {
             .flat_map(|operation| Column::ALL.map(|column| (operation, column)))
             .filter(|(operation, column)| !column.is_possible(*operation))
             .collect();
-        assert_eq!(missing, [(Operation::Create, Column::OtherOff)]);
+        assert_eq!(missing, [(Operation::Create, Column::PeerOff)]);
     }
 }

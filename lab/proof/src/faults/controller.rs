@@ -27,8 +27,8 @@ pub struct Controller<'l> {
 
 #[derive(Default)]
 struct State {
-    is_dead: bool,
-    connection: Option<u32>,
+    is_killed: bool,
+    ssh_pid: Option<u32>,
 }
 
 /// The result of a module call.
@@ -62,9 +62,9 @@ impl<'l> Controller<'l> {
     /// Simulates `kill -9` of the controller, which also kills its connection.
     pub fn kill(&self) -> Result<()> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.is_dead = true;
-        if let Some(process) = state.connection.take() {
-            xtask::command::Cmd::new("kill").args(["-KILL", &process.to_string()]).read()?;
+        state.is_killed = true;
+        if let Some(pid) = state.ssh_pid.take() {
+            xtask::command::Cmd::new("kill").args(["-KILL", &pid.to_string()]).read()?;
         }
         Ok(())
     }
@@ -81,37 +81,37 @@ impl<'l> Controller<'l> {
             Operation::AdmitThird | Operation::JoinThird | Operation::JoinGuests => {
                 self.join(&mut attempt, nodes[0], nodes[2])?
             }
-            Operation::Links => self.number_second_link(&mut attempt, nodes, 1)?,
-            Operation::Reset => self.leave(&mut attempt, nodes[2], "leaving")?,
+            Operation::Links => self.renumber_second_link(&mut attempt, nodes, 1)?,
+            Operation::Reset => self.reset_node(&mut attempt, nodes[2], "leaving")?,
             Operation::Remove => self.remove(&mut attempt, &nodes[..2], nodes[2], false)?,
         };
         Ok(attempt)
     }
 
     /// Assigns `number` to the link in the lab's second network.
-    pub fn number_second_link(&self, attempt: &mut Attempt, nodes: &[Node], number: u8) -> Result<bool> {
+    pub fn renumber_second_link(&self, attempt: &mut Attempt, nodes: &[Node], number: u8) -> Result<bool> {
         let host = |node: &Node| json!({ "host": node.name(), "links": [{ "number": number, "address": node.address(LINKS[1]) }] });
         let args = json!({ "cluster_name": CLUSTER, "hosts": Vec::from_iter(nodes.iter().map(host)) });
         Ok(self.call_checked(attempt, nodes[0], "pve_cluster_links", args)?.is_some())
     }
 
     /// Resets a node, which separates it from the cluster.
-    pub fn leave(&self, attempt: &mut Attempt, node: Node, scope: &str) -> Result<bool> {
+    pub fn reset_node(&self, attempt: &mut Attempt, node: Node, scope: &str) -> Result<bool> {
         let args = json!({ "confirm": CLUSTER, "scope": scope });
         Ok(self.call_checked(attempt, node, "pve_cluster_reset", args)?.is_some())
     }
 
     /// Removes a node from the cluster and its leftovers from each member. For a node that is still powered on,
-    /// `is_proven` states that its own reset has shown it to be stopped.
+    /// `is_proven_stopped` states that the node's reset has confirmed that its cluster services are stopped.
     pub fn remove(
         &self,
         attempt: &mut Attempt,
         members: &[Node],
         node: Node,
-        is_proven: bool,
+        is_proven_stopped: bool,
     ) -> Result<bool> {
         for member in members {
-            let nodes = json!([{ "name": node.name(), "links": links(node), "proven_stopped": is_proven }]);
+            let nodes = json!([{ "name": node.name(), "links": links(node), "proven_stopped": is_proven_stopped }]);
             let args = json!({ "cluster_name": CLUSTER, "state": "absent", "nodes": nodes });
             if self.call_checked(attempt, *member, "pve_cluster_member", args)?.is_none() {
                 return Ok(false);
@@ -150,16 +150,16 @@ impl<'l> Controller<'l> {
         let joining = json!({ "name": joiner.name(), "links": links(joiner),
             "public_key": request["join_request"]["public_key"] });
         let admission = json!({ "cluster_name": CLUSTER, "nodes": [joining] });
-        let material = match self.call(member, "pve_cluster_member", admission)? {
+        let join_data = match self.call(member, "pve_cluster_member", admission)? {
             Response::Replied(result) => {
                 attempt.record(&result);
                 result["join_material"][joiner.name()].clone()
             }
-            Response::Unreachable(why) => return attempt.fail(why),
+            Response::Unreachable(reason) => return attempt.fail(reason),
         };
         let mut args = json!({ "cluster_name": CLUSTER, "method": "brokered", "links": links(joiner), "with_guests": true });
-        if !material.is_null() {
-            args["material"] = material;
+        if !join_data.is_null() {
+            args["material"] = join_data;
         }
         let stopped = match self.call(joiner, "pve_cluster_join", args)? {
             Response::Replied(result) if result["failed"] != true => {
@@ -171,13 +171,13 @@ impl<'l> Controller<'l> {
                 result["stopped"] == true
             }
             // Ansible runs a rescue block for a failed host, but not for an unreachable one.
-            Response::Unreachable(why) => return attempt.fail(why),
+            Response::Unreachable(reason) => return attempt.fail(reason),
         };
         let nodes = json!([{ "name": joiner.name(), "proven_stopped": stopped }]);
         let args = json!({ "cluster_name": CLUSTER, "state": "absent", "only_pending": true, "nodes": nodes });
         match self.call(member, "pve_cluster_member", args)? {
             Response::Replied(result) => attempt.record(&result),
-            Response::Unreachable(why) => attempt.messages.push(why),
+            Response::Unreachable(reason) => attempt.messages.push(reason),
         }
         Ok(false)
     }
@@ -201,7 +201,7 @@ impl<'l> Controller<'l> {
                 attempt.record(&result);
                 Ok((result["failed"] != true).then_some(result))
             }
-            Response::Unreachable(why) => attempt.fail(why).map(|_| None),
+            Response::Unreachable(reason) => attempt.fail(reason).map(|_| None),
         }
     }
 
@@ -217,7 +217,7 @@ impl<'l> Controller<'l> {
         // Writing fails if the connection breaks immediately, which is reported as unreachable below.
         let _ = child.stdin.take().map(|mut input| input.write_all(args.to_string().as_bytes()));
         let output = child.wait_with_output()?;
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).connection = None;
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).ssh_pid = None;
         let text = String::from_utf8_lossy(&output.stdout);
         match serde_json::from_str(text.trim()) {
             Ok(result) => Ok(Response::Replied(result)),
@@ -231,13 +231,13 @@ impl<'l> Controller<'l> {
 
     fn connect(&self, node: Node) -> Result<Option<Child>> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.is_dead {
+        if state.is_killed {
             return Ok(None);
         }
         let mut command = self.lab.ssh(node);
         command.arg(format!("{PROGRAM} -")).stdin(Stdio::piped()).stdout(Stdio::piped());
         let child = command.stderr(Stdio::piped()).spawn().context("cannot start ssh")?;
-        state.connection = Some(child.id());
+        state.ssh_pid = Some(child.id());
         Ok(Some(child))
     }
 }
@@ -249,8 +249,8 @@ impl Attempt {
         self.messages.extend(lines.filter(|line| !line.is_empty()).map(str::to_owned));
     }
 
-    fn fail(&mut self, why: String) -> Result<bool> {
-        self.messages.push(why);
+    fn fail(&mut self, reason: String) -> Result<bool> {
+        self.messages.push(reason);
         Ok(false)
     }
 }

@@ -26,33 +26,33 @@ pub struct Group<'l> {
     pub nodes: Vec<Node>,
     program: PathBuf,
     /// The number of cluster members, or `None` if the state is unknown.
-    members: Option<usize>,
+    member_count: Option<usize>,
 }
 
 /// Command that keeps root's systemd user manager running, as logind does for a lingering user.
-const LINGER: &str = "mkdir -p /var/lib/systemd/linger && touch /var/lib/systemd/linger/root && systemctl start user@0.service";
+const ENABLE_LINGER: &str = "mkdir -p /var/lib/systemd/linger && touch /var/lib/systemd/linger/root && systemctl start user@0.service";
 
 impl<'l> Group<'l> {
     /// Creates the group with the given number. Its state is unknown at first.
     pub fn new(program: &Path, lab: &'l Lab<'l>, number: usize) -> Group<'l> {
-        let last = u8::try_from(3 * number + 3).unwrap_or(99);
-        let nodes = Node::first(last)[3 * number..].to_vec();
-        Group { lab, nodes, program: program.to_owned(), members: None }
+        let last_number = u8::try_from(3 * number + 3).unwrap_or(99);
+        let nodes = Node::first(last_number)[3 * number..].to_vec();
+        Group { lab, nodes, program: program.to_owned(), member_count: None }
     }
 
     /// Returns the current number of members, if it is known.
-    pub fn members(&self) -> Option<usize> {
-        self.members
+    pub fn member_count(&self) -> Option<usize> {
+        self.member_count
     }
 
     /// Marks the state of the nodes as unknown.
     pub fn invalidate(&mut self) {
-        self.members = None;
+        self.member_count = None;
     }
 
     /// Records that the group has been verified to have this number of members.
     pub fn set_verified(&mut self, members: usize) {
-        self.members = Some(members);
+        self.member_count = Some(members);
     }
 
     /// Makes the first `members` nodes a cluster and the remaining nodes standalone.
@@ -79,42 +79,42 @@ impl<'l> Group<'l> {
             && standalone.iter().all(|node| verify::standalone(self.lab, *node).is_ok())
         {
             self.nodes.iter().try_for_each(|node| self.lab.install(*node, &self.program, PROGRAM))?;
-            self.members = Some(members);
+            self.member_count = Some(members);
         }
         Ok(())
     }
 
     fn transition_to(&mut self, members: usize) -> Result<()> {
-        if self.members.is_none() {
+        if self.member_count.is_none() {
             self.recreate(&self.nodes.clone())?;
-            self.members = Some(0);
+            self.member_count = Some(0);
         }
-        while let Some(current) = self.members.filter(|current| *current != members) {
+        while let Some(current) = self.member_count.filter(|current| *current != members) {
             // The state is unknown until it has been verified again.
-            self.members = None;
+            self.member_count = None;
             let next = match current {
                 _ if current < members => self.grow(current)?,
                 3 => self.remove_third()?,
                 _ => self.dissolve(current)?,
             };
-            self.members = Some(next);
+            self.member_count = Some(next);
         }
         Ok(())
     }
 
     fn recreate(&self, nodes: &[Node]) -> Result<()> {
         let existing = Lab::nodes()?;
-        let (old, new): (Vec<Node>, Vec<Node>) = nodes.iter().copied().partition(|node| existing.contains(node));
-        if !old.is_empty() {
-            self.lab.reset(&old)?;
+        let (to_reset, to_add): (Vec<Node>, Vec<Node>) = nodes.iter().copied().partition(|node| existing.contains(node));
+        if !to_reset.is_empty() {
+            self.lab.reset(&to_reset)?;
         }
-        if !new.is_empty() {
-            self.lab.add(&new)?;
+        if !to_add.is_empty() {
+            self.lab.add(&to_add)?;
         }
         nodes.iter().try_for_each(|node| {
             // Otherwise every login waits for root's user manager to start, which nothing needs. The command does the
             // same as loginctl, which cannot be used because logind refuses the request on a node that has just booted.
-            sh(self.lab, *node, LINGER)?;
+            sh(self.lab, *node, ENABLE_LINGER)?;
             self.lab.install(*node, &self.program, PROGRAM)
         })
     }
@@ -133,7 +133,7 @@ impl<'l> Group<'l> {
 
     fn remove_third(&self) -> Result<usize> {
         let (controller, mut attempt) = (Controller::new(self.lab, TIMEOUT_SECONDS), Attempt::default());
-        let is_removed = controller.leave(&mut attempt, self.nodes[2], "leaving")?
+        let is_removed = controller.reset_node(&mut attempt, self.nodes[2], "leaving")?
             && controller.remove(&mut attempt, &self.nodes[..2], self.nodes[2], true)?;
         ensure!(is_removed, "leaving the cluster failed without an injected fault: {}", attempt.text());
         self.verify_rows(Operation::Reset)?;
@@ -146,7 +146,7 @@ impl<'l> Group<'l> {
     fn dissolve(&self, members: usize) -> Result<usize> {
         let (controller, mut attempt) = (Controller::new(self.lab, TIMEOUT_SECONDS), Attempt::default());
         for node in &self.nodes[..members] {
-            ensure!(controller.leave(&mut attempt, *node, "cluster")?, "dissolving the cluster failed: {}", attempt.text());
+            ensure!(controller.reset_node(&mut attempt, *node, "cluster")?, "dissolving the cluster failed: {}", attempt.text());
         }
         self.nodes[..members].iter().try_for_each(|node| verify::standalone(self.lab, *node))?;
         Ok(0)
@@ -154,14 +154,14 @@ impl<'l> Group<'l> {
 
     /// Verifies that the matrix rows match the steps that the operation actually performed.
     fn verify_rows(&self, operation: Operation) -> Result<()> {
-        let journal = newest_journal(self.lab, self.nodes[operation.runs_on()], operation.kind())?;
+        let journal = newest_journal(self.lab, self.nodes[operation.target_index()], operation.kind())?;
         let journal = journal.context("the operation has no journal")?;
         let names = self.nodes.iter().map(|node| node.name());
-        let plain = |step: &Value| {
+        let normalised_name = |step: &Value| {
             let name = step["name"].as_str().unwrap_or_default().to_owned();
             names.clone().fold(name, |name, node| name.replace(&node, "NODE"))
         };
-        let steps: Vec<String> = journal["steps"].as_array().into_iter().flatten().map(plain).collect();
+        let steps: Vec<String> = journal["steps"].as_array().into_iter().flatten().map(normalised_name).collect();
         ensure!(
             steps == operation.steps(),
             "the matrix rows do not match the steps of {}: {steps:?}",

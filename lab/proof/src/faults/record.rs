@@ -15,17 +15,17 @@ use xtask::project::Project;
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// The operation succeeded despite the fault.
-    ByItself,
+    #[serde(rename = "by_itself")] Unaffected,
     /// The operation had succeeded. The rerun detected this and performed the remaining steps.
-    Done,
+    #[serde(rename = "done")] AlreadySucceeded,
     /// The operation rolled itself back, and the rerun succeeded.
     RolledBack,
     /// The operation was interrupted, and the rerun completed it.
-    Finished,
+    #[serde(rename = "finished")] CompletedByRerun,
     /// The operation was interrupted. The rerun rolled it back and repeated it.
-    Undone,
+    #[serde(rename = "undone")] RolledBackByRerun,
     /// The operation failed or was interrupted, and kept its changes. The rerun continued from there.
-    WentOn,
+    #[serde(rename = "went_on")] Continued,
     /// The rerun was refused. After the remedy from the refusal was applied, the next run succeeded.
     Remedied,
     /// Something was lost, or the operation did not reach its goal.
@@ -45,7 +45,7 @@ pub struct Cell {
     pub outcome: Outcome,
     /// The messages of the first attempt.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub first: String,
+    #[serde(rename = "first")] pub first_attempt: String,
     /// The messages of the rerun.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rerun: String,
@@ -83,11 +83,11 @@ pub struct Record {
 impl Record {
     /// Opens the project's results.
     pub fn open(project: &Project) -> Result<Record> {
-        Record::at(project.target().join("faults"))
+        Record::open_in(project.target().join("faults"))
     }
 
     /// Opens the results in `dir`, creating the directory if necessary.
-    pub fn at(dir: PathBuf) -> Result<Record> {
+    pub fn open_in(dir: PathBuf) -> Result<Record> {
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         Ok(Record { dir })
     }
@@ -119,12 +119,12 @@ mod tests {
     #[test]
     fn stored_result_can_be_read_back() {
         let dir = tempfile::tempdir().unwrap();
-        let record = Record::at(dir.path().join("faults")).unwrap();
+        let record = Record::open_in(dir.path().join("faults")).unwrap();
         let (row, column) = (Row::all()[3], Column::ALL[4]);
         assert!(record.get(row, column).is_none());
-        let cell = Cell { outcome: Outcome::Finished, seconds: 3.5, ..Cell::new(row, column) };
+        let cell = Cell { outcome: Outcome::CompletedByRerun, seconds: 3.5, ..Cell::new(row, column) };
         record.add(&cell).unwrap();
-        assert_eq!(record.get(row, column).unwrap().outcome, Outcome::Finished);
+        assert_eq!(record.get(row, column).unwrap().outcome, Outcome::CompletedByRerun);
         assert!(record.get(row, Column::ALL[5]).is_none());
     }
 }

@@ -130,7 +130,7 @@ impl Operation {
     }
 
     /// Returns the number of members that a group has before and after the operation.
-    pub fn members(self) -> (usize, usize) {
+    pub fn member_counts(self) -> (usize, usize) {
         match self {
             Self::Create => (0, 1),
             Self::AdmitSecond | Self::JoinSecond => (1, 2),
@@ -141,7 +141,7 @@ impl Operation {
     }
 
     /// Returns the index of the node in the group on which the operation runs.
-    pub fn runs_on(self) -> usize {
+    pub fn target_index(self) -> usize {
         match self {
             Self::Create | Self::AdmitSecond | Self::AdmitThird | Self::Links | Self::Remove => 0,
             Self::JoinSecond => 1,
@@ -150,7 +150,7 @@ impl Operation {
     }
 
     /// Returns the index of the other node involved, which loses power in the `other-off` column.
-    pub fn other(self) -> Option<usize> {
+    pub fn peer(self) -> Option<usize> {
         match self {
             Self::Create => None,
             Self::AdmitSecond | Self::Remove => Some(1),
@@ -206,8 +206,8 @@ mod tests {
     #[test]
     fn operations_have_distinct_nodes_and_consistent_member_counts() {
         for operation in Operation::ALL {
-            assert_ne!(Some(operation.runs_on()), operation.other(), "{operation:?}");
-            let (before, after) = operation.members();
+            assert_ne!(Some(operation.target_index()), operation.peer(), "{operation:?}");
+            let (before, after) = operation.member_counts();
             assert_eq!(before.abs_diff(after), usize::from(operation != Operation::Links), "{operation:?}");
         }
         assert_eq!(Row::all().len(), 6 + 2 * (2 + 12) + 14 + 4 + 6 + 3);

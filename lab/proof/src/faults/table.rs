@@ -16,12 +16,12 @@ const MARKERS: [&str; 2] = ["<!-- faults:begin -->\n", "<!-- faults:end -->"];
 /// Returns the label of an outcome in the progress output.
 pub fn label(outcome: Outcome) -> &'static str {
     match outcome {
-        Outcome::ByItself => "converged",
-        Outcome::Done => "done",
+        Outcome::Unaffected => "converged",
+        Outcome::AlreadySucceeded => "done",
         Outcome::RolledBack => "rolled back",
-        Outcome::Finished => "finished",
-        Outcome::Undone => "undone",
-        Outcome::WentOn => "continued",
+        Outcome::CompletedByRerun => "finished",
+        Outcome::RolledBackByRerun => "undone",
+        Outcome::Continued => "continued",
         Outcome::Remedied => "remedy",
         Outcome::Failed => "FAILED",
     }
@@ -29,21 +29,21 @@ pub fn label(outcome: Outcome) -> &'static str {
 
 /// Writes the totals to the page if all cells have been run.
 pub fn write(project: &Project, record: &Record) -> Result<()> {
-    let all = super::all_cells();
-    let known: Vec<Cell> = all.iter().filter_map(|(row, column)| record.get(*row, *column)).collect();
-    if known.len() < all.len() {
-        println!("only {} of {} cells have been run: {FILE} is updated when all have", known.len(), all.len());
+    let all_cells = super::all_cells();
+    let completed: Vec<Cell> = all_cells.iter().filter_map(|(row, column)| record.get(*row, *column)).collect();
+    if completed.len() < all_cells.len() {
+        println!("only {} of {} cells have been run: {FILE} is updated when all have", completed.len(), all_cells.len());
         return Ok(());
     }
     let path = project.path(FILE);
-    let page = insert(&fs::read_to_string(&path)?, MARKERS, &totals(&known))?;
+    let page = insert(&fs::read_to_string(&path)?, MARKERS, &totals(&completed))?;
     fs::write(&path, page).with_context(|| format!("cannot write {}", path.display()))
 }
 
 fn totals(cells: &[Cell]) -> String {
     let count = |predicate: fn(Outcome) -> bool| cells.iter().filter(|cell| predicate(cell.outcome)).count();
     let dates: BTreeSet<&str> = cells.iter().map(|cell| cell.date.as_str()).collect();
-    let unaffected = count(|outcome| outcome == Outcome::ByItself);
+    let unaffected = count(|outcome| outcome == Outcome::Unaffected);
     let remedied = count(|outcome| outcome == Outcome::Remedied);
     let failed = count(|outcome| outcome == Outcome::Failed);
     format!(
@@ -66,7 +66,7 @@ mod tests {
     fn every_cell_is_counted_once() {
         let cell_with = |outcome| Cell { outcome, date: "2026-12-01".to_owned(), ..Cell::default() };
         let cells =
-            [Outcome::ByItself, Outcome::Done, Outcome::Undone, Outcome::Remedied, Outcome::Failed].map(cell_with);
+            [Outcome::Unaffected, Outcome::AlreadySucceeded, Outcome::RolledBackByRerun, Outcome::Remedied, Outcome::Failed].map(cell_with);
         let text = totals(&cells);
         let counts: Vec<&str> =
             text.lines().skip(2).filter_map(|row| row.trim_start_matches("| ").split(' ').next()).collect();

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 
 use crate::lab::{Lab, Node};
-use crate::{quorum_watch, second_opinion, wait};
+use crate::{quorum_watch, independent_check, wait};
 
 /// Command that succeeds on a node that is quorate and can write to /etc/pve.
 pub const IS_WRITABLE: &str =
@@ -24,13 +24,13 @@ const LIST_STANDALONE_PROBLEMS: &str = "systemctl is-active --quiet corosync && 
     touch /etc/pve/probe && rm /etc/pve/probe || echo /etc/pve is not writable; true";
 
 /// Runs a shell command on a node and returns its standard output.
-pub fn sh(lab: &Lab<'_>, node: Node, line: &str) -> Result<String> {
-    lab.exec_checked(node, &["sh", "-c", line])
+pub fn sh(lab: &Lab<'_>, node: Node, command: &str) -> Result<String> {
+    lab.exec_checked(node, &["sh", "-c", command])
 }
 
 /// Polls until `query` returns no output.
-fn until_empty(what: &str, mut query: impl FnMut() -> Result<String>) -> Result<()> {
-    wait::until(what, || {
+fn until_empty(description: &str, mut query: impl FnMut() -> Result<String>) -> Result<()> {
+    wait::until(description, || {
         let output = query()?;
         Ok(if output.trim().is_empty() { Ok(()) } else { Err(output.trim().replace('\n', "; ")) })
     })
@@ -39,16 +39,16 @@ fn until_empty(what: &str, mut query: impl FnMut() -> Result<String>) -> Result<
 /// Verifies that the nodes form one healthy cluster with no other nodes configured, and that no operation is running on
 /// any of them.
 pub fn healthy_cluster(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    second_opinion::await_healthy(lab, nodes, LINKS)?;
+    independent_check::await_healthy(lab, nodes, LINKS)?;
     let mut names: Vec<String> = nodes.iter().map(|node| node.name()).collect();
     names.sort();
     for node in nodes {
         until_empty(&format!("{node} has no leftovers"), || sh(lab, *node, LIST_LEFTOVERS))?;
-        let listed =
+        let actual =
             sh(lab, *node, "sed -n 's/^ *name: //p' /etc/pve/corosync.conf | sort; ls /etc/pve/nodes")?;
         let expected = [names.as_slice(), names.as_slice()].concat();
-        let listed: Vec<&str> = listed.lines().collect();
-        ensure!(listed == expected, "corosync.conf and /etc/pve/nodes on {node} list {listed:?}, but each should list {names:?}");
+        let actual: Vec<&str> = actual.lines().collect();
+        ensure!(actual == expected, "corosync.conf and /etc/pve/nodes on {node} list {actual:?}, but each should list {names:?}");
         sh(lab, *node, "cmp /etc/pve/corosync.conf /etc/corosync/corosync.conf")?;
     }
     Ok(())
@@ -57,7 +57,7 @@ pub fn healthy_cluster(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 /// Verifies that a node is standalone and that no operation is running on it.
 pub fn standalone(lab: &Lab<'_>, node: Node) -> Result<()> {
     until_empty(&format!("{node} has no leftovers"), || {
-        Ok(sh(lab, node, second_opinion::LIST_CLUSTER_FILES)? + &sh(lab, node, LIST_STANDALONE_PROBLEMS)? + &sh(lab, node, LIST_LEFTOVERS)?)
+        Ok(sh(lab, node, independent_check::LIST_CLUSTER_FILES)? + &sh(lab, node, LIST_STANDALONE_PROBLEMS)? + &sh(lab, node, LIST_LEFTOVERS)?)
     })
 }
 
@@ -99,10 +99,10 @@ pub fn backup_contains(lab: &Lab<'_>, node: Node, text: &str) -> Result<()> {
     until_empty("the data is intact", || sh(lab, node, &query))
 }
 
-/// Verifies that one of the archives in the directory `copies` contains a file.
-pub fn archive_contains(lab: &Lab<'_>, node: Node, copies: &str, file: &str) -> Result<()> {
+/// Verifies that one of the archives in `dir` contains `file`.
+pub fn archive_contains(lab: &Lab<'_>, node: Node, dir: &str, file: &str) -> Result<()> {
     let query = format!(
-        "cd {copies}; for copy in *.tar.gz; do tar tzf $copy; done | grep -q '{file}' || echo no copy of {file} on {node}"
+        "cd {dir}; for copy in *.tar.gz; do tar tzf $copy; done | grep -q '{file}' || echo no copy of {file} on {node}"
     );
     until_empty("the data is intact", || sh(lab, node, &query))
 }
@@ -114,8 +114,8 @@ pub fn watched_quorum(lab: &Lab<'_>, nodes: &[Node], must_keep_quorum: bool) -> 
         if must_keep_quorum {
             let samples = quorum_watch::samples(&output)?;
             let lost = quorum_watch::without_quorum(&samples);
-            let is_kept = !samples.is_empty() && lost.is_empty();
-            ensure!(is_kept, "{node} lost quorum: {lost:?} out of {} samples", samples.len());
+            let has_kept_quorum = !samples.is_empty() && lost.is_empty();
+            ensure!(has_kept_quorum, "{node} lost quorum: {lost:?} out of {} samples", samples.len());
         }
     }
     Ok(())

@@ -62,8 +62,8 @@ impl Machine {
     }
 
     /// Runs a shell command on the VM and returns its standard output.
-    pub fn sh(&self, line: &str) -> Result<String> {
-        self.ssh(line).read()
+    pub fn sh(&self, command_line: &str) -> Result<String> {
+        self.ssh(command_line).read()
     }
 
     /// Writes an inventory that contains only this VM, and returns its path.
@@ -94,14 +94,14 @@ impl Machine {
         ]
     }
 
-    fn ssh(&self, line: &str) -> Cmd {
+    fn ssh(&self, command_line: &str) -> Cmd {
         let port = self.port.to_string();
         Cmd::new("ssh").args(self.ssh_options()).args([
             "-oBatchMode=yes",
             "-p",
             &port,
             "root@127.0.0.1",
-            line,
+            command_line,
         ])
     }
 }
@@ -120,11 +120,11 @@ fn make_system(project: &Project, access: &Access, node: Node, dir: &Path) -> Re
     let root = unpack(project, Kind::VirtualMachine, dir)?;
     adapt_for_vm(&root, access, node)?;
     for name in ["vmlinuz", "initrd.img"] {
-        let found = fs::read_dir(root.join("boot"))?
+        let source = fs::read_dir(root.join("boot"))?
             .filter_map(|entry| Some(entry.ok()?.path()))
             .find(|path| path.file_name().is_some_and(|file| file.to_string_lossy().starts_with(name)))
             .with_context(|| format!("the image has no {name}"))?;
-        fs::copy(found, dir.join(name))?;
+        fs::copy(source, dir.join(name))?;
     }
     pack(&root, &dir.join("system.img"))?;
     fs::remove_dir_all(&root).context("cannot remove the unpacked image")

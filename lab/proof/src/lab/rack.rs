@@ -50,28 +50,28 @@ impl Rack {
             rack.start(node)?;
         }
         fs::remove_dir_all(&root)?;
-        Rack::nodes().into_iter().try_for_each(|node| rack.network.until_booted(node))?;
+        Rack::nodes().into_iter().try_for_each(|node| rack.network.wait_until_booted(node))?;
         Ok(rack)
     }
 
     /// Waits until a shell command succeeds on a VM.
-    pub fn until(&self, node: Node, condition: &str) -> Result<()> {
-        self.network.until(node, condition)
+    pub fn wait_until(&self, node: Node, condition: &str) -> Result<()> {
+        self.network.wait_until(node, condition)
     }
 
     /// Runs a shell command on a VM and returns its standard output.
-    pub fn sh(&self, node: Node, line: &str) -> Result<String> {
-        self.network.sh(node, line)
+    pub fn sh(&self, node: Node, command: &str) -> Result<String> {
+        self.network.sh(node, command)
     }
 
     /// Connects or disconnects the cable of a NIC, such as `ens3`.
-    pub fn plug(&self, node: Node, nic: &str, is_plugged: bool) -> Result<()> {
+    pub fn set_plugged(&self, node: Node, nic: &str, is_plugged: bool) -> Result<()> {
         let mut monitor = UnixStream::connect(self.file(node, "qmp"))?;
         let request = serde_json::json!({"execute": "set_link", "arguments": {"name": nic, "up": is_plugged}});
         writeln!(monitor, "{{\"execute\": \"qmp_capabilities\"}}{request}")?;
         // QEMU sends a greeting, followed by one response per command.
         let lines =
-            BufReader::new(monitor).lines().map_while(Result::ok).filter(|line| !line.contains("\"event\""));
+            BufReader::new(monitor).lines().map_while(Result::ok).filter(|command| !command.contains("\"event\""));
         let response = lines.take(3).last().context("QEMU did not respond")?;
         ensure!(response.contains("\"return\""), "unexpected response from QEMU: {response}");
         Ok(())
@@ -99,20 +99,20 @@ impl Rack {
             disk.display(),
         );
         for slot in SLOTS {
-            let (own, other) = (node.number(), 3 - node.number());
-            let cable = if slot < 5 {
-                vm_network::cable(node, slot)?
+            let (own_number, peer_number) = (node.number(), 3 - node.number());
+            let netdev = if slot < 5 {
+                vm_network::create_tap(node, slot)?
             } else {
                 // With UDP, packets sent to a NIC that is down are lost, as they would be on a cable.
                 let port = |number: u8| {
                     24000 + 100 * u16::from(lab_number::number()) + u16::from(10 * slot + number)
                 };
-                format!("socket,udp=127.0.0.1:{},localaddr=127.0.0.1:{}", port(other), port(own))
+                format!("socket,udp=127.0.0.1:{},localaddr=127.0.0.1:{}", port(peer_number), port(own_number))
             };
             // LACP requires the NIC to report a speed.
             args.push_str(&format!(
-                " -netdev {cable},id=cable{slot} -device virtio-net-pci,id=ens{slot},netdev=cable{slot},addr={slot},\
-                 mac=52:54:00:00:0{slot}:1{own},speed=1000,duplex=full,romfile="
+                " -netdev {netdev},id=cable{slot} -device virtio-net-pci,id=ens{slot},netdev=cable{slot},addr={slot},\
+                 mac=52:54:00:00:0{slot}:1{own_number},speed=1000,duplex=full,romfile="
             ));
         }
         let mut qemu = Command::new("qemu-system-x86_64");
@@ -132,7 +132,7 @@ impl Drop for Rack {
         for node in Rack::nodes() {
             let _ = fs::remove_file(self.file(node, "img"));
             for slot in &SLOTS[..2] {
-                vm_network::remove_cable(node, *slot);
+                vm_network::remove_tap(node, *slot);
             }
         }
     }
@@ -156,9 +156,9 @@ fn install(root: &Path, dir: &Path) -> Result<()> {
     Cmd::new("unshare").args(["--mount", "--net", "chroot"]).arg(root).args(["sh", "-ec", script]).read()?;
     ["kernel", "initrd"].iter().try_for_each(|file| fs::rename(root.join(file), dir.join(file)))?;
     // Without this wait, ifupdown2 would look for the NICs before udev has named them.
-    let boot =
+    let boot_script =
         "#!/bin/sh\nset -e\nmodprobe virtio_net\nudevadm wait /sys/class/net/ens3 /sys/class/net/ens6\n";
-    fs::write(root.join("usr/lib/pve-lab/boot"), boot)?;
+    fs::write(root.join("usr/lib/pve-lab/boot"), boot_script)?;
     let drop_in_dir = root.join("etc/systemd/system/networking.service.d");
     fs::create_dir_all(&drop_in_dir)?;
     Ok(fs::write(drop_in_dir.join("lab.conf"), "[Unit]\nAfter=pve-lab-boot.service\n")?)
@@ -169,6 +169,6 @@ fn set_name_and_address(root: &Path, node: Node) -> Result<()> {
     let (address, gateway) = (node.address(LINKS[0]), LINKS[0].gateway());
     fs::write(root.join("etc/hostname"), format!("{node}\n"))?;
     fs::write(root.join("etc/hosts"), format!("127.0.0.1 localhost\n{address} {node}.sddc.test {node}\n"))?;
-    let nic = format!("auto ens3\niface ens3 inet static\n\taddress {address}/24\n\tgateway {gateway}\n");
-    Ok(fs::write(root.join("etc/network/interfaces"), format!("auto lo\niface lo inet loopback\n\n{nic}"))?)
+    let nic_stanza = format!("auto ens3\niface ens3 inet static\n\taddress {address}/24\n\tgateway {gateway}\n");
+    Ok(fs::write(root.join("etc/network/interfaces"), format!("auto lo\niface lo inet loopback\n\n{nic_stanza}"))?)
 }

@@ -37,15 +37,15 @@ pub fn run(lab: &Lab<'_>) -> Result<()> {
     lab.up(3)?;
     lab.reset(&nodes)?;
     let mut failed = 0;
-    for (what, check) in CHECKS {
+    for (description, check) in CHECKS {
         let start = Instant::now();
-        let found = check(lab, &nodes);
-        let took = start.elapsed().as_secs_f32();
-        match found {
-            Ok(()) => println!("ok    {what} ({took:.1} s)"),
+        let result = check(lab, &nodes);
+        let elapsed = start.elapsed().as_secs_f32();
+        match result {
+            Ok(()) => println!("ok    {description} ({elapsed:.1} s)"),
             Err(error) => {
                 failed += 1;
-                println!("FAIL  {what} ({took:.1} s): {error:#}");
+                println!("FAIL  {description} ({elapsed:.1} s): {error:#}");
             }
         }
     }
@@ -55,9 +55,9 @@ pub fn run(lab: &Lab<'_>) -> Result<()> {
 
 fn identities_differ(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     for file in ["/etc/machine-id", "/etc/hostname", "/etc/ssh/ssh_host_ed25519_key.pub"] {
-        let found: Result<BTreeSet<String>> =
+        let values: Result<BTreeSet<String>> =
             nodes.iter().map(|node| lab.exec_checked(*node, &["cut", "-d ", "-f1-2", file])).collect();
-        ensure!(found?.len() == nodes.len(), "{file} is the same on several nodes");
+        ensure!(values?.len() == nodes.len(), "{file} is the same on several nodes");
     }
     Ok(())
 }
@@ -68,8 +68,8 @@ fn names_resolve(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
         let resolved = lab.exec_checked(*node, &["getent", "ahostsv4", &node.name()])?;
         ensure!(resolved.starts_with(&address), "{node} resolves its name to {resolved:?}");
         let bridge = lab.exec_checked(*node, &["ip", "-4", "-br", "address", "show", "dev", "vmbr0"])?;
-        let words: Vec<&str> = bridge.split_whitespace().collect();
-        ensure!(words == ["vmbr0", "UP", &format!("{address}/24")], "{node}: {bridge:?}");
+        let fields: Vec<&str> = bridge.split_whitespace().collect();
+        ensure!(fields == ["vmbr0", "UP", &format!("{address}/24")], "{node}: {bridge:?}");
     }
     Ok(())
 }
@@ -112,9 +112,9 @@ fn files_are_not_managed_by_docker(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> 
 }
 
 fn units_and_apt_work(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
-    let run = ["systemd-run", "--wait", "--pipe", "--quiet", "--unit=lab-selftest", "echo", "ran"];
-    let printed = lab.exec_checked(nodes[0], &run)?;
-    ensure!(printed == "ran\n", "systemd-run printed {printed:?}");
+    let command = ["systemd-run", "--wait", "--pipe", "--quiet", "--unit=lab-selftest", "echo", "ran"];
+    let output = lab.exec_checked(nodes[0], &command)?;
+    ensure!(output == "ran\n", "systemd-run printed {output:?}");
     let journal = lab.exec_checked(nodes[0], &["journalctl", "--no-pager", "-o", "cat", "-u", "lab-selftest"])?;
     ensure!(journal.contains("Started lab-selftest"), "unexpected journal content: {journal:?}");
     lab.exec_checked(nodes[0], &["apt-get", "update", "-qq"])?;
@@ -193,43 +193,43 @@ fn reset_is_fresh(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
 
 fn removed_node_leaves_network(lab: &Lab<'_>, nodes: &[Node]) -> Result<()> {
     let inspect = ["inspect", "--format", "{{.NetworkSettings.SandboxKey}}", &nodes[2].container()];
-    let _held = File::open(Cmd::new("docker").args(inspect).read()?.trim())?;
-    let filter = LINKS.map(|link| format!("/sys/class/net/{}/brif/*/state", link.bridge())).join(" ");
+    let _namespace = File::open(Cmd::new("docker").args(inspect).read()?.trim())?;
+    let state_files = LINKS.map(|link| format!("/sys/class/net/{}/brif/*/state", link.bridge())).join(" ");
     // State 3 means that the bridge port is forwarding.
-    let ports = || Cmd::new("sh").args(["-c", &format!("cat {filter} | grep -c 3")]).read();
-    let before = ports()?;
+    let forwarding_ports = || Cmd::new("sh").args(["-c", &format!("cat {state_files} | grep -c 3")]).read();
+    let before = forwarding_ports()?;
     lab.reset(&nodes[2..3])?;
-    let after = ports()?;
+    let after = forwarding_ports()?;
     ensure!(before == after, "the number of bridge ports changed from {} to {}", before.trim(), after.trim());
     Ok(())
 }
 
 /// Waits until a node sees `count` members and has the given quorum state.
 fn await_members(lab: &Lab<'_>, node: Node, is_quorate: bool, count: usize) -> Result<()> {
-    let what = format!("{node} sees {count} members (quorate: {is_quorate})");
-    until(&what, || {
+    let description = format!("{node} sees {count} members (quorate: {is_quorate})");
+    until(&description, || {
         // Ignore the exit status, which is 2 if the node is not quorate.
-        let printed = combined_output(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
-        let has = |key: &str, value: &str| {
-            printed
+        let output = combined_output(&lab.exec(node, &["corosync-quorumtool", "-s"])?);
+        let has_field = |key: &str, value: &str| {
+            output
                 .lines()
                 .any(|line| line.split_once(':').is_some_and(|(k, v)| k.trim() == key && v.trim() == value))
         };
-        let is_reached = has("Quorate", if is_quorate { "Yes" } else { "No" }) && has("Nodes", &count.to_string());
-        Ok(if is_reached { Ok(()) } else { Err(printed) })
+        let is_met = has_field("Quorate", if is_quorate { "Yes" } else { "No" }) && has_field("Nodes", &count.to_string());
+        Ok(if is_met { Ok(()) } else { Err(output) })
     })
 }
 
 /// Waits until a node's links 0 and 1 have the given numbers of connected peers.
 fn await_links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
     until(&format!("{node} has {connected:?} connections on its links"), || {
-        let printed = combined_output(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
+        let output = combined_output(&lab.exec(node, &["corosync-cfgtool", "-s"])?);
         let peers_on = |link: &str| {
-            let section = printed.split("LINK ID ").find(|section| section.starts_with(link))?;
+            let section = output.split("LINK ID ").find(|section| section.starts_with(link))?;
             Some(section.lines().filter(|line| line.trim_end().ends_with("\tconnected")).count())
         };
-        let is_reached = [peers_on("0"), peers_on("1")] == connected.map(Some);
-        Ok(if is_reached { Ok(()) } else { Err(printed) })
+        let is_met = [peers_on("0"), peers_on("1")] == connected.map(Some);
+        Ok(if is_met { Ok(()) } else { Err(output) })
     })
 }
 
@@ -237,15 +237,15 @@ fn await_links(lab: &Lab<'_>, node: Node, connected: [usize; 2]) -> Result<()> {
 fn await_services(lab: &Lab<'_>, node: Node) -> Result<()> {
     let units = ["corosync", "pve-cluster", "pvedaemon", "pveproxy", "ssh", "chrony"];
     until(&format!("the services on {node} are running"), || {
-        let printed = combined_output(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
-        let running = printed.lines().filter(|line| *line == "active").count();
-        Ok(if running == units.len() { Ok(()) } else { Err(printed.replace('\n', " ")) })
+        let output = combined_output(&lab.exec(node, &[&["systemctl", "is-active"], &units[..]].concat())?);
+        let running = output.lines().filter(|line| *line == "active").count();
+        Ok(if running == units.len() { Ok(()) } else { Err(output.replace('\n', " ")) })
     })
 }
 
 /// Returns a program's standard output followed by its standard error.
 fn combined_output(output: &Output) -> String {
-    [&output.stdout, &output.stderr].map(|part| String::from_utf8_lossy(part)).concat()
+    [&output.stdout, &output.stderr].map(|stream| String::from_utf8_lossy(stream)).concat()
 }
 
 fn corosync_conf(nodes: &[Node]) -> String {

@@ -21,7 +21,7 @@ use xtask::tool;
 const KERNEL_OPTIONS: &str =
     "console=ttyS0 nokaslr norandmaps mitigations=off cryptomgr.notests init_on_alloc=0 audit=0";
 const FIRMWARE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
-const VARIABLES: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
+const UEFI_VARIABLES: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
 /// The required programs and the packages that provide them.
 const TOOLS: [(&str, &str); 8] = [
     ("qemu-system-x86_64", "qemu-system-x86"),
@@ -91,27 +91,27 @@ impl Server {
         let access = Access::prepare(&project.lab())?;
         let mut server = Server { kind, network: VmNetwork { dir, key: access.key() }, processes: Vec::new() };
         server.make_disks(project, &access)?;
-        let cables = kind.slots().iter().map(|slot| vm_network::cable(Server::node(), *slot));
-        let cables = cables.collect::<Result<Vec<_>>>()?;
+        let netdevs = kind.slots().iter().map(|slot| vm_network::create_tap(Server::node(), *slot));
+        let netdevs = netdevs.collect::<Result<Vec<_>>>()?;
         if kind == ServerKind::NetworkManager {
             server.serve_dhcp()?;
         }
         log_progress("starting the server to install GRUB");
-        let line = format!("root=LABEL=system {KERNEL_OPTIONS} quiet");
-        server.start(&cables, &["-kernel", "kernel", "-initrd", "initrd", "-append", &line])?;
+        let command_line = format!("root=LABEL=system {KERNEL_OPTIONS} quiet");
+        server.start(&netdevs, &["-kernel", "kernel", "-initrd", "initrd", "-append", &command_line])?;
         server.sh("/root/install-grub && update-grub && systemd-run --on-active=1 --timer-property=AccuracySec=1 poweroff")?;
         let mut qemu = server.processes.pop().context("QEMU was not started")?;
         let exited =
             ready::until("the server has powered off", || Ok(qemu.try_wait()?.ok_or("QEMU is still running".to_owned())));
         exited.inspect_err(|_| drop(qemu.kill()))?;
         log_progress("starting the server from its disk");
-        server.start(&cables, &[])?;
+        server.start(&netdevs, &[])?;
         Ok(server)
     }
 
     /// Runs a shell command on the server and returns its standard output.
-    pub fn sh(&self, line: &str) -> Result<String> {
-        self.network.sh(Server::node(), line)
+    pub fn sh(&self, command_line: &str) -> Result<String> {
+        self.network.sh(Server::node(), command_line)
     }
 
     /// Writes an inventory that contains only this server, and returns its path.
@@ -123,13 +123,13 @@ impl Server {
     pub fn console(&self) -> Result<String> {
         let output = String::from_utf8_lossy(&fs::read(self.network.dir.join("console.log"))?).into_owned();
         // Strip escape sequences, because the BIOS moves the cursor in the middle of words.
-        let text = |part: &'_ str| part.split_once(char::is_alphabetic).unwrap_or_default().1.to_owned();
-        Ok(output.split('\x1b').map(text).collect())
+        let strip_escape = |segment: &'_ str| segment.split_once(char::is_alphabetic).unwrap_or_default().1.to_owned();
+        Ok(output.split('\x1b').map(strip_escape).collect())
     }
 
     /// Waits until the server has booted, and verifies that no unit has failed.
-    pub fn until_booted(&self) -> Result<()> {
-        self.network.until_booted(Server::node())
+    pub fn wait_until_booted(&self) -> Result<()> {
+        self.network.wait_until_booted(Server::node())
     }
 
     fn make_disks(&self, project: &Project, access: &Access) -> Result<()> {
@@ -137,7 +137,7 @@ impl Server {
         unpack(project, Kind::DebianVirtualMachine, dir)?;
         log_progress("building the server's disks");
         fs::write(dir.join("apt.conf"), base::apt_options()?)?;
-        fs::copy(VARIABLES, dir.join("variables.img"))?;
+        fs::copy(UEFI_VARIABLES, dir.join("variables.img"))?;
         let log = dir.join("make.log");
         let script = Cmd::new("bash").arg(project.path("lab/proof/servers/make.sh")).arg(self.kind.id());
         let status = script
@@ -168,17 +168,17 @@ impl Server {
         Ok(())
     }
 
-    fn start(&mut self, cables: &[String], extra_args: &[&str]) -> Result<()> {
+    fn start(&mut self, netdevs: &[String], extra_args: &[&str]) -> Result<()> {
         let mut args = "-accel tcg,tb-size=1024 -cpu Westmere -m 2048 -display none -nodefaults -machine graphics=off \
                          -chardev file,id=console,path=console.log,append=on -serial chardev:console -device virtio-rng-pci,addr=7"
             .to_owned();
-        for (order, disk) in
+        for (index, disk) in
             ["first", "second"].iter().enumerate().take(1 + usize::from(self.kind.has_uefi()))
         {
             args += &format!(
                 " -drive file={disk}.img,if=none,id={disk},format=raw,cache=unsafe -device virtio-blk-pci,drive={disk},addr={},bootindex={}",
-                5 + order,
-                1 + order
+                5 + index,
+                1 + index
             );
         }
         if self.kind.has_uefi() {
@@ -186,15 +186,15 @@ impl Server {
                 " -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file=variables.img"
             );
         }
-        for (cable, slot) in cables.iter().zip(self.kind.slots()) {
+        for (netdev, slot) in netdevs.iter().zip(self.kind.slots()) {
             args += &format!(
-                " -netdev {cable},id=cable{slot} -device virtio-net-pci,netdev=cable{slot},addr={slot},mac={MAC_PREFIX}{slot},romfile="
+                " -netdev {netdev},id=cable{slot} -device virtio-net-pci,netdev=cable{slot},addr={slot},mac={MAC_PREFIX}{slot},romfile="
             );
         }
         let mut qemu = Command::new("qemu-system-x86_64");
         qemu.args(args.split(' ')).args(extra_args).current_dir(&self.network.dir).stdin(Stdio::null());
         self.processes.push(qemu.spawn().context("cannot start QEMU")?);
-        self.until_booted()
+        self.wait_until_booted()
     }
 }
 
@@ -207,6 +207,6 @@ impl Drop for Server {
         for file in ["first.img", "second.img", "variables.img", "kernel", "initrd"] {
             let _ = fs::remove_file(self.network.dir.join(file));
         }
-        self.kind.slots().iter().for_each(|slot| vm_network::remove_cable(Server::node(), *slot));
+        self.kind.slots().iter().for_each(|slot| vm_network::remove_tap(Server::node(), *slot));
     }
 }

@@ -36,8 +36,8 @@ fn line(node: Node, container: &Container) -> Result<String> {
     if is_on {
         let output = engine::exec(&container.name, &["sh", "-c", STATUS_SCRIPT, DELAYS_FILE], 20)?;
         let output = String::from_utf8_lossy(&output.stdout).into_owned();
-        for (at, word) in output.lines().take(3).enumerate() {
-            values[at] = word.to_owned();
+        for (index, value) in output.lines().take(3).enumerate() {
+            values[index] = value.to_owned();
         }
     }
     for link in LINKS {

@@ -63,22 +63,22 @@ pub type NodeCounters = BTreeMap<String, Counters>;
 /// round. Counters that still exceed it at the timeout are returned as leaks.
 pub fn collect(lab: &Lab<'_>, nodes: &[Node], earlier: &[&NodeCounters]) -> Result<(NodeCounters, Vec<String>)> {
     let mut leaking = None;
-    let settled = wait::until("the counters return to their baseline", || {
+    let result = wait::until("the counters return to their baseline", || {
         leaking = None;
-        let mut all = NodeCounters::new();
+        let mut current = NodeCounters::new();
         for node in nodes {
             let output = lab.exec_checked(*node, &["sh", "-c", COUNT_SCRIPT])?;
-            all.insert(node.name(), parse(&output).with_context(|| format!("cannot parse the counters of {node}"))?);
+            current.insert(node.name(), parse(&output).with_context(|| format!("cannot parse the counters of {node}"))?);
         }
-        let leaks = leaks(earlier, &all);
+        let leaks = leaks(earlier, &current);
         if leaks.is_empty() {
-            return Ok(Ok((all, leaks)));
+            return Ok(Ok((current, leaks)));
         }
-        let seen = leaks.join("; ");
-        leaking = Some((all, leaks));
-        Ok(Err(seen))
+        let summary = leaks.join("; ");
+        leaking = Some((current, leaks));
+        Ok(Err(summary))
     });
-    leaking.map_or(settled, Ok)
+    leaking.map_or(result, Ok)
 }
 
 fn parse(output: &str) -> Result<Counters> {
@@ -91,80 +91,80 @@ fn parse(output: &str) -> Result<Counters> {
 
 /// Returns the counters that exceed what the earlier rounds allow. `earlier` starts with the first round on these
 /// nodes.
-pub fn leaks(earlier: &[&NodeCounters], now: &NodeCounters) -> Vec<String> {
-    let mut found = Vec::new();
-    for (node, counters) in now {
+pub fn leaks(earlier: &[&NodeCounters], current: &NodeCounters) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (node, counters) in current {
         for (name, value) in counters {
             let value_in =
                 |round: &&NodeCounters| round.get(node).and_then(|counters| counters.get(name)).copied().unwrap_or(0);
             if let Some((_, limit)) = ROTATED.iter().find(|(rotated, _)| rotated == name) {
                 if value > limit {
-                    found.push(format!("{node}: {name}: {value}, limit {limit}"));
+                    problems.push(format!("{node}: {name}: {value}, limit {limit}"));
                 }
             } else if earlier.len() < BASELINE_ROUNDS || IGNORED.contains(&name.as_str()) {
                 // There is no baseline yet, or the counter is ignored.
             } else if LOGS.contains(&name.as_str()) {
                 let values: Vec<u64> = earlier.iter().map(value_in).collect();
-                let grown = |pair: &[u64]| pair[1].saturating_sub(pair[0]);
-                let usual = values[..BASELINE_ROUNDS].windows(2).map(grown).max().unwrap_or(0);
+                let increase = |pair: &[u64]| pair[1].saturating_sub(pair[0]);
+                let usual_growth = values[..BASELINE_ROUNDS].windows(2).map(increase).max().unwrap_or(0);
                 let last = values.last().copied().unwrap_or(0);
                 let growth = value.saturating_sub(last);
-                if growth > usual {
-                    found.push(format!("{node}: {name}: grew by {growth} in this round, usually by {usual}"));
+                if growth > usual_growth {
+                    problems.push(format!("{node}: {name}: grew by {growth} in this round, usually by {usual_growth}"));
                 }
             } else {
                 let baseline = earlier[..BASELINE_ROUNDS].iter().map(value_in).max().unwrap_or(0);
                 if *value > baseline {
-                    found.push(format!("{node}: {name}: {value}, baseline {baseline}"));
+                    problems.push(format!("{node}: {name}: {value}, baseline {baseline}"));
                 }
             }
         }
     }
-    found
+    problems
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn all(counters: &[(&str, u64)]) -> NodeCounters {
+    fn counters_of(counters: &[(&str, u64)]) -> NodeCounters {
         let counters = counters.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
         NodeCounters::from([("pve1".to_owned(), counters)])
     }
 
-    fn found(earlier: &[NodeCounters], now: &NodeCounters) -> Vec<String> {
-        leaks(&earlier.iter().collect::<Vec<_>>(), now)
+    fn find_leaks(earlier: &[NodeCounters], current: &NodeCounters) -> Vec<String> {
+        leaks(&earlier.iter().collect::<Vec<_>>(), current)
     }
 
     #[test]
     fn counter_above_the_baseline_is_a_leak() {
-        let round = |count| all(&[("files /tmp", count)]);
-        let first = [round(1), round(3), round(2)];
-        assert!(found(&first, &round(3)).is_empty());
-        assert_eq!(found(&first, &round(4)), ["pve1: files /tmp: 4, baseline 3"]);
+        let round = |count| counters_of(&[("files /tmp", count)]);
+        let baseline = [round(1), round(3), round(2)];
+        assert!(find_leaks(&baseline, &round(3)).is_empty());
+        assert_eq!(find_leaks(&baseline, &round(4)), ["pve1: files /tmp: 4, baseline 3"]);
         // Later rounds do not raise the baseline.
-        let more = [&first[..], &[round(4)]].concat();
-        assert_eq!(found(&more, &round(4)).len(), 1);
+        let extended = [&baseline[..], &[round(4)]].concat();
+        assert_eq!(find_leaks(&extended, &round(4)).len(), 1);
         // A counter that is missing from the first rounds has a baseline of zero.
-        assert_eq!(found(&first, &all(&[("processes pve", 1)])), ["pve1: processes pve: 1, baseline 0"]);
+        assert_eq!(find_leaks(&baseline, &counters_of(&[("processes pve", 1)])), ["pve1: processes pve: 1, baseline 0"]);
         // Nothing is reported until the baseline is complete.
-        assert!(found(&first[..2], &round(9)).is_empty());
+        assert!(find_leaks(&baseline[..2], &round(9)).is_empty());
     }
 
     #[test]
     fn rotated_files_may_not_exceed_their_limit() {
-        let round = |count| all(&[("files /var/lib/sddc-pve/resets", count)]);
-        let first = [round(1), round(2), round(3)];
-        assert!(found(&first, &round(10)).is_empty());
-        assert_eq!(found(&[], &round(11)), ["pve1: files /var/lib/sddc-pve/resets: 11, limit 10"]);
+        let round = |count| counters_of(&[("files /var/lib/sddc-pve/resets", count)]);
+        let baseline = [round(1), round(2), round(3)];
+        assert!(find_leaks(&baseline, &round(10)).is_empty());
+        assert_eq!(find_leaks(&[], &round(11)), ["pve1: files /var/lib/sddc-pve/resets: 11, limit 10"]);
     }
 
     #[test]
     fn log_may_not_grow_faster_than_in_the_first_rounds() {
-        let round = |count| all(&[("lines of /var/log/pve-cluster-audit.jsonl", count)]);
-        let first = [round(5), round(11), round(17), round(23)];
-        assert!(found(&first, &round(29)).is_empty());
-        assert_eq!(found(&first, &round(30)).len(), 1);
+        let round = |count| counters_of(&[("lines of /var/log/pve-cluster-audit.jsonl", count)]);
+        let baseline = [round(5), round(11), round(17), round(23)];
+        assert!(find_leaks(&baseline, &round(29)).is_empty());
+        assert_eq!(find_leaks(&baseline, &round(30)).len(), 1);
     }
 
     #[test]

@@ -19,7 +19,7 @@ pub const COMPARED_ROUNDS: usize = 10;
 #[derive(Default, Deserialize, Serialize)]
 pub struct Record {
     /// The checksum of the tested collection.
-    tested: String,
+    #[serde(rename = "tested")] checksum: String,
     /// The completed rounds.
     pub rounds: Vec<Round>,
     /// The failed rounds, each with its reason.
@@ -34,34 +34,34 @@ pub struct Record {
 pub struct Round {
     pub number: usize,
     /// The machine IDs of the nodes that the round ran on.
-    pub nodes: String,
+    #[serde(rename = "nodes")] pub machine_ids: String,
     /// The elapsed time.
     pub seconds: f64,
     /// The CPU time of the nodes and the controller.
-    pub process_seconds: f64,
+    #[serde(rename = "process_seconds")] pub cpu_seconds: f64,
     /// The host's load average.
     pub load_before: f64,
     pub load_after: f64,
     /// The elapsed time of each play.
     pub plays: Vec<(String, f64)>,
     /// The counters while the nodes formed a cluster.
-    pub together: NodeCounters,
+    #[serde(rename = "together")] pub clustered: NodeCounters,
     /// The counters after the nodes were reset.
-    pub apart: NodeCounters,
+    #[serde(rename = "apart")] pub standalone: NodeCounters,
     /// The counters that exceeded the baseline.
     pub leaks: Vec<String>,
 }
 
 impl Round {
     /// Summarises the round on one line.
-    pub fn line(&self) -> String {
+    pub fn summary(&self) -> String {
         let plays: Vec<String> =
             self.plays.iter().map(|(label, seconds)| format!("{label} {seconds:.1}")).collect();
         let leaks = if self.leaks.is_empty() { "no leaks".to_owned() } else { self.leaks.join("; ") };
         format!(
             "{:.1} s, {:.1} s of CPU time, load {:.1} to {:.1} ({}): {leaks}",
             self.seconds,
-            self.process_seconds,
+            self.cpu_seconds,
             self.load_before,
             self.load_after,
             plays.join(", ")
@@ -89,12 +89,12 @@ impl Comparison {
 }
 
 impl Record {
-    /// Opens the record for the build with the checksum `tested`. Stored rounds are discarded if they belong to another
+    /// Opens the record for the build with the given checksum. Stored rounds are discarded if they belong to another
     /// build or if `should_restart` is set.
-    pub fn open(path: PathBuf, tested: &str, should_restart: bool) -> Result<Record> {
+    pub fn open(path: PathBuf, checksum: &str, should_restart: bool) -> Result<Record> {
         let stored = fs::read_to_string(&path).ok().and_then(|text| serde_json::from_str::<Record>(&text).ok());
-        let stored = stored.filter(|stored| stored.tested == tested && !should_restart);
-        let record = stored.unwrap_or(Record { tested: tested.to_owned(), ..Record::default() });
+        let stored = stored.filter(|stored| stored.checksum == checksum && !should_restart);
+        let record = stored.unwrap_or(Record { checksum: checksum.to_owned(), ..Record::default() });
         Ok(Record { path, ..record })
     }
 
@@ -105,8 +105,8 @@ impl Record {
     }
 
     /// Adds a failed round and saves the record.
-    pub fn fail(&mut self, number: usize, why: &str) -> Result<()> {
-        self.failures.push(format!("round {number} failed: {why}"));
+    pub fn fail(&mut self, number: usize, reason: &str) -> Result<()> {
+        self.failures.push(format!("round {number} failed: {reason}"));
         self.save()
     }
 
@@ -129,11 +129,11 @@ impl Record {
     pub fn comparison(&self) -> Option<Comparison> {
         let count = COMPARED_ROUNDS.min(self.rounds.len() / 2);
         let samples = [self.rounds.get(..count)?, &self.rounds[self.rounds.len() - count..]];
-        let medians = |of: fn(&Round) -> f64| samples.map(|rounds| median(rounds.iter().map(of).collect()));
+        let medians = |metric: fn(&Round) -> f64| samples.map(|rounds| median(rounds.iter().map(metric).collect()));
         (count > 0).then(|| Comparison {
             count,
             seconds: medians(|round| round.seconds),
-            cpu_seconds: medians(|round| round.process_seconds),
+            cpu_seconds: medians(|round| round.cpu_seconds),
             load: medians(|round| (round.load_before + round.load_after) / 2.0),
         })
     }
@@ -154,7 +154,7 @@ impl Record {
 
     /// Returns the number of different node sets that the rounds ran on.
     pub fn node_set_count(&self) -> usize {
-        let mut sets: Vec<&str> = self.rounds.iter().map(|round| round.nodes.as_str()).collect();
+        let mut sets: Vec<&str> = self.rounds.iter().map(|round| round.machine_ids.as_str()).collect();
         sets.dedup();
         sets.len()
     }
@@ -169,9 +169,9 @@ fn median(mut values: Vec<f64>) -> f64 {
 pub(super) fn example(costs: impl IntoIterator<Item = f64>) -> Record {
     let round = |(index, cost)| Round {
         number: index + 1,
-        nodes: "a b c".to_owned(),
+        machine_ids: "a b c".to_owned(),
         seconds: 2.0 * cost,
-        process_seconds: cost,
+        cpu_seconds: cost,
         ..Round::default()
     };
     Record { rounds: costs.into_iter().enumerate().map(round).collect(), ..Record::default() }
@@ -187,7 +187,7 @@ mod tests {
         let path = dir.path().join("record.json");
         let mut record = Record::open(path.clone(), "one", false).unwrap();
         record.add(Round { number: 1, ..Round::default() }).unwrap();
-        let count = |tested, should_restart| Record::open(path.clone(), tested, should_restart).unwrap().rounds.len();
+        let count = |checksum, should_restart| Record::open(path.clone(), checksum, should_restart).unwrap().rounds.len();
         assert_eq!((count("one", false), count("two", false), count("one", true)), (1, 0, 0));
         fs::write(&path, "half a rec").unwrap();
         assert_eq!(count("one", false), 0);
@@ -195,13 +195,13 @@ mod tests {
 
     #[test]
     fn growing_cpu_time_is_a_problem() {
-        let slower = |by: f64| (0..50).map(move |round| 10.0 * (1.0 + by * f64::from(round) / 40.0));
+        let slower = |fraction: f64| (0..50).map(move |round| 10.0 * (1.0 + fraction * f64::from(round) / 40.0));
         assert!(example(slower(0.2)).problems().is_empty());
         let problems = example(slower(0.4)).problems();
         assert!(problems[0].contains("more CPU time"), "{problems:?}");
         // A single slow round is not a drift.
-        let once = (0..50).map(|round| if round == 48 { 90.0 } else { 10.0 });
-        assert!(example(once).problems().is_empty());
+        let single_outlier = (0..50).map(|round| if round == 48 { 90.0 } else { 10.0 });
+        assert!(example(single_outlier).problems().is_empty());
         // There are too few rounds to detect a drift.
         assert!(example([1.0, 1.0, 9.0, 9.0]).problems().is_empty());
     }

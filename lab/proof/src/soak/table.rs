@@ -46,7 +46,7 @@ fn render(record: &Record, date: &str) -> String {
         let _ = writeln!(text, "{} rounds: too few to compare.", record.rounds.len());
         return text;
     };
-    let row = |what: &str, values: [String; 3]| format!("| {what} | {} |\n", values.join(" | "));
+    let row = |label: &str, values: [String; 3]| format!("| {label} | {} |\n", values.join(" | "));
     let seconds = |values: [f64; 2]| values.map(|value| format!("{value:.1} s"));
     let percent = |values: [f64; 2]| format!("{:+.0} %", (values[1] / values[0] - 1.0) * 100.0);
     let _ =
@@ -57,9 +57,9 @@ fn render(record: &Record, date: &str) -> String {
     text += &row("elapsed time", [first, last, percent(comparison.seconds)]);
     let [first, last] = comparison.load.map(|load| format!("{load:.1}"));
     text += &row("load average", [first, last, String::new()]);
-    let wall: Vec<f64> = record.rounds.iter().map(|round| round.seconds).collect();
-    let shortest = wall.iter().copied().fold(f64::INFINITY, f64::min);
-    let longest = wall.iter().copied().fold(0.0, f64::max);
+    let durations: Vec<f64> = record.rounds.iter().map(|round| round.seconds).collect();
+    let shortest = durations.iter().copied().fold(f64::INFINITY, f64::min);
+    let longest = durations.iter().copied().fold(0.0, f64::max);
     let _ = write!(
         text,
         "\n{} rounds on the same nodes{}, the shortest {shortest:.1} s, the longest {longest:.1} s; {} failed.\n",

@@ -53,18 +53,18 @@ fn join_request(node: &Node, token: &Token, name: &str) -> PeerRequest {
 /// Returns whether a member's reply contains the join data that this node needs.
 fn has_join_data(node: &Node, name: &str, reply: &Reply) -> bool {
     let sealed = reply.material.as_deref().unwrap_or_else(|| panic!("{reply:?}"));
-    let material = seal::JoinData::open(node, name, sealed).unwrap();
-    material.cluster_name == CLUSTER && material.corosync_conf.contains(&format!("name: {name}\n"))
+    let join_data = seal::JoinData::open(node, name, sealed).unwrap();
+    join_data.cluster_name == CLUSTER && join_data.corosync_conf.contains(&format!("name: {name}\n"))
 }
 
 #[test]
 fn every_token_is_listed_with_its_state() {
-    let listed = issue::list(&member().node()).unwrap();
+    let tokens = issue::list(&member().node()).unwrap();
     let observed = |id: &str| {
-        let token = listed.iter().find(|token| token.id == id).unwrap();
+        let token = tokens.iter().find(|token| token.id == id).unwrap();
         json!([token.node, token.state, token.spent_by, token.is_authorised, token.issued_on, token.expires])
     };
-    assert_eq!(listed.len(), 4);
+    assert_eq!(tokens.len(), 4);
     assert_eq!(observed(UNUSED), json!(["pve4", "unspent", null, true, "pve1", "2026-12-24T20:48:31Z"]));
     assert_eq!(observed(USED), json!(["pve3", "spent", "pve3", true, "pve1", "2026-12-24T20:48:32Z"]));
     assert_eq!(observed(FOR_PVECM), json!(["pve5", "unspent", null, true, "pve1", "2026-12-17T21:03:34Z"]));
@@ -95,13 +95,13 @@ fn token_admits_its_node() {
         Fixture::read("credentials").text(KEYS).lines().find(|line| line.contains(UNUSED)).unwrap().to_owned();
     assert!(line.contains(&token.public_key()));
     assert!(line.contains(&format!("/pve {} {UNUSED}\"", protocol::COMMAND)), "{line}");
-    let question = serde_json::to_string(&join_request(&node, &token, "pve4")).unwrap();
-    let reply = answer::respond_to_token_request(&member.node(), UNUSED, &question);
+    let request = serde_json::to_string(&join_request(&node, &token, "pve4")).unwrap();
+    let reply = answer::respond_to_token_request(&member.node(), UNUSED, &request);
     assert!(has_join_data(&node, "pve4", &reply));
 }
 
 #[test]
-fn used_token_can_be_repeated_only_by_the_same_node() {
+fn used_token_can_be_reused_only_by_the_same_node() {
     let (member, joiner) = (member(), Fixture::read("join-late").fake_node());
     let (node, token) = (joiner.node(), token("/root/join-token.used"));
     let request = join_request(&node, &token, "pve3");
@@ -109,9 +109,9 @@ fn used_token_can_be_repeated_only_by_the_same_node() {
     let reply = answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(has_join_data(&node, "pve3", &reply));
 
-    let stranger = Fake::standalone("pve3", "10.90.0.13");
-    stranger.machine().booted = joiner.machine().booted;
-    let request = join_request(&stranger.node(), &token, "pve3");
+    let other_node = Fake::standalone("pve3", "10.90.0.13");
+    other_node.machine().booted = joiner.machine().booted;
+    let request = join_request(&other_node.node(), &token, "pve3");
     let reply = answer::respond_to_token_request(&member.node(), USED, &serde_json::to_string(&request).unwrap());
     assert!(reply.error.unwrap().contains("was used already, by node \"pve3\""));
 }
@@ -122,7 +122,7 @@ fn dedicated_user_keeps_its_existing_key() {
     let fake = fixture.fake_node();
     let path = "/var/lib/sddc-pve/asker-key.json";
     seal::persistent_request(&fake.node(), "pve2", &seal::Authentication::User, false).unwrap();
-    assert_eq!(fake.machine().read(path), fixture.text(path), "another key was made");
+    assert_eq!(fake.machine().read(path), fixture.text(path), "a new key was generated");
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn pending_join_request_can_still_decrypt_its_join_data() {
     let fake = fixture.fake_node();
     let path = "/run/sddc-pve/join-key.json";
     let request = seal::request(&fake.node(), "pve2").unwrap();
-    assert_eq!(fake.machine().read(path), fixture.text(path), "another key was made");
+    assert_eq!(fake.machine().read(path), fixture.text(path), "a new key was generated");
     let sealed = seal::seal_bytes(&request.public_key, b"material").unwrap();
     assert_eq!(*seal::open_bytes(&fake.node(), "it", &sealed).unwrap(), b"material");
 }
@@ -142,8 +142,8 @@ fn revoking_tokens_keeps_other_authorized_keys() {
     let node = fake.node();
     let ids = [UNUSED, USED, FOR_PVECM].map(str::to_owned);
     assert_eq!(issue::revoke(&node, &ids).unwrap(), ids);
-    let left = fake.machine().read(KEYS);
-    let names: Vec<_> = left.lines().filter_map(|line| line.split(' ').next_back()).collect();
+    let remaining = fake.machine().read(KEYS);
+    let names: Vec<_> = remaining.lines().filter_map(|line| line.split(' ').next_back()).collect();
     assert_eq!(names, ["sddc-pve-lab", "root@pve1", "root@pve2", "root@pve3"]);
     assert_eq!(node.list(TOKENS).unwrap(), [BEING_ISSUED]);
 }
@@ -152,9 +152,9 @@ fn revoking_tokens_keeps_other_authorized_keys() {
 fn undelivered_token_is_revoked() {
     let fake = member();
     let node = fake.node();
-    let mut lines = Vec::new();
-    issue::revoke_leftovers(&node, |token| lines.push(token.id)).unwrap();
-    assert_eq!(lines, [BEING_ISSUED]);
+    let mut revoked = Vec::new();
+    issue::revoke_leftovers(&node, |token| revoked.push(token.id)).unwrap();
+    assert_eq!(revoked, [BEING_ISSUED]);
     assert!(node.list("/var/lib/sddc-pve/issuing").unwrap().is_empty());
     assert!(!node.exists(&format!("{TOKENS}{BEING_ISSUED}")));
 }
@@ -163,8 +163,8 @@ fn undelivered_token_is_revoked() {
 fn original_root_password_is_restored() {
     let fake = member();
     let node = fake.node();
-    let listed = password::current(&node).unwrap().unwrap();
-    assert_eq!((listed.id.as_str(), listed.expires.as_str()), ("3k7j82b89p", "2026-12-17T21:48:54Z"));
+    let temporary = password::current(&node).unwrap().unwrap();
+    assert_eq!((temporary.id.as_str(), temporary.expires.as_str()), ("3k7j82b89p", "2026-12-17T21:48:54Z"));
     let unit =
         Fixture::read("credentials").text("/etc/systemd/system/sddc-pve-restore-password.service").to_owned();
     assert!(unit.contains(&format!("/pve {}\n", password::COMMAND)), "{unit}");
@@ -214,9 +214,9 @@ fn validation_keeps_the_entries_written_for_earlier_validators() {
 /// rule.
 #[test]
 fn subcommands_units_and_binary_path_match_version_1() {
-    let words =
+    let subcommands =
         [protocol::COMMAND, answer::ADMIT, operation::COMMAND, password::COMMAND, link_probe::unit::COMMAND];
-    assert_eq!(words, ["__token", "admit", "__operation", "__restore-password", "__link-responder"]);
+    assert_eq!(subcommands, ["__token", "admit", "__operation", "__restore-password", "__link-responder"]);
     let units = [operation::UNIT, link_probe::unit::NAME];
     assert_eq!(units, ["sddc-pve-operation.service", "sddc-pve-link-probe.service"]);
     let program = operation::install(&Fake::standalone("pve1", "10.90.0.11").node()).unwrap();
@@ -229,11 +229,11 @@ fn quorum_device_is_recognised_as_complete() {
     let fake = fixture.fake_node();
     fake.machine().install_qdevice();
     services::systemctl(&fake.node(), &["enable", "--now", qdevice::UNIT], Duration::from_secs(5)).unwrap();
-    let authority = fixture.text("/etc/corosync/qdevice/net/nssdb/QNet CA").to_owned();
+    let ca = fixture.text("/etc/corosync/qdevice/net/nssdb/QNet CA").to_owned();
     let request = qdevice::Request {
         cluster_name: CLUSTER.to_owned(),
         host: "10.90.0.13".to_owned(),
-        ca: Some(authority),
+        ca: Some(ca),
         certificate: None,
     };
     assert!(qdevice::inspect(&fake.node(), &request).unwrap().is_set_up(&request));

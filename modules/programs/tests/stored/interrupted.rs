@@ -17,8 +17,8 @@ const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
 /// Runs the part of a rerun that recovers the interrupted operation.
 fn recover(fake: &Fake) -> PreviousOperation {
     let node = fake.node();
-    let left = operation::unfinished(&node).unwrap().expect("nothing is known to be cut off");
-    operation::recover_previous(&node, &left.kind, &left.target, Duration::from_secs(120), false).unwrap()
+    let unfinished = operation::unfinished(&node).unwrap().expect("there is an unfinished operation");
+    operation::recover_previous(&node, &unfinished.kind, &unfinished.target, Duration::from_secs(120), false).unwrap()
 }
 
 fn assert_finished(fake: &Fake) -> Value {
@@ -45,26 +45,26 @@ fn assert_restored(fixture: &Fixture, fake: &Fake) {
     let stored: Value = serde_json::from_str(&manifest.text).unwrap();
     let entries = stored["entries"].as_array().unwrap();
     // The files in /etc/pve come from the pmxcfs database, so they are not restored individually.
-    let is_own = |path: &&str| !path.starts_with("/etc/pve/");
-    let mut copies = 0;
-    for entry in entries.iter().filter(|entry| is_own(&entry["path"].as_str().unwrap())) {
+    let is_local_file = |path: &&str| !path.starts_with("/etc/pve/");
+    let mut restored_count = 0;
+    for entry in entries.iter().filter(|entry| is_local_file(&entry["path"].as_str().unwrap())) {
         let path = fake.path(entry["path"].as_str().unwrap());
         if let Some(name) = entry["content"]["file"].as_str() {
             let copy = fixture.text(&manifest.path.replace("manifest.json", name));
             assert_eq!(fs::read_to_string(&path).unwrap(), copy, "{path:?}");
             let mode = u64::from(fs::metadata(&path).unwrap().permissions().mode() & 0o7777);
             assert_eq!(entry["mode"], mode, "{path:?}");
-            copies += 1;
+            restored_count += 1;
         } else if let Some(target) = entry["content"]["link"].as_str() {
             assert_eq!(fs::read_link(&path).unwrap(), Path::new(target));
         }
     }
-    assert!(copies > 3, "the snapshot holds next to nothing");
-    for root in stored["roots"].as_array().unwrap().iter().filter_map(Value::as_str).filter(is_own) {
+    assert!(restored_count > 3, "the snapshot contains too few files");
+    for root in stored["roots"].as_array().unwrap().iter().filter_map(Value::as_str).filter(is_local_file) {
         let exists = fs::symlink_metadata(fake.path(root)).is_ok();
         assert_eq!(exists, entries.iter().any(|entry| entry["path"] == root), "{root}");
     }
-    assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty(), "it holds keys, and stays");
+    assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty(), "the snapshot was not removed, although it contains keys");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn create_is_rolled_back_when_the_cluster_is_down() {
         assert_eq!(assert_closed(&fake), ("create".to_owned(), State::RolledBack));
         assert_restored(&fixture, &fake);
         for path in ["/etc/corosync/corosync.conf", "/etc/pve/corosync.conf", "/etc/corosync/authkey"] {
-            assert!(!fake.node().exists(path), "{path} stays");
+            assert!(!fake.node().exists(path), "{path} was not removed");
         }
         assert_eq!(fake.node().exists("/etc/pve/priv/known_hosts"), had_known_hosts);
     }
@@ -115,7 +115,7 @@ fn interrupted_admit_and_withdraw_release_the_cluster_lock() {
         fake.machine().online = Some(BTreeSet::from(["pve2".to_owned()]));
         assert!(fake.node().exists(LOCK));
         assert_eq!(assert_closed(&fake), (name.to_owned(), State::Failed));
-        assert!(!fake.node().exists(LOCK), "others wait for the lock of {name}");
+        assert!(!fake.node().exists(LOCK), "the cluster lock of the {name} operation was not released");
     }
 }
 
@@ -124,8 +124,8 @@ fn join_is_finished_when_the_node_is_already_a_member() {
     let fake = Fixture::read("join-late").fake_node();
     let result = assert_finished(&fake);
     assert_eq!(result["members"], json!(["pve1", "pve2", "pve3"]));
-    for left in ["/var/lib/sddc-pve/token-key.json", "/run/sddc-pve/join-key.json"] {
-        assert!(!fake.node().exists(left), "{left} stays");
+    for leftover in ["/var/lib/sddc-pve/token-key.json", "/run/sddc-pve/join-key.json"] {
+        assert!(!fake.node().exists(leftover), "{leftover} was not removed");
     }
     assert!(fake.node().list("/var/lib/sddc-pve/snapshots").unwrap().is_empty());
     // The token with which the node was admitted is removed too.
@@ -138,19 +138,19 @@ fn late_join_is_rolled_back_only_for_a_reset() {
     let fake = fixture.fake_node();
     fake.machine().stop("corosync.service");
     let (node, timeout) = (fake.node(), Duration::from_secs(60));
-    let again = operation::recover_previous(&node, "join", "pve3 into \"sddc-cluster\"", timeout, false);
-    let error = again.unwrap_err().to_string();
+    let rerun = operation::recover_previous(&node, "join", "pve3 into \"sddc-cluster\"", timeout, false);
+    let error = rerun.unwrap_err().to_string();
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
-    let leaving = membership::leave::reset::target("pve3", "sddc-cluster");
+    let reset_target = membership::leave::reset::target("pve3", "sddc-cluster");
     let before = fake.calls().len();
-    let outcome = operation::recover_previous(&node, "reset", &leaving, timeout, false).unwrap();
+    let outcome = operation::recover_previous(&node, "reset", &reset_target, timeout, false).unwrap();
     assert!(matches!(outcome, PreviousOperation::Recovered(_)), "{outcome:?}");
     assert_restored(&fixture, &fake);
     // The node's database may be the cluster's last copy, so it is backed up. The API has served the cluster's
     // certificate, so it is restarted.
-    let kept = node.list("/var/lib/pve-cluster/backup").unwrap();
-    assert!(kept.len() > fixture.below("/var/lib/pve-cluster/backup/").count(), "{kept:?}");
+    let backups = node.list("/var/lib/pve-cluster/backup").unwrap();
+    assert!(backups.len() > fixture.below("/var/lib/pve-cluster/backup/").count(), "{backups:?}");
     assert!(
         fake.calls()[before..].iter().any(|line| line.starts_with("systemctl") && line.contains("pveproxy"))
     );
@@ -185,9 +185,9 @@ fn early_reset_is_closed_as_failed_and_remembered() {
     let target = membership::leave::reset::target("pve2", "sddc-cluster");
     assert_eq!(assert_closed(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
-    assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "half a copy stays, with its keys");
-    let known = membership::leave::reset::failed_request(&node, &target).unwrap().unwrap();
-    let other = (known.others[0].name.as_str(), &known.others[0].addresses[..]);
+    assert!(node.list("/var/lib/sddc-pve/resets").unwrap().is_empty(), "the partial copy was not removed, although it contains keys");
+    let request = membership::leave::reset::failed_request(&node, &target).unwrap().unwrap();
+    let other = (request.others[0].name.as_str(), &request.others[0].addresses[..]);
     assert_eq!(other, ("pve1", &["10.90.0.11".to_owned(), "10.91.0.11".to_owned()][..]));
 }
 

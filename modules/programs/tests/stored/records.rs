@@ -77,9 +77,9 @@ fn journals_are_read_in_order_and_without_loss() {
     let outcomes = |name: &str| {
         let fixture = Fixture::read(name);
         journals(&fixture).for_each(|file| assert_round_trip::<Journal>(&file.text));
-        let read = Journal::all(&fixture.fake_node().node()).unwrap();
-        assert_eq!(read.len(), journals(&fixture).count());
-        read.iter().map(|journal| format!("{} {}", journal.kind, journal.state.as_str())).collect::<Vec<_>>()
+        let loaded = Journal::all(&fixture.fake_node().node()).unwrap();
+        assert_eq!(loaded.len(), journals(&fixture).count());
+        loaded.iter().map(|journal| format!("{} {}", journal.kind, journal.state.as_str())).collect::<Vec<_>>()
     };
     let expected = [
         "create rolled_back",
@@ -115,17 +115,17 @@ fn with_mark(mark: &str, state: &str) -> Fake {
 fn concluded_operation_is_closed_with_its_recorded_outcome() {
     let fake = with_mark("\"concluded\":\"succeeded\"", "running");
     let node = fake.node();
-    let left = operation::unfinished(&node).unwrap().unwrap();
-    let time = Duration::from_secs(60);
-    operation::recover_previous(&node, &left.kind, &left.target, time, false).unwrap();
-    assert_eq!(Journal::load(&node, &left.id).unwrap().unwrap().state, State::Succeeded);
+    let unfinished = operation::unfinished(&node).unwrap().unwrap();
+    let timeout = Duration::from_secs(60);
+    operation::recover_previous(&node, &unfinished.kind, &unfinished.target, timeout, false).unwrap();
+    assert_eq!(Journal::load(&node, &unfinished.id).unwrap().unwrap().state, State::Succeeded);
 }
 
 #[test]
 fn failed_rollback_is_retried_once() {
-    let is_open = |mark: &str| operation::unfinished(&with_mark(mark, "failed").node()).unwrap().is_some();
-    assert!(is_open("\"undo\":\"failed\""));
-    assert!(!is_open("\"undo\":\"failed again\""));
+    let is_unfinished = |mark: &str| operation::unfinished(&with_mark(mark, "failed").node()).unwrap().is_some();
+    assert!(is_unfinished("\"undo\":\"failed\""));
+    assert!(!is_unfinished("\"undo\":\"failed again\""));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn version_1_copies_are_pruned_before_newer_ones() {
         storages: Vec::new(),
     };
     let report = operation::perform(&fake.node(), request, Duration::from_secs(120)).unwrap();
-    let left = fake.node().list(dir).unwrap();
-    assert_eq!((left.len(), &left[..9]), (10, &names[1..]));
-    assert_eq!(report.result["copy"], format!("{dir}/{}", left[9]));
+    let remaining = fake.node().list(dir).unwrap();
+    assert_eq!((remaining.len(), &remaining[..9]), (10, &names[1..]));
+    assert_eq!(report.result["copy"], format!("{dir}/{}", remaining[9]));
 }

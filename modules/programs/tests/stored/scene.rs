@@ -40,8 +40,8 @@ impl Fixture {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/stored/v1/{name}.txt"));
         let text = fs::read_to_string(&path).unwrap();
         let mut blocks = text.strip_suffix('\n').unwrap().split("\n=== ").skip(1);
-        let words: Vec<&str> = blocks.next().unwrap().split(' ').collect();
-        let ["node", node, "at", time, "running", running @ ..] = &words[..] else { panic!("{words:?}") };
+        let fields: Vec<&str> = blocks.next().unwrap().split(' ').collect();
+        let ["node", node, "at", time, "running", running @ ..] = &fields[..] else { panic!("{fields:?}") };
         Self {
             node: (*node).to_owned(),
             time: time.parse().unwrap(),
@@ -52,7 +52,7 @@ impl Fixture {
 
     /// Returns the content of a file.
     pub fn text(&self, path: &str) -> &str {
-        &self.files.iter().find(|file| file.path == path).unwrap_or_else(|| panic!("no {path}")).text
+        &self.files.iter().find(|file| file.path == path).unwrap_or_else(|| panic!("the fixture has no file {path}")).text
     }
 
     /// Returns the files below a directory.
@@ -64,18 +64,18 @@ impl Fixture {
     pub fn fake_node(&self) -> Fake {
         let number = self.node.trim_start_matches("pve");
         let fake = Fake::standalone(&self.node, &format!("10.90.0.1{number}"));
-        let runs = |unit: &str| self.running.iter().any(|running| running == unit);
+        let is_running = |unit: &str| self.running.iter().any(|running| running == unit);
         let mut machine = fake.machine();
         machine.booted = UNIX_EPOCH + Duration::from_secs(self.time);
-        let second = Address { address: format!("10.91.0.1{number}"), ..machine.addresses[0].clone() };
-        machine.addresses.push(second);
-        if !runs("pve-cluster") {
+        let second_address = Address { address: format!("10.91.0.1{number}"), ..machine.addresses[0].clone() };
+        machine.addresses.push(second_address);
+        if !is_running("pve-cluster") {
             machine.stop("pve-cluster.service");
             fs::remove_file(machine.path("/var/lib/pve-cluster/config.db")).unwrap();
         }
         drop(machine);
-        self.files.iter().for_each(|file| file.place(&fake));
-        if runs("corosync") {
+        self.files.iter().for_each(|file| file.write_to(&fake));
+        if is_running("corosync") {
             fake.machine().start("corosync.service");
         }
         fake
@@ -84,10 +84,10 @@ impl Fixture {
 
 impl File {
     fn read(block: &str) -> Self {
-        let (head, text) = block.split_once('\n').unwrap_or((block, ""));
-        let (head, target) =
-            head.split_once(" -> ").map_or((head, None), |(head, to)| (head, Some(to.to_owned())));
-        let [mode, time, path] = head.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{head:?}") };
+        let (header, text) = block.split_once('\n').unwrap_or((block, ""));
+        let (header, target) =
+            header.split_once(" -> ").map_or((header, None), |(header, to)| (header, Some(to.to_owned())));
+        let [mode, time, path] = header.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{header:?}") };
         Self {
             path: path.to_owned(),
             text: text.to_owned(),
@@ -97,7 +97,7 @@ impl File {
         }
     }
 
-    fn place(&self, fake: &Fake) {
+    fn write_to(&self, fake: &Fake) {
         let path = fake.path(&self.path);
         match &self.target {
             Some(target) => {
@@ -133,21 +133,21 @@ impl File {
 /// value.
 pub fn assert_round_trip<T: DeserializeOwned + Serialize>(text: &str) {
     let before: Value = serde_json::from_str(text).unwrap();
-    let read: T = serde_json::from_str(text).unwrap();
-    assert_subset(&before, &serde_json::to_value(read).unwrap(), "");
+    let parsed: T = serde_json::from_str(text).unwrap();
+    assert_subset(&before, &serde_json::to_value(parsed).unwrap(), "");
 }
 
-fn assert_subset(before: &Value, after: &Value, at: &str) {
+fn assert_subset(before: &Value, after: &Value, location: &str) {
     match (before, after) {
         (Value::Object(before), Value::Object(after)) => {
             for (key, value) in before {
-                let at = format!("{at}.{key}");
-                assert_subset(value, after.get(key).unwrap_or_else(|| panic!("{at} is lost")), &at);
+                let location = format!("{location}.{key}");
+                assert_subset(value, after.get(key).unwrap_or_else(|| panic!("{location} was lost in the round trip")), &location);
             }
         }
         (Value::Array(before), Value::Array(after)) if before.len() == after.len() => {
-            before.iter().zip(after).for_each(|(before, after)| assert_subset(before, after, at));
+            before.iter().zip(after).for_each(|(before, after)| assert_subset(before, after, location));
         }
-        _ => assert_eq!(before, after, "{at}"),
+        _ => assert_eq!(before, after, "{location}"),
     }
 }

@@ -13,7 +13,7 @@ use super::controller::{Controller, last_screen};
 use super::faults::{self, Fault};
 use crate::acceptance::scene::{Scene, Baseline, has_timed_out};
 use crate::lab::Node;
-use crate::second_opinion;
+use crate::independent_check;
 
 /// The fixed seed makes the inventories the same in every run. A different seed moves the mistakes to other hosts.
 const SEED: usize = 2;
@@ -81,7 +81,7 @@ impl<'s, 'a> Fixture<'s, 'a> {
         let nodes = scene.fresh(4)?;
         scene.sh(faults::foreign_node(), "pvecm create other")?;
         // Proxmox VE keeps writing certificates, keys and its database for a while.
-        second_opinion::await_healthy(&scene.lab, &[faults::foreign_node()], 0)?;
+        independent_check::await_healthy(&scene.lab, &[faults::foreign_node()], 0)?;
         // The files in /etc/pve have different modes until pmxcfs learns of the quorum, a moment after corosync does.
         scene.wait_until(faults::foreign_node(), "touch /etc/pve/try && rm /etc/pve/try")?;
         let other_files = nodes.iter().map(|node| Ok((*node, scene.sh(*node, LIST_OTHER_FILES)?))).collect::<Result<_>>()?;

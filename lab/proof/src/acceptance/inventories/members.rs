@@ -4,12 +4,12 @@ use anyhow::Result;
 
 use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::second_opinion;
+use crate::independent_check;
 
 /// Verifies that the nodes form one cluster, that each has its own name and address, and that each resolves the names
 /// of all members.
 pub fn assert_members(scene: &Scene<'_>, nodes: &[Node], links: u8) -> Result<()> {
-    second_opinion::await_healthy(&scene.lab, nodes, links)?;
+    independent_check::await_healthy(&scene.lab, nodes, links)?;
     let addresses: Vec<String> = nodes.iter().map(|node| node.address(LINKS[0])).collect();
     let expected: Vec<String> =
         nodes.iter().zip(&addresses).map(|(node, at)| format!("{node} {at}")).collect();

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::play::Play;
 use super::super::scene::ensure_eq;
-use super::super::{ha, qdevice, update, worst_day};
+use super::super::{ha, qdevice, update, disaster_recovery};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
 use crate::lab::{CLUSTER, LINKS};
 
@@ -79,7 +79,7 @@ pub(super) fn cluster_admin(context: &StageContext<'_>) -> Result<()> {
 pub(super) fn shutdown(context: &StageContext<'_>) -> Result<()> {
     context.start_container(context.nodes[0])?;
     play(context, "others")?.succeed()?;
-    worst_day::await_off(&context.nodes[..2])
+    disaster_recovery::await_off(&context.nodes[..2])
 }
 
 /// Verifies that the container that was running before `shutdown` runs again, although it does not have `onboot` set.

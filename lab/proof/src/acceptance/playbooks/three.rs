@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 
 use super::super::scene::ensure_eq;
-use super::super::{operator, worst_day};
+use super::super::{admin_playbooks, disaster_recovery};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
 use crate::lab::{CLUSTER, LINKS};
 use xtask::command::Cmd;
@@ -32,7 +32,7 @@ pub(super) fn report(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn token(context: &StageContext<'_>) -> Result<()> {
-    let id = operator::issued_token_id(&context.play().args(["-e", "pve_token=issue"]).succeed()?)?;
+    let id = admin_playbooks::issued_token_id(&context.play().args(["-e", "pve_token=issue"]).succeed()?)?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/priv/authorized_keys", &format!("sddc-pve-token-{id}"))
 }
 
@@ -111,14 +111,14 @@ pub(super) fn maintenance(context: &StageContext<'_>) -> Result<()> {
 }
 
 pub(super) fn backup(context: &StageContext<'_>) -> Result<()> {
-    ensure_contains(&fs::read_to_string(worst_day::back_up(context.scene, context.play())?)?, "BEGIN AGE ENCRYPTED FILE")
+    ensure_contains(&fs::read_to_string(disaster_recovery::back_up(context.scene, context.play())?)?, "BEGIN AGE ENCRYPTED FILE")
 }
 
 /// Restores a single file into the running cluster.
 pub(super) fn restore(context: &StageContext<'_>) -> Result<()> {
     context.scene.sh(context.nodes[0], "rm /etc/pve/datacenter.cfg")?;
-    let variables = serde_json::json!({"pve_archive": worst_day::latest_archive(context.scene)?, "pve_restore_only": "datacenter.cfg"});
-    context.play().args(["-e", worst_day::PASSWORD, "-e", &variables.to_string()]).succeed()?;
+    let variables = serde_json::json!({"pve_archive": disaster_recovery::latest_archive(context.scene)?, "pve_restore_only": "datacenter.cfg"});
+    context.play().args(["-e", disaster_recovery::PASSWORD, "-e", &variables.to_string()]).succeed()?;
     context.ensure_prints(context.nodes[1], "cat /etc/pve/datacenter.cfg", &format!("network={}", LINKS[1].subnet()))
 }
 

@@ -8,10 +8,10 @@ use anyhow::{Context, Result, anyhow, ensure};
 
 use super::User;
 use super::home::Home;
-use crate::acceptance::operator::issued_token_id;
+use crate::acceptance::admin_playbooks::issued_token_id;
 use crate::acceptance::scene::ensure_eq;
 use crate::lab::{LINKS, Node};
-use crate::second_opinion::LIST_CLUSTER_FILES;
+use crate::independent_check::LIST_CLUSTER_FILES;
 
 /// The cases in the order they run: those that change little come first, and removals last.
 pub const USERS: &[User] = &[

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::acceptance::play::{Play, Run};
 use crate::acceptance::scene::Scene;
-use crate::against;
+use crate::compare;
 use crate::lab::{LINKS, Node};
 use xtask::tree;
 
@@ -45,7 +45,7 @@ impl<'s, 'p> Home<'s, 'p> {
             fs::write(&to, with_lab_addresses(&text)).with_context(|| format!("cannot write {}", to.display()))?;
         }
         let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
-        let home = Home { scene, dir, release_path: against::collections(scene.project, release)?, release_args };
+        let home = Home { scene, dir, release_path: compare::collections(scene.project, release)?, release_args };
         home.downgrade()?;
         Ok(home)
     }

@@ -7,7 +7,7 @@ use std::thread;
 use anyhow::{Context, Result, anyhow, ensure};
 
 use super::home::Home;
-use crate::acceptance::killed::kill_controller;
+use crate::acceptance::interrupted_joins::kill_controller;
 use crate::acceptance::scene::{Scene, ensure_eq};
 use crate::lab::Node;
 use crate::stop_at_step;

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::ceph::{await_ceph_healthy, form_with_disk_count, disk, objects, osd_variables};
-use super::commands::NODE_PACKAGES;
-use super::major::{kill_at_ceph_step, ensure_outcome};
+use super::recommended_commands::NODE_PACKAGES;
+use super::major_upgrade::{kill_at_ceph_step, ensure_outcome};
 use super::monitoring::{HOST_PACKAGES, RECEIVER};
 use super::play::Run;
 use super::qdevice::inventory;
@@ -20,13 +20,13 @@ use crate::lab::Node;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph-next",
-        what: "Ceph 18 is upgraded to 20 under load and killed in each phase; no data is lost or falls below min_size; \
+        description: "Ceph 18 is upgraded to 20 under load and killed in each phase; no data is lost or falls below min_size; \
              the keys are replaced",
         run: upgrade_under_load,
     },
     Scenario {
         name: "ceph-20",
-        what: "ceph, check, report, monitoring, maintenance and update work with Ceph 20; too few nodes are reported \
+        description: "ceph, check, report, monitoring, maintenance and update work with Ceph 20; too few nodes are reported \
              immediately",
         run: routine_playbooks,
     },

@@ -16,7 +16,7 @@ use crate::stop_at_step;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "major",
-    what: "8.4 is upgraded to 9 without losing quorum, a guest or an object, even when killed at each step; mixed \
+    description: "8.4 is upgraded to 9 without losing quorum, a guest or an object, even when killed at each step; mixed \
          releases work",
     run: full_upgrade,
 }];

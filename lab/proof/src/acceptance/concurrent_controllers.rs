@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
-use super::rivals::{Rival, run_concurrently, inventory, await_single_cluster, ensure_converges};
+use super::concurrent_runs::{Rival, run_concurrently, inventory, await_single_cluster, ensure_converges};
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
@@ -17,17 +17,17 @@ use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "concurrent",
-        what: "two concurrent controllers on the same fresh nodes form one cluster, and a further run changes nothing",
+        description: "two concurrent controllers on the same fresh nodes form one cluster, and a further run changes nothing",
         run: site_twice,
     },
     Scenario {
         name: "concurrent-creators",
-        what: "two controllers each choose a different node to create the cluster, and only one cluster is created",
+        description: "two controllers each choose a different node to create the cluster, and only one cluster is created",
         run: competing_creators,
     },
     Scenario {
         name: "concurrent-changes",
-        what: "quorum is never lost when a creation or a join runs twice concurrently, or when a join overlaps a \
+        description: "quorum is never lost when a creation or a join runs twice concurrently, or when a join overlaps a \
              removal or a reset",
         run: overlapping_changes,
     },

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Scenario;
 use super::interfaces::PRINT_NETWORK;
-use super::major::ensure_outcome;
+use super::major_upgrade::ensure_outcome;
 use super::play::{Play, Run};
 use super::scene::{Scene, ensure_failed, ensure_eq};
 use crate::lab::{LINKS, ServerKind, Server};
@@ -14,25 +14,25 @@ use crate::lab::{LINKS, ServerKind, Server};
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "boot-cloud",
-        what: "a cloud image keeps its bond, recovers when a package breaks its network, and boots the kernel from its \
+        description: "a cloud image keeps its bond, recovers when a package breaks its network, and boots the kernel from its \
              first update",
         run: cloud,
     },
     Scenario {
         name: "boot-uefi",
-        what: "a second EFI partition is refused; a netplan host recovers from an emergency shell and from a failing \
+        description: "a second EFI partition is refused; a netplan host recovers from an emergency shell and from a failing \
              network",
         run: uefi,
     },
     Scenario {
         name: "boot-bios",
-        what: "a NetworkManager host recovers from a kernel that does not load, a kernel that panics, and a network \
+        description: "a NetworkManager host recovers from a kernel that does not load, a kernel that panics, and a network \
              start that hangs",
         run: bios,
     },
     Scenario {
         name: "boot-upgrade",
-        what: "Debian 12 is upgraded to 13, and is not rebooted until the firmware would start the new boot loader",
+        description: "Debian 12 is upgraded to 13, and is not rebooted until the firmware would start the new boot loader",
         run: upgrade,
     },
 ];
@@ -80,7 +80,7 @@ impl<'a> RentedServer<'a> {
     fn assert_rolls_back(&self, label: &str, text: &str, is_on_proxmox_kernel: bool) -> Result<()> {
         let network = self.server.sh(PRINT_NETWORK)?;
         ensure_failed(&self.play("provision.yml", label, &[])?, &[text])?;
-        self.server.until_booted()?;
+        self.server.wait_until_booted()?;
         ensure_eq("whether the Proxmox kernel is running", &is_on_proxmox_kernel, &(self.kernel()? == KERNEL))?;
         ensure_eq("network state", &network, &self.server.sh(PRINT_NETWORK)?)
     }
@@ -142,7 +142,7 @@ impl<'a> RentedServer<'a> {
             ensure!(self.server.sh(boot)? != previous, "the boot ID has not changed yet");
             Ok(())
         })?;
-        self.server.until_booted()
+        self.server.wait_until_booted()
     }
 
     fn run_commands(&self, lines: &[&str]) -> Result<()> {
@@ -223,7 +223,7 @@ fn upgrade(scene: &Scene<'_>) -> Result<()> {
     rented.run_commands(&["mount /dev/vda2 /mnt && cp /boot/efi/EFI/debian/grubx64.efi /mnt/EFI/BOOT/BOOTX64.EFI && umount /mnt"])?;
 
     ensure_outcome(&rented.play("upgrade.yml", "upgrade", &[accept])?, true, &[])?;
-    rented.server.until_booted()?;
+    rented.server.wait_until_booted()?;
     ensure_eq("running kernel", &KERNEL, &rented.kernel()?.as_str())?;
     ensure_eq("network state", &network, &rented.server.sh(PRINT_NETWORK)?)?;
     rented.run_commands(&[

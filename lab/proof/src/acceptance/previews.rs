@@ -7,20 +7,20 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Scenario;
-use super::networks::without_links;
+use super::link_networks::without_links;
 use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "announced",
-        what: "every change made by site.yml, network.yml and datacenter.yml appears in the preview, and a joining \
+        description: "every change made by site.yml, network.yml and datacenter.yml appears in the preview, and a joining \
              node keeps its own files",
         run: every_change_is_previewed,
     },
     Scenario {
         name: "taken-over",
-        what: "a cluster that was created by hand on a private network stays on that network, and the next node joins \
+        description: "a cluster that was created by hand on a private network stays on that network, and the next node joins \
              it there",
         run: stays_on_private_network,
     },

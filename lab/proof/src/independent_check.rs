@@ -60,28 +60,28 @@ pub fn inspect(lab: &Lab<'_>, nodes: &[Node]) -> Result<Vec<(Node, View)>> {
 
 /// Returns the reasons why these views do not show one healthy cluster with `links` links.
 pub fn problems(views: &[(Node, View)], links: u8) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut problems = Vec::new();
     let first = views.first().map(|(node, view)| (node, &view.digest));
     for (node, view) in views {
         if !view.is_quorate {
-            found.push(format!("{node} is not quorate"));
+            problems.push(format!("{node} is not quorate"));
         }
         if view.members != views.len() {
-            found.push(format!("{node} sees {} members, expected {}", view.members, views.len()));
+            problems.push(format!("{node} sees {} members, expected {}", view.members, views.len()));
         }
         for link in 0..links {
             let peers = view.links.get(&link).copied().unwrap_or(0);
             if peers + 1 != views.len() {
-                found.push(format!("link {link} of {node} connects {peers} peers, expected {}", views.len() - 1));
+                problems.push(format!("link {link} of {node} connects {peers} peers, expected {}", views.len() - 1));
             }
         }
         if let Some((other, digest)) = first
             && *digest != view.digest
         {
-            found.push(format!("/etc/pve differs between {node} and {other}"));
+            problems.push(format!("/etc/pve differs between {node} and {other}"));
         }
     }
-    found
+    problems
 }
 
 /// Waits until the nodes form one healthy cluster, and returns their views. Also verifies that root can open a new SSH
@@ -89,8 +89,8 @@ pub fn problems(views: &[(Node, View)], links: u8) -> Vec<String> {
 pub fn await_healthy(lab: &Lab<'_>, nodes: &[Node], links: u8) -> Result<Vec<(Node, View)>> {
     let views = wait::until("the cluster is healthy", || {
         let views = inspect(lab, nodes)?;
-        let found = problems(&views, links);
-        Ok(if found.is_empty() { Ok(views) } else { Err(found.join("; ")) })
+        let found_problems = problems(&views, links);
+        Ok(if found_problems.is_empty() { Ok(views) } else { Err(found_problems.join("; ")) })
     })?;
     lab.verify_root_login(nodes, "as a member")?;
     Ok(views)
@@ -154,17 +154,17 @@ nodeid: 7 reachable
     #[test]
     fn every_problem_is_detected() {
         assert!(problems(&healthy(), 2).is_empty());
-        let broken = |change: fn(&mut View)| {
+        let problems_after = |change: fn(&mut View)| {
             let mut views = healthy();
             change(&mut views[1].1);
             problems(&views, 2)
         };
-        assert_eq!(broken(|view| view.is_quorate = false), ["pve2 is not quorate"]);
-        assert_eq!(broken(|view| view.members = 2), ["pve2 sees 2 members, expected 3"]);
+        assert_eq!(problems_after(|view| view.is_quorate = false), ["pve2 is not quorate"]);
+        assert_eq!(problems_after(|view| view.members = 2), ["pve2 sees 2 members, expected 3"]);
         assert_eq!(
-            broken(|view| view.links = [(0, 2), (1, 1)].into()),
+            problems_after(|view| view.links = [(0, 2), (1, 1)].into()),
             ["link 1 of pve2 connects 1 peers, expected 2"]
         );
-        assert_eq!(broken(|view| view.digest = "b".into()), ["/etc/pve differs between pve2 and pve1"]);
+        assert_eq!(problems_after(|view| view.digest = "b".into()), ["/etc/pve differs between pve2 and pve1"]);
     }
 }

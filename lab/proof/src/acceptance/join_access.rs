@@ -13,7 +13,7 @@ use anyhow::{Result, anyhow, ensure};
 use super::play::Run;
 use super::scene::{Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::second_opinion;
+use crate::independent_check;
 use crate::wait;
 use xtask::command::Cmd;
 
@@ -128,7 +128,7 @@ pub fn join_is_killed(scene: &Scene<'_>) -> Result<()> {
     };
     let run = interrupt("asked-to-end", &format!("systemctl stop {UNIT}"))?;
     ensure!(run.output.contains("it was stopped (SIGTERM)"), "the error does not report the cause: {}", run.messages());
-    let left = scene.sh(joiner, second_opinion::LIST_CLUSTER_FILES)?;
+    let left = scene.sh(joiner, independent_check::LIST_CLUSTER_FILES)?;
     ensure!(left.is_empty(), "the join that received SIGTERM left files behind: {left}");
     // Remove the journal of the finished operation, so that it is not mistaken for the next join.
     scene.sh(joiner, "rm /var/lib/sddc-pve/operations/*.json")?;

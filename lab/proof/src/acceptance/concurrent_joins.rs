@@ -13,28 +13,28 @@ use super::play::{Play, Run};
 use super::scene::{PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
 use crate::quorum_watch::{FAST_INTERVAL, stop_and_verify, start};
-use crate::second_opinion;
+use crate::independent_check;
 
 /// The scenarios for concurrent joins.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "together",
-        what: "the README's play forms a nine-node cluster from a role's library/ without losing quorum",
+        description: "the README's play forms a nine-node cluster from a role's library/ without losing quorum",
         run: nine_from_a_library,
     },
     Scenario {
         name: "together-methods",
-        what: "concurrent joins are serialised with every method, and with a mix of methods",
+        description: "concurrent joins are serialised with every method, and with a mix of methods",
         run: every_method,
     },
     Scenario {
         name: "together-tokens",
-        what: "the documented play joins without a password, and nodes can use their tokens at the same time",
+        description: "the documented play joins without a password, and nodes can use their tokens at the same time",
         run: tokens,
     },
     Scenario {
         name: "together-exited",
-        what: "a join whose corosync exits reports the cause and is removed from the node list; the same play then \
+        description: "a join whose corosync exits reports the cause and is removed from the node list; the same play then \
              joins the node",
         run: corosync_exits,
     },
@@ -62,7 +62,7 @@ fn play<'a>(scene: &Scene<'a>, playbook: impl AsRef<Path>, label: &str) -> Play<
 
 /// Verifies that the nodes form one cluster over one link, with no leftovers of a join lock or a credential.
 fn ensure_formed(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
-    second_opinion::await_healthy(&scene.lab, nodes, 1)?;
+    independent_check::await_healthy(&scene.lab, nodes, 1)?;
     let leftovers =
         "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
     ensure_eq("leftover join locks and tokens", &String::new(), &scene.sh(nodes[0], leftovers)?)

@@ -24,12 +24,12 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::credentials::links;
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::play::Run;
 use super::recover::{apply, diagnose, ensure_reported};
 use super::scene::{PASSWORD, Scene};
 use crate::lab::{LINKS, Node};
-use crate::second_opinion;
+use crate::independent_check;
 
 const CLUSTER: &str = "sddc-cluster";
 const WRITABLE: &str =
@@ -135,7 +135,7 @@ fn unreachable_address(scene: &Scene<'_>, nodes: &[Node]) -> Result<()> {
             reported.output
         );
         run_printed_playbook(scene, &reported, &format!("reset.yml -e pve_reset_confirm={CLUSTER}"))?;
-        let left = scene.sh(first, second_opinion::LIST_CLUSTER_FILES)?;
+        let left = scene.sh(first, independent_check::LIST_CLUSTER_FILES)?;
         ensure!(left.is_empty(), "{label}: leftovers remain: {left}");
         println!("  {label}: reset with the printed command");
     }
@@ -257,7 +257,7 @@ fn deleted_online(scene: &Scene<'_>, nodes: &[Node], all: &[Node]) -> Result<()>
     ensure_reported(&reported, &["pve4 [removed]"])?;
     run_printed_playbook(scene, &reported, "remove.yml -e pve_remove=pve4")?;
     scene.await_healthy(nodes)?;
-    let left = scene.sh(all[3], second_opinion::LIST_CLUSTER_FILES)?;
+    let left = scene.sh(all[3], independent_check::LIST_CLUSTER_FILES)?;
     ensure!(left.is_empty(), "leftovers remain on pve4: {left}");
     let recheck = scene.play("recover.yml", "deleted-online-well").succeed()?;
     ensure!(!recheck.output.contains("by hand"), "a problem is still reported: {}", recheck.output);

@@ -11,7 +11,7 @@ use crate::lab::{LINKS, Node, Rack};
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "machines",
-    what: "bonds keep corosync connected while each cable fails in turn; a wrong VLAN on the management bridge is \
+    description: "bonds keep corosync connected while each cable fails in turn; a wrong VLAN on the management bridge is \
          rolled back",
     run: two_machines,
 }];
@@ -73,7 +73,7 @@ fn start_corosync(rack: &Rack) -> Result<()> {
     }
     let is_connected =
         "corosync-quorumtool -s | grep -q Quorate:.*Yes && ! corosync-cfgtool -s | grep -q disconnected";
-    rack.until(nodes[0], is_connected)
+    rack.wait_until(nodes[0], is_connected)
 }
 
 /// Unplugs each cable in turn and verifies that corosync is unaffected. A direct cable loses its carrier at both ends.
@@ -86,16 +86,16 @@ fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
         [("ens3", 0, &nodes[..1]), ("ens4", 0, &nodes[..1]), ("ens5", 1, &nodes[..]), ("ens6", 1, &nodes[..])]
     {
         for (is_plugged, status) in [(false, "down"), (true, "up")] {
-            ends.iter().try_for_each(|node| rack.plug(*node, nic, is_plugged))?;
-            rack.until(one, &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"))?;
+            ends.iter().try_for_each(|node| rack.set_plugged(*node, nic, is_plugged))?;
+            rack.wait_until(one, &format!("grep -qx {status} /sys/class/net/{nic}/bonding_slave/mii_status"))?;
             // This takes longer than corosync's token timeout.
             rack.sh(one, &format!("ping -q -c 8 {}", two.address(LINKS[link])))?;
             ensure_eq(&format!("corosync state after {nic} went {status}"), &before, &rack.sh(one, LINK_STATE)?)?;
         }
     }
     // Show that this test can fail: with both of its cables unplugged, the link does go down.
-    ["ens5", "ens6"].iter().try_for_each(|nic| rack.plug(one, nic, false))?;
-    rack.until(one, "corosync-cfgtool -s | grep -q disconnected")?;
-    ["ens5", "ens6"].iter().try_for_each(|nic| rack.plug(one, nic, true))?;
-    rack.until(one, "! corosync-cfgtool -s | grep -q disconnected")
+    ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(one, nic, false))?;
+    rack.wait_until(one, "corosync-cfgtool -s | grep -q disconnected")?;
+    ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(one, nic, true))?;
+    rack.wait_until(one, "! corosync-cfgtool -s | grep -q disconnected")
 }

@@ -26,7 +26,7 @@ const PASSWORD: &str = "mail-Secret-1";
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "day-after",
-    what: "the community.proxmox example works with a token that is then rotated and revoked; mail arrives; missing \
+    description: "the community.proxmox example works with a token that is then rotated and revoked; mail arrives; missing \
          backups are reported",
     run: |scene| {
         let nodes = scene.fresh(2)?;

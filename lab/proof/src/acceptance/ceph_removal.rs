@@ -14,12 +14,12 @@ use crate::lab::Node;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "ceph-leaves",
-        what: "a disk is replaced and a node is drained under load, both are interrupted midway, and no object is lost",
+        description: "a disk is replaced and a node is drained under load, both are interrupted midway, and no object is lost",
         run: replace_and_drain,
     },
     Scenario {
         name: "ceph-ends",
-        what: "Ceph is destroyed only when its fsid is given, its disks can be reused, and the cluster can then be \
+        description: "Ceph is destroyed only when its fsid is given, its disks can be reused, and the cluster can then be \
              reset",
         run: destroy_ceph,
     },

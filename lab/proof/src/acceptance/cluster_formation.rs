@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::scene::{QUICK_ARGS, Scene, ensure_eq};
 use crate::lab::{LINKS, Node};
-use crate::{quorum_watch, second_opinion};
+use crate::{quorum_watch, independent_check};
 
 /// The maximum number of tasks that a first run on three nodes may print.
 const MAX_TASKS: usize = 23;
@@ -125,7 +125,7 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
         )?;
         ensure!(!left.contains("pve3") && !left.contains('/'), "{node} still has references to pve3: {left}");
     }
-    ensure!(scene.sh(nodes[2], second_opinion::LIST_CLUSTER_FILES)?.is_empty(), "pve3 still has cluster files");
+    ensure!(scene.sh(nodes[2], independent_check::LIST_CLUSTER_FILES)?.is_empty(), "pve3 still has cluster files");
     let again = play("limit-again", &limited)?;
     ensure_eq("changes in the second limited reset", &Vec::<String>::new(), &again.changed)?;
     scene.site("joins-again", &QUICK_ARGS)?;
@@ -147,7 +147,7 @@ pub fn reset(scene: &Scene<'_>) -> Result<()> {
             &format!(
                 "{}; ls /etc/pve/nodes; systemctl is-active corosync; \
                  grep -o 'root@pve.*' /etc/pve/priv/authorized_keys",
-                second_opinion::LIST_CLUSTER_FILES
+                independent_check::LIST_CLUSTER_FILES
             ),
         );
         let left: Vec<String> = left?

@@ -17,12 +17,12 @@ pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "advised-variables",
-        what: "the variables that messages recommend and no other scenario sets have the intended effect",
+        description: "the variables that messages recommend and no other scenario sets have the intended effect",
         run: recommended_variables,
     },
     Scenario {
         name: "advised-proxmox",
-        what: "the commands that the emulator lacks work on the real Proxmox VE node given in SDDC_PVE_GENUINE",
+        description: "the commands that the emulator lacks work on the real Proxmox VE node given in SDDC_PVE_GENUINE",
         run: commands_on_real_node,
     },
 ];

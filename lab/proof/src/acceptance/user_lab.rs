@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use lab_nodes::base;
 
 use super::Scenario;
-use super::day_after::community_proxmox_dir;
+use super::initial_setup::community_proxmox_dir;
 use super::scene::{Scene, ensure_eq};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, commands};
@@ -19,13 +19,13 @@ use xtask::{lab_number, package, tool};
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "own-role",
-        what: "a Docker user tests a role with the copied Molecule scenario, injects each fault, and sees a broken \
+        description: "a Docker user tests a role with the copied Molecule scenario, injects each fault, and sees a broken \
              role fail",
         run: molecule,
     },
     Scenario {
         name: "own-lab",
-        what: "lab.yml builds its image in a container and starts a cluster with disks, in both Docker and Podman",
+        description: "lab.yml builds its image in a container and starts a cluster with disks, in both Docker and Podman",
         run: playbook,
     },
 ];

@@ -8,7 +8,7 @@ use std::thread;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
-use super::form::await_members;
+use super::cluster_formation::await_members;
 use super::play::{Play, Run};
 use super::scene::{QUICK_ARGS, Scene, ensure_refused, ensure_eq};
 use super::{Scenario, ceph, ha, qdevice};
@@ -20,29 +20,29 @@ use xtask::tool;
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "restore",
-        what: "all nodes are destroyed and restored from an archive that age can decrypt; an old API token still \
+        description: "all nodes are destroyed and restored from an archive that age can decrypt; an old API token still \
              works, and no guest starts until requested",
         run: restore,
     },
     Scenario {
         name: "reinstate",
-        what: "a reinstalled member of a two-node cluster returns with its guests and quorum device, and its old key \
+        description: "a reinstalled member of a two-node cluster returns with its guests and quorum device, and its old key \
              is revoked",
         run: reinstate,
     },
     Scenario {
         name: "reinstate-ceph",
-        what: "a reinstalled member returns with its Ceph monitor, manager and OSD, and every object is intact",
+        description: "a reinstalled member returns with its Ceph monitor, manager and OSD, and every object is intact",
         run: reinstate_ceph,
     },
     Scenario {
         name: "quorum-lost",
-        what: "two of five nodes continue without the others, but refuse to while one of those still responds",
+        description: "two of five nodes continue without the others, but refuse to while one of those still responds",
         run: quorum_lost,
     },
     Scenario {
         name: "cold-start",
-        what: "the cluster is shut down by the playbook and by a UPS command, and restarts exactly the guests that \
+        description: "the cluster is shut down by the playbook and by a UPS command, and restarts exactly the guests that \
              were running",
         run: cold_start,
     },

@@ -17,20 +17,20 @@ const EMULATOR: &str = "/usr/lib/pve-lab/pve-lab";
 const DEFAULT_MTU: u32 = 1500;
 
 /// A guard that holds the active network impairments.
-pub struct BadNetworks<'a> {
+pub struct NetworkImpairments<'a> {
     lab: &'a Lab<'a>,
-    cables: Vec<(Node, Link)>,
+    limited_links: Vec<(Node, Link)>,
     relays: Vec<Node>,
 }
 
-impl<'a> BadNetworks<'a> {
+impl<'a> NetworkImpairments<'a> {
     /// Creates the guard, without any impairments yet.
-    pub fn new(lab: &'a Lab<'a>) -> Result<BadNetworks<'a>> {
+    pub fn new(lab: &'a Lab<'a>) -> Result<NetworkImpairments<'a>> {
         tool::require("nft", "nftables")?;
-        let bad = BadNetworks { lab, cables: Vec::new(), relays: Vec::new() };
-        bad.nft(&format!("add table bridge {0}; delete table bridge {0}; add table bridge {0}", table()))?;
-        bad.nft(&format!("add chain bridge {} forward {{ type filter hook forward priority 0; }}", table()))?;
-        Ok(bad)
+        let impairments = NetworkImpairments { lab, limited_links: Vec::new(), relays: Vec::new() };
+        impairments.nft(&format!("add table bridge {0}; delete table bridge {0}; add table bridge {0}", table()))?;
+        impairments.nft(&format!("add chain bridge {} forward {{ type filter hook forward priority 0; }}", table()))?;
+        Ok(impairments)
     }
 
     /// Drops packets that match an nft(8) expression.
@@ -40,7 +40,7 @@ impl<'a> BadNetworks<'a> {
 
     /// Limits the MTU of a node's link.
     pub fn limit_mtu(&mut self, node: Node, link: Link, mtu: u32) -> Result<()> {
-        self.cables.push((node, link));
+        self.limited_links.push((node, link));
         cable::limit_mtu(node, link, mtu)
     }
 
@@ -48,27 +48,27 @@ impl<'a> BadNetworks<'a> {
     /// The relay does not run as root, so that its own traffic is not redirected back to it.
     pub fn delay(&mut self, node: Node, from: Node, delay: u32, jitter: u32) -> Result<()> {
         self.relays.push(node);
-        let (to, port) = (from.address(Link(0)), 5405);
+        let (destination, port) = (from.address(Link(0)), 5405);
         let rule = format!(
             "nft add table ip relay && nft add chain ip relay out '{{ type nat hook output priority -100; }}' && nft add \
-             rule ip relay out meta skuid 0 ip daddr {to} udp dport {port} dnat to {RELAY}"
+             rule ip relay out meta skuid 0 ip daddr {destination} udp dport {port} dnat to {RELAY}"
         );
-        let start = format!(
-            "setsid setpriv --reuid 65534 --clear-groups {EMULATOR} udp-relay {RELAY} {to}:{port} {delay} {jitter} \
+        let start_relay = format!(
+            "setsid setpriv --reuid 65534 --clear-groups {EMULATOR} udp-relay {RELAY} {destination}:{port} {delay} {jitter} \
              </dev/null >/dev/null 2>&1 & echo $! >/run/relay.pid"
         );
-        self.lab.exec_checked(node, &["sh", "-c", &format!("{rule} && {{ {start}; }}")]).map(drop)
+        self.lab.exec_checked(node, &["sh", "-c", &format!("{rule} && {{ {start_relay}; }}")]).map(drop)
     }
 
-    fn nft(&self, line: &str) -> Result<()> {
-        Cmd::new("nft").arg(line).read().map(drop)
+    fn nft(&self, command: &str) -> Result<()> {
+        Cmd::new("nft").arg(command).read().map(drop)
     }
 }
 
-impl Drop for BadNetworks<'_> {
+impl Drop for NetworkImpairments<'_> {
     fn drop(&mut self) {
         let _ = self.nft(&format!("delete table bridge {}", table()));
-        for (node, link) in &self.cables {
+        for (node, link) in &self.limited_links {
             let _ = cable::limit_mtu(*node, *link, DEFAULT_MTU);
         }
         for node in &self.relays {

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::play::Run;
 use super::scene::{QUICK_ARGS, PASSWORD, Scene, ensure_eq};
 use crate::lab::Node;
-use crate::second_opinion;
+use crate::independent_check;
 
 /// One method for each way in which the joining node is changed: by our own steps, by `pvecm add` over the API, and by
 /// `pvecm add` over SSH. All three also put a credential on the member, which must be removed again. The unit tests of
@@ -57,7 +57,7 @@ pub fn joins(scene: &Scene<'_>) -> Result<()> {
         ensure!(run.messages().contains("corosync"), "method {method} does not report the cause: {}", run.messages());
         scene.ensure_unchanged(&before).with_context(what)?;
         ensure_eq("pmxcfs database, corosync state and root password", &node_state, &scene.sh(joiner, NODE_STATE)?).with_context(what)?;
-        second_opinion::await_healthy(&scene.lab, &nodes[..1], 2).with_context(what)?;
+        independent_check::await_healthy(&scene.lab, &nodes[..1], 2).with_context(what)?;
         let conf = scene.sh(member, "cat /etc/pve/corosync.conf")?;
         ensure!(!conf.contains("pve2"), "method {method}: pve2 is still in the node list: {conf}");
         let after = scene.sh(member, CLUSTER_STATE)?;

@@ -25,7 +25,7 @@ use crate::wait;
 
 pub const SCENARIOS: &[Scenario] = &[Scenario {
     name: "credential-killed",
-    what: "a join by token or temporary password completes, or reports the remedy, after its process, controller or \
+    description: "a join by token or temporary password completes, or reports the remedy, after its process, controller or \
          member is killed",
     run: all,
 }];

@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 
 use crate::lab::{LINKS, Lab, Node};
 use crate::steps::{self, Step};
-use crate::{idle_host, second_opinion};
+use crate::{idle_host, independent_check};
 use xtask::command::Cmd;
 use xtask::package::Packages;
 use xtask::project::Project;
@@ -27,7 +27,7 @@ const LARGE_CLUSTER: u8 = 9;
 const JOBS: [&str; 4] = ["three fresh nodes", "second run, nothing to do", "a fourth node", "nine fresh nodes"];
 
 /// One of the two checkouts being compared, with its measurements.
-struct Side {
+struct Contender {
     name: String,
     root: PathBuf,
     /// For each job, its duration in each round.
@@ -41,20 +41,20 @@ pub fn run(project: &Project, commit: &str, rounds: usize) -> Result<()> {
     stage::run(project, &[])?;
     venv::ensure(project)?;
     let lab = crate::lab::open(project)?;
-    let mut sides = [
-        Side::new("this checkout", project.root().to_owned()),
-        Side::new(commit, checkout(project, commit)?),
+    let mut contenders = [
+        Contender::new("this checkout", project.root().to_owned()),
+        Contender::new(commit, checkout(project, commit)?),
     ];
     for round in 1..=rounds {
-        for side in &mut sides {
-            eprintln!("== round {round} of {rounds}: {}", side.name);
-            side.run_round(project, &lab, round == 1)?;
+        for contender in &mut contenders {
+            eprintln!("== round {round} of {rounds}: {}", contender.name);
+            contender.run_round(project, &lab, round == 1)?;
         }
-        print!("{}", table(&sides));
+        print!("{}", table(&contenders));
     }
-    for side in &sides {
-        for (job, steps) in JOBS.iter().zip(&side.steps) {
-            println!("\n{}, {job}, by file and step:\n{}", side.name, steps::report(steps).trim_end());
+    for contender in &contenders {
+        for (job, steps) in JOBS.iter().zip(&contender.steps) {
+            println!("\n{}, {job}, by file and step:\n{}", contender.name, steps::report(steps).trim_end());
         }
     }
     Ok(())
@@ -73,11 +73,11 @@ pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {
     // Two labs may request the build concurrently.
     let _lock = lab_nodes::lock::acquire(&project.target().join("against"))?;
     // Releases share most of their dependencies, so they share a build directory.
-    let other = Project::at(sources(project, commit)?).with_cargo_target(project.target().join("against/compiled"));
-    if !other.staged().exists() {
-        stage::assemble(&other, vec![build::for_earlier_release(&other)?])?;
+    let other_project = Project::at(sources(project, commit)?).with_cargo_target(project.target().join("against/compiled"));
+    if !other_project.staged().exists() {
+        stage::assemble(&other_project, vec![build::for_earlier_release(&other_project)?])?;
     }
-    Ok(other.collections())
+    Ok(other_project.collections())
 }
 
 /// Packages the collection of another commit as a wheel and a tarball, using that commit's own build configuration.
@@ -87,10 +87,10 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
     let output_dir = root.join("target/packages");
     tree::remove(&output_dir)?;
     // Replace cargo with a no-op, because the wheel build would otherwise compile the binary again.
-    let programs = root.join("target/no-cargo");
-    tree::remove(&programs)?;
-    fs::create_dir_all(&programs)?;
-    symlink("/bin/true", programs.join("cargo"))?;
+    let stub_dir = root.join("target/no-cargo");
+    tree::remove(&stub_dir)?;
+    fs::create_dir_all(&stub_dir)?;
+    symlink("/bin/true", stub_dir.join("cargo"))?;
     let wheel = venv::program(project, "python").args([
         "-m",
         "hatchling",
@@ -99,12 +99,12 @@ pub fn packages(project: &Project, commit: &str) -> Result<Packages> {
         "wheel",
         "--directory",
     ]);
-    wheel.arg(&output_dir).env("PATH", &programs).dir(&root).read()?;
+    wheel.arg(&output_dir).env("PATH", &stub_dir).dir(&root).read()?;
     let tarball = venv::program(project, "ansible-galaxy").args(["collection", "build", "--output-path"]);
     tarball.arg(&output_dir).arg(staged).read()?;
-    let built = tree::list(&output_dir)?;
+    let artifacts = tree::list(&output_dir)?;
     let find =
-        |extension: &str| built.iter().find(|file| file.extension().is_some_and(|end| end == extension)).cloned();
+        |extension: &str| artifacts.iter().find(|file| file.extension().is_some_and(|actual| actual == extension)).cloned();
     Ok(Packages { wheel: find("whl").context("the build produced no wheel")?, tarball: find("gz").context("the build produced no tarball")? })
 }
 
@@ -114,18 +114,18 @@ fn sources(project: &Project, commit: &str) -> Result<PathBuf> {
     let id =
         git().args(["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).read();
     let id = id.context(CannotRun(format!("commit {commit} is not in this clone: try \"git fetch --unshallow\"")))?;
-    let short = id.get(..12).context("git returned no commit ID")?;
-    let root = project.target().join("against").join(short);
+    let short_id = id.get(..12).context("git returned no commit ID")?;
+    let root = project.target().join("against").join(short_id);
     if !root.join("Cargo.toml").exists() {
         git().args(["worktree", "prune"]).run()?;
-        git().args(["worktree", "add", "--detach"]).arg(&root).arg(short).run()?;
+        git().args(["worktree", "add", "--detach"]).arg(&root).arg(short_id).run()?;
     }
     Ok(root)
 }
 
-impl Side {
-    fn new(name: &str, root: PathBuf) -> Side {
-        Side { name: name.to_owned(), root, durations: Default::default(), steps: Default::default() }
+impl Contender {
+    fn new(name: &str, root: PathBuf) -> Contender {
+        Contender { name: name.to_owned(), root, durations: Default::default(), steps: Default::default() }
     }
 
     fn run_round(&mut self, project: &Project, lab: &Lab<'_>, with_large_cluster: bool) -> Result<()> {
@@ -150,25 +150,25 @@ impl Side {
     /// with corosync's tools.
     fn run_job(&mut self, project: &Project, lab: &Lab<'_>, job: usize, nodes: u8) -> Result<()> {
         let idle = idle_host::wait()?;
-        let play = venv::program(project, "ansible-playbook").arg("-i").arg(project.lab_inventory());
-        let play = play.arg("playbooks/site.yml").dir(&self.root);
+        let command = venv::program(project, "ansible-playbook").arg("-i").arg(project.lab_inventory());
+        let command = command.arg("playbooks/site.yml").dir(&self.root);
         let start = Instant::now();
-        self.steps[job] = steps::timed(project, play, Cmd::run)?;
-        let took = start.elapsed();
-        second_opinion::await_healthy(lab, &Node::first(nodes), LINKS.len() as u8)?;
+        self.steps[job] = steps::timed(project, command, Cmd::run)?;
+        let elapsed = start.elapsed();
+        independent_check::await_healthy(lab, &Node::first(nodes), LINKS.len() as u8)?;
         eprintln!(
             "== {}, {}: {:.1} s, CPU {:.0} % idle at the start",
             self.name,
             JOBS[job],
-            took.as_secs_f64(),
+            elapsed.as_secs_f64(),
             idle * 1e2
         );
-        self.durations[job].push(took);
+        self.durations[job].push(elapsed);
         Ok(())
     }
 }
 
-fn table([new, old]: &[Side; 2]) -> String {
+fn table([new, old]: &[Contender; 2]) -> String {
     let mut table = format!("| `site.yml` | {} | {} | ratio |\n|---|---|---|---|\n", new.name, old.name);
     for (job, (new, old)) in JOBS.iter().zip(new.durations.iter().zip(&old.durations)) {
         let (new, old) = (median(new), median(old));
@@ -178,10 +178,10 @@ fn table([new, old]: &[Side; 2]) -> String {
 }
 
 /// Returns the median in seconds. For an even number of values, this is the larger of the two middle values.
-fn median(times: &[Duration]) -> f64 {
-    let mut times: Vec<f64> = times.iter().map(Duration::as_secs_f64).collect();
-    times.sort_by(f64::total_cmp);
-    times.get(times.len() / 2).copied().unwrap_or(f64::NAN)
+fn median(seconds: &[Duration]) -> f64 {
+    let mut seconds: Vec<f64> = seconds.iter().map(Duration::as_secs_f64).collect();
+    seconds.sort_by(f64::total_cmp);
+    seconds.get(seconds.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
 #[cfg(test)]
@@ -190,12 +190,12 @@ mod tests {
 
     #[test]
     fn table_compares_the_medians() {
-        let side = |name: &str, seconds: &[u64]| {
-            let mut side = Side::new(name, PathBuf::new());
-            side.durations = std::array::from_fn(|_| seconds.iter().copied().map(Duration::from_secs).collect());
-            side
+        let contender = |name: &str, seconds: &[u64]| {
+            let mut contender = Contender::new(name, PathBuf::new());
+            contender.durations = std::array::from_fn(|_| seconds.iter().copied().map(Duration::from_secs).collect());
+            contender
         };
-        let table = table(&[side("now", &[30, 90, 20]), side("then", &[60, 59, 61])]);
+        let table = table(&[contender("now", &[30, 90, 20]), contender("then", &[60, 59, 61])]);
         assert!(table.contains("| a fourth node | 30.0 s | 60.0 s | 0.50 |\n"), "{table}");
         assert_eq!(table.lines().count(), 2 + JOBS.len());
     }
