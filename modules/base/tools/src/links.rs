@@ -46,7 +46,7 @@ pub struct Link {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
     /// The destination. Its prefix length is 0 for a default route.
-    pub to: IpNet,
+    pub destination: IpNet,
     /// The next hop.
     pub via: Option<IpAddr>,
     /// The name of the outgoing link.
@@ -181,7 +181,7 @@ fn parse_route(entry: &Value, default_destination: &str) -> Option<Route> {
     let destination = destination.parse().or_else(|_| destination.parse::<IpAddr>().map(IpNet::from)).ok()?;
     let hop = items(&entry["nexthops"]).next().unwrap_or(entry);
     Some(Route {
-        to: destination,
+        destination,
         via: parse_value(&hop["gateway"]),
         link: text(&hop["dev"])?,
         metric: entry["metric"].as_u64().unwrap_or(0),

@@ -100,7 +100,7 @@ impl Adoption {
         let links = self.links.iter().filter(is_omitted).map(|link| link.name.clone());
         let routes = self.unsupported_routes.iter().filter(|route| self.adopted.contains(&route.link)).map(|route| {
             let hop = route.via.map(|via| format!(" via {via}")).unwrap_or_default();
-            format!("the route to {}{hop} on {}", route.to, route.link)
+            format!("the route to {}{hop} on {}", route.destination, route.link)
         });
         let is_lost =
             |special: &links::AdvancedRouting| special.link.as_ref().map_or(has_manager, |link| self.adopted.contains(link));
@@ -226,10 +226,10 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
     let (mut kept, mut unsupported_routes) = (Vec::<&links::Route>::new(), Vec::new());
     for route in routes {
         let Some(iface) = all.by_name.get_mut(&route.link) else { continue };
-        let family = family(route.to.addr());
+        let family = family(route.destination.addr());
         let is_own_network =
-            route.via.is_none() && iface.addresses[family].iter().any(|net| net.trunc() == route.to);
-        let preferred = kept.iter().find(|other| other.to == route.to);
+            route.via.is_none() && iface.addresses[family].iter().any(|net| net.trunc() == route.destination);
+        let preferred = kept.iter().find(|other| other.destination == route.destination);
         if is_own_network
             || preferred.is_some_and(|other| (other.via, &other.link) == (route.via, &route.link))
         {
@@ -240,9 +240,9 @@ fn from_kernel(links: &[Link], routes: &[links::Route], node_address: IpAddr) ->
             continue;
         }
         kept.push(route);
-        match route.via.filter(|_| route.to.prefix_len() == 0) {
+        match route.via.filter(|_| route.destination.prefix_len() == 0) {
             Some(gateway) => iface.gateways[family] = Some(gateway),
-            None => iface.routes[family].push(Route { destination: route.to, via: route.via }),
+            None => iface.routes[family].push(Route { destination: route.destination, via: route.via }),
         }
     }
     let is_used =

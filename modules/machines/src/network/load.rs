@@ -79,7 +79,7 @@ fn remove_obsolete(node: &Node, old: &Interfaces, new: &Interfaces) -> anyhow::R
         for route in routes(old_iface).into_iter().filter(|route| route.destination.prefix_len() > 0) {
             let is_desired = routes(new_iface).iter().any(|kept| kept.destination == route.destination);
             if !is_desired
-                && links::routes(node)?.iter().any(|live| live.to == route.destination && live.link == link.name)
+                && links::routes(node)?.iter().any(|live| live.destination == route.destination && live.link == link.name)
             {
                 ip("route", route.destination.to_string())?;
             }
@@ -132,12 +132,12 @@ fn differences(name: &str, iface: &Interface, links: &[Link], routes: &[Route]) 
     found.extend(mode.map(|mode| format!("did not get the mode {mode}")));
     let link_routes = || routes.iter().filter(|route| route.link == link.name);
     for gateway in iface.gateways.iter().flatten() {
-        if !link_routes().any(|route| route.to.prefix_len() == 0 && route.via == Some(*gateway)) {
+        if !link_routes().any(|route| route.destination.prefix_len() == 0 && route.via == Some(*gateway)) {
             found.push(format!("did not get the gateway {gateway}"));
         }
     }
     for desired in iface.routes.iter().flatten() {
-        if !link_routes().any(|route| (route.to, route.via) == (desired.destination, desired.via)) {
+        if !link_routes().any(|route| (route.destination, route.via) == (desired.destination, desired.via)) {
             found.push(format!("did not get the route to {}", desired.destination));
         }
     }

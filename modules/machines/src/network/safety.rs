@@ -91,8 +91,8 @@ fn ensure_default_routes_kept(node: &Node, change: &Change) -> anyhow::Result<()
         for name in touched.iter().filter(|name| has_gateway(after, name) && count(after) > count(before)) {
             let (new, metric) = (&after.by_name[name], u64::from(dependencies::metric(&after.by_name[name])));
             let is_replaced = |route: &links::Route| {
-                route.to.prefix_len() == 0
-                    && interfaces::family(route.to.addr()) == family
+                route.destination.prefix_len() == 0
+                    && interfaces::family(route.destination.addr()) == family
                     && route.metric == if metric == 0 { default_metric } else { metric }
                     && route.link != *name
                     && !has_gateway(before, &route.link)
