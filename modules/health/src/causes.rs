@@ -40,10 +40,10 @@ pub struct Problem {
     /// The nodes that reported the problem.
     pub seen_by: Vec<String>,
     /// The problems that are only consequences of this one.
-    pub follows: Vec<Problem>,
+    #[serde(rename = "follows")] pub consequences: Vec<Problem>,
     /// The nodes that the problem is attributed to.
     #[serde(skip)]
-    about: BTreeSet<String>,
+    attributed_to: BTreeSet<String>,
 }
 
 /// Check ID for a node that does not respond and that no member sees online.
@@ -75,7 +75,7 @@ pub const CHECKS: &[Check] = &[
 ];
 
 /// Temporary marker for a node that does not respond and is not in the cluster's node list.
-const UNLISTED: &str = "left out";
+const NOT_IN_NODE_LIST: &str = "left out";
 
 /// Check IDs, ordered so that each cause precedes its possible consequences.
 const CAUSAL_ORDER: [&str; 16] = [
@@ -117,73 +117,73 @@ const CRITICAL: [&str; 2] = ["quorate", "ceph-data"];
 
 /// Returns the root causes, errors first. Checks whose IDs are in `ignore` are omitted, and so are their consequences
 /// unless those are critical.
-pub fn problems(observed: &[NodeObservation], ignore: &[String]) -> Vec<Problem> {
-    let mut found = unresponsive_nodes(observed);
-    for node in observed {
+pub fn problems(observations: &[NodeObservation], ignore: &[String]) -> Vec<Problem> {
+    let mut all_problems = unresponsive_nodes(observations);
+    for node in observations {
         // An ignored finding can still be the cause of other findings.
         let is_failing = |check: &&Finding| check.is_unmet() || check.status == Status::Ignored;
         for check in node.checks.iter().filter(is_failing) {
-            add_finding(&mut found, &node.node, check);
+            add_finding(&mut all_problems, &node.node, check);
         }
     }
-    links::merge(&mut found, observed);
-    for problem in found.iter_mut().filter(|problem| problem.id == "in-cluster") {
-        advise_reinstating(problem, observed);
+    links::merge(&mut all_problems, observations);
+    for problem in all_problems.iter_mut().filter(|problem| problem.id == "in-cluster") {
+        advise_reinstating(problem, observations);
     }
-    found.sort_by_key(|problem| CAUSAL_ORDER.iter().position(|id| *id == problem.id).unwrap_or(CAUSAL_ORDER.len()));
+    all_problems.sort_by_key(|problem| CAUSAL_ORDER.iter().position(|id| *id == problem.id).unwrap_or(CAUSAL_ORDER.len()));
     let mut causes: Vec<Problem> = Vec::new();
-    for problem in found {
+    for problem in all_problems {
         let explains = |cause: &&mut Problem| {
-            let known = std::iter::once(&**cause).chain(&cause.follows);
-            known.into_iter().any(|cause| is_cause(cause, &problem, observed))
+            let cause_and_effects = std::iter::once(&**cause).chain(&cause.consequences);
+            cause_and_effects.into_iter().any(|cause| is_cause(cause, &problem, observations))
         };
         match causes.iter_mut().find(explains) {
-            Some(cause) => cause.follows.push(problem),
+            Some(cause) => cause.consequences.push(problem),
             None => causes.push(problem),
         }
     }
     let is_ignored = |problem: &Problem| ignore.contains(&problem.id);
     for cause in &mut causes {
-        cause.follows.retain(|effect| !is_ignored(effect));
+        cause.consequences.retain(|effect| !is_ignored(effect));
     }
     let (ignored, mut causes): (Vec<_>, Vec<_>) = causes.into_iter().partition(is_ignored);
-    let follows = ignored.into_iter().flat_map(|cause| cause.follows);
-    causes.extend(follows.filter(|effect| CRITICAL.contains(&effect.id.as_str())));
+    let consequences = ignored.into_iter().flat_map(|cause| cause.consequences);
+    causes.extend(consequences.filter(|effect| CRITICAL.contains(&effect.id.as_str())));
     causes.sort_by_key(|cause| cause.severity != Severity::Error);
     causes
 }
 
 /// Records a finding. Identical findings from several nodes are merged into one problem.
-fn add_finding(found: &mut Vec<Problem>, node: &str, check: &Finding) {
-    let is_same = |known: &&mut Problem| known.id == check.id && known.finding == check.finding;
-    match found.iter_mut().find(is_same) {
-        Some(known) if known.seen_by.iter().any(|name| name == node) => {}
-        Some(known) => known.seen_by.push(node.to_owned()),
-        None => found.push(Problem {
+fn add_finding(all_problems: &mut Vec<Problem>, node: &str, check: &Finding) {
+    let is_same = |existing: &&mut Problem| existing.id == check.id && existing.finding == check.finding;
+    match all_problems.iter_mut().find(is_same) {
+        Some(existing) if existing.seen_by.iter().any(|name| name == node) => {}
+        Some(existing) => existing.seen_by.push(node.to_owned()),
+        None => all_problems.push(Problem {
             id: check.id.clone(),
             severity: check.severity,
             finding: check.finding.clone(),
             hint: check.hint.clone(),
             seen_by: vec![node.to_owned()],
-            follows: Vec::new(),
-            about: check.caused_by.iter().cloned().collect(),
+            consequences: Vec::new(),
+            attributed_to: check.caused_by.iter().cloned().collect(),
         }),
     }
 }
 
-/// Replaces the remedy for reinstalled members. Such a node cannot tell that it is not new: only the other members have
-/// a record of it.
-fn advise_reinstating(problem: &mut Problem, observed: &[NodeObservation]) {
-    let facts = || observed.iter().filter_map(|node| node.facts.as_ref());
+/// Replaces the remedy for reinstalled members. Such a node cannot tell that it used to be a member: only the other
+/// members have a record of it.
+fn advise_reinstating(problem: &mut Problem, observations: &[NodeObservation]) {
+    let facts = || observations.iter().filter_map(|node| node.facts.as_ref());
     let is_fresh = |name: &str| {
-        facts().any(|own| {
-            own.node == name && own.cluster.is_none() && own.leftovers.is_empty() && own.problems.is_empty()
+        facts().any(|own_facts| {
+            own_facts.node == name && own_facts.cluster.is_none() && own_facts.leftovers.is_empty() && own_facts.problems.is_empty()
         })
     };
     let was_member = |name: &str| {
-        let mut listed =
+        let mut cluster_nodes =
             facts().filter_map(|other| other.cluster.as_ref()).flat_map(|cluster| &cluster.nodes);
-        listed.any(|listed| listed.name == name && listed.has_certificate)
+        cluster_nodes.any(|cluster_node| cluster_node.name == name && cluster_node.has_certificate)
     };
     let (reinstalled, others): (Vec<&str>, Vec<&str>) =
         problem.seen_by.iter().map(String::as_str).partition(|name| is_fresh(name) && was_member(name));
@@ -201,96 +201,96 @@ fn advise_reinstating(problem: &mut Problem, observed: &[NodeObservation]) {
 }
 
 /// Returns the problems for nodes that did not respond. Nodes that failed in the same way share one problem.
-fn unresponsive_nodes(observed: &[NodeObservation]) -> Vec<Problem> {
-    let mut found: Vec<Problem> = Vec::new();
-    for node in observed.iter().filter(|node| node.facts.is_none()) {
-        let online = members_reporting(observed, &node.node, true);
-        let (id, seen_by) = match online.is_empty() {
-            true => (NODE_OFF, members_reporting(observed, &node.node, false)),
-            false => (NODE_UNREACHABLE, online),
+fn unresponsive_nodes(observations: &[NodeObservation]) -> Vec<Problem> {
+    let mut problems: Vec<Problem> = Vec::new();
+    for node in observations.iter().filter(|node| node.facts.is_none()) {
+        let seen_online_by = members_reporting(observations, &node.node, true);
+        let (id, seen_by) = match seen_online_by.is_empty() {
+            true => (NODE_OFF, members_reporting(observations, &node.node, false)),
+            false => (NODE_UNREACHABLE, seen_online_by),
         };
         // `ssh` prints the actual error last.
         let reason = node.connection_error.trim().lines().last().unwrap_or_default();
         let reason = reason.rsplit(": ").next().unwrap_or_default().trim();
-        let state = if is_unlisted(observed, &node.node) { UNLISTED } else { "" };
-        match found
+        let state = if is_missing_from_node_list(observations, &node.node) { NOT_IN_NODE_LIST } else { "" };
+        match problems
             .iter_mut()
-            .find(|known| (&*known.id, &*known.hint, &*known.finding) == (id, reason, state))
+            .find(|existing| (&*existing.id, &*existing.hint, &*existing.finding) == (id, reason, state))
         {
-            Some(known) => {
-                known.about.insert(node.node.clone());
-                known.seen_by.extend(seen_by);
+            Some(existing) => {
+                existing.attributed_to.insert(node.node.clone());
+                existing.seen_by.extend(seen_by);
             }
-            None => found.push(Problem {
+            None => problems.push(Problem {
                 id: id.to_owned(),
                 severity: Severity::Error,
                 finding: state.to_owned(),
                 hint: reason.to_owned(),
                 seen_by,
-                follows: Vec::new(),
-                about: BTreeSet::from([node.node.clone()]),
+                consequences: Vec::new(),
+                attributed_to: BTreeSet::from([node.node.clone()]),
             }),
         }
     }
-    for problem in &mut found {
-        let names: Vec<&str> = problem.about.iter().map(String::as_str).collect();
-        let (names, is) = (names.join(", "), if names.len() == 1 { "is" } else { "are" });
+    for problem in &mut problems {
+        let names: Vec<&str> = problem.attributed_to.iter().map(String::as_str).collect();
+        let (names, verb) = (names.join(", "), if names.len() == 1 { "is" } else { "are" });
         let reason = match problem.hint.as_str() {
             "" => String::new(),
             reason => format!(": {reason}"),
         };
         (problem.finding, problem.hint) = match problem.id.as_str() {
-            _ if problem.finding == UNLISTED => (
-                format!("{names} {is} in the inventory but not in the cluster, and cannot be reached{reason}"),
+            _ if problem.finding == NOT_IN_NODE_LIST => (
+                format!("{names} {verb} in the inventory but not in the cluster, and cannot be reached{reason}"),
                 "remove former nodes from the inventory; power on new nodes and run sddc.pve.site"
                     .to_owned(),
             ),
             NODE_OFF => (
-                format!("{names} {is} powered off or disconnected from the network{reason}"),
+                format!("{names} {verb} powered off or disconnected from the network{reason}"),
                 "power on any node that is off; otherwise read \"journalctl -b -p err\" on its console"
                     .to_owned(),
             ),
             _ => (
-                format!("{names} {is} in the cluster, but the controller cannot log in{reason}"),
+                format!("{names} {verb} in the cluster, but the controller cannot log in{reason}"),
                 "try to log in with SSH from the controller, and check the address, user, host key and sshd".to_owned(),
             ),
         };
         problem.seen_by.sort();
         problem.seen_by.dedup();
     }
-    found
+    problems
 }
 
 /// Returns whether at least one member reports a node list, and no such list contains this node.
-fn is_unlisted(observed: &[NodeObservation], name: &str) -> bool {
-    let clusters = || observed.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
-    clusters().next().is_some() && !clusters().any(|cluster| cluster.nodes.iter().any(|listed| listed.name == name))
+fn is_missing_from_node_list(observations: &[NodeObservation], name: &str) -> bool {
+    let clusters = || observations.iter().filter_map(|other| other.facts.as_ref()?.cluster.as_ref());
+    clusters().next().is_some() && !clusters().any(|cluster| cluster.nodes.iter().any(|cluster_node| cluster_node.name == name))
 }
 
 /// Returns the members that see the node `name` as online, or as offline if `is_online` is false.
-fn members_reporting(observed: &[NodeObservation], name: &str, is_online: bool) -> Vec<String> {
+fn members_reporting(observations: &[NodeObservation], name: &str, is_online: bool) -> Vec<String> {
     let reports_state = |other: &&NodeObservation| {
         let cluster = other.facts.as_ref().and_then(|facts| facts.cluster.as_ref());
-        let mut listed = cluster.into_iter().flat_map(|cluster| &cluster.nodes);
-        listed.any(|listed| listed.name == name && listed.online == Some(is_online))
+        let mut cluster_nodes = cluster.into_iter().flat_map(|cluster| &cluster.nodes);
+        cluster_nodes.any(|cluster_node| cluster_node.name == name && cluster_node.online == Some(is_online))
     };
-    observed.iter().filter(reports_state).map(|other| other.node.clone()).collect()
+    observations.iter().filter(reports_state).map(|other| other.node.clone()).collect()
 }
 
 /// Returns whether `effect` is a consequence of `cause`.
-fn is_cause(cause: &Problem, effect: &Problem, observed: &[NodeObservation]) -> bool {
+fn is_cause(cause: &Problem, effect: &Problem, observations: &[NodeObservation]) -> bool {
     let all_see_cause = |names: &[String]| names.iter().all(|name| cause.seen_by.contains(name));
-    let is_colocated = all_see_cause(&effect.seen_by);
+    let is_seen_by_same_nodes = all_see_cause(&effect.seen_by);
     // If several nodes are down, each can be a separate cause. An effect that involves all of them is reported with the
-    // first.
+    // first cause.
     let is_attributed = |is_suspect: &dyn Fn(&String) -> bool| {
-        effect.about.iter().any(|name| cause.about.contains(name) || cause.seen_by.contains(name))
-            && effect.about.iter().all(is_suspect)
+        effect.attributed_to.iter().any(|name| cause.attributed_to.contains(name) || cause.seen_by.contains(name))
+            && effect.attributed_to.iter().all(is_suspect)
     };
-    let is_unresponsive = |name: &String| observed.iter().any(|node| node.node == *name && node.facts.is_none());
+    let is_unresponsive = |name: &String| observations.iter().any(|node| node.node == *name && node.facts.is_none());
     let is_unresponsive_or_reporter = |name: &String| is_unresponsive(name) || cause.seen_by.contains(name);
     let is_down = |unit: &str| {
-        let facts = observed
+        let facts = observations
             .iter()
             .filter(|node| cause.seen_by.contains(&node.node))
             .filter_map(|node| node.facts.as_ref());
@@ -302,22 +302,22 @@ fn is_cause(cause: &Problem, effect: &Problem, observed: &[NodeObservation]) -> 
             ["views-complete", "migration-login"].contains(&effect.id.as_str()) && is_attributed(&is_unresponsive)
         }
         "services-enabled" if is_down("pve-cluster") => {
-            is_attributed(&is_unresponsive_or_reporter) || is_colocated && !INDEPENDENT_OF_PMXCFS.contains(&effect.id.as_str())
+            is_attributed(&is_unresponsive_or_reporter) || is_seen_by_same_nodes && !INDEPENDENT_OF_PMXCFS.contains(&effect.id.as_str())
         }
-        "services-enabled" if effect.id == "certificates" => is_colocated && is_down("pveproxy"),
+        "services-enabled" if effect.id == "certificates" => is_seen_by_same_nodes && is_down("pveproxy"),
         "in-cluster" => is_attributed(&is_unresponsive_or_reporter),
-        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| lacks_quorum(observed, name)) => {
-            is_attributed(&is_unresponsive_or_reporter) || is_colocated && depends_on_membership(&effect.id)
+        "services-enabled" | "config-current" if cause.seen_by.iter().all(|name| lacks_quorum(observations, name)) => {
+            is_attributed(&is_unresponsive_or_reporter) || is_seen_by_same_nodes && depends_on_membership(&effect.id)
         }
         "links-connected" => {
-            let is_disconnected = |name: &String| is_unresponsive(name) || cause.about.contains(name);
+            let is_disconnected = |name: &String| is_unresponsive(name) || cause.attributed_to.contains(name);
             is_attributed(&is_disconnected) || depends_on_membership(&effect.id) && effect.seen_by.iter().all(is_disconnected)
         }
         // A resource that the manager has given up on has a separate cause.
         "ha-services" => effect.id == "ha-manager" && effect.finding.contains("manager"),
         "time-synchronised" => effect.id == "clocks-agree",
-        "qdevice-votes" => effect.id == "quorate" && is_colocated,
-        "quorate" => is_colocated && REQUIRE_QUORUM.contains(&effect.id.as_str()),
+        "qdevice-votes" => effect.id == "quorate" && is_seen_by_same_nodes,
+        "quorate" => is_seen_by_same_nodes && REQUIRE_QUORUM.contains(&effect.id.as_str()),
         "ceph-monitors" | "ceph-osds" => {
             ["ceph-data", "ceph-copies", "ceph-health"].contains(&effect.id.as_str())
         }
@@ -330,9 +330,9 @@ fn depends_on_membership(id: &str) -> bool {
 }
 
 /// Returns whether a node responds, but its corosync is either not running or has no quorum.
-fn lacks_quorum(observed: &[NodeObservation], name: &str) -> bool {
-    let facts = observed.iter().find(|node| node.node == name).and_then(|node| node.facts.as_ref());
-    facts.is_some_and(|facts| facts.quorum.as_ref().is_none_or(|votes| !votes.quorate))
+fn lacks_quorum(observations: &[NodeObservation], name: &str) -> bool {
+    let facts = observations.iter().find(|node| node.node == name).and_then(|node| node.facts.as_ref());
+    facts.is_some_and(|facts| facts.quorum.as_ref().is_none_or(|quorum| !quorum.quorate))
 }
 
 #[cfg(test)]

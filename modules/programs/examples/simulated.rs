@@ -129,7 +129,7 @@ impl Caller for Host {
             (Call::Join(_), "present") => self.become_member()?,
             (Call::Validate(_), _) => {
                 let fake = self.fake()?;
-                unchanged.with("view", View::of(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
+                unchanged.with("view", View::from_facts(&fake.node(), &self.facts_of(&fake)?, "oracle")?)
             }
             _ => unchanged,
         })

@@ -30,9 +30,9 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
         if !problem.hint.is_empty() {
             wrap(&mut lines, INDENT, &format!("Remedy: {}", problem.hint));
         }
-        let follows: BTreeSet<&str> = problem.follows.iter().map(|effect| effect.id.as_str()).collect();
-        if !follows.is_empty() {
-            lines.push(consequences_line(&Vec::from_iter(follows)));
+        let consequences: BTreeSet<&str> = problem.consequences.iter().map(|effect| effect.id.as_str()).collect();
+        if !consequences.is_empty() {
+            lines.push(consequences_line(&Vec::from_iter(consequences)));
         }
     }
     if !deferred.is_empty() {
@@ -61,13 +61,13 @@ fn wrap(lines: &mut Vec<String>, indent: &str, text: &str) {
 
 /// Formats as many check IDs as fit on one line, followed by the number of remaining ones. The report contains all of
 /// them.
-fn consequences_line(follows: &[&str]) -> String {
+fn consequences_line(consequences: &[&str]) -> String {
     let line = |count: usize| {
-        let more = match follows.len() - count {
+        let suffix = match consequences.len() - count {
             0 => String::new(),
-            more => format!(" and {more} more"),
+            remaining => format!(" and {remaining} more"),
         };
-        format!("{INDENT}Consequences: {}{more}", follows[..count].join(", "))
+        format!("{INDENT}Consequences: {}{suffix}", consequences[..count].join(", "))
     };
-    (2..=follows.len()).rev().map(line).find(|line| line.len() <= WIDTH).unwrap_or_else(|| line(1))
+    (2..=consequences.len()).rev().map(line).find(|line| line.len() <= WIDTH).unwrap_or_else(|| line(1))
 }

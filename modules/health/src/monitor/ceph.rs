@@ -1,7 +1,7 @@
 //! Manages Ceph's own exporter, a manager module that is disabled by default (Ceph manual, "Prometheus Module").
 //!
 //! The exporter has no access control. It is therefore bound to the loopback address on every current and future
-//! manager node, and a proxy on the node's address admits the monitoring hosts.
+//! manager node, and a proxy on the node's address accepts connections from the monitoring hosts.
 
 use std::time::Duration;
 
@@ -125,9 +125,9 @@ impl Settings {
 
 fn settings(node: &Node) -> anyhow::Result<Settings> {
     let output = ceph_output(node, &["config", "dump", "--format", "json"])?;
-    let all: Value = serde_json::from_str(output.stdout.trim()).context("ceph config dump did not print valid JSON")?;
+    let entries: Value = serde_json::from_str(output.stdout.trim()).context("\"ceph config dump\" did not print valid JSON")?;
     let mut settings = Settings { shared_address: None, manager_overrides: Vec::new(), exclude_counters: None };
-    for entry in all.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
+    for entry in entries.as_array().into_iter().flatten().filter(|entry| entry["section"] == "mgr") {
         match entry["name"].as_str() {
             Some(ADDRESS_SETTING) => settings.shared_address = entry["value"].as_str().map(str::to_owned),
             Some(EXCLUDE_COUNTERS) => settings.exclude_counters = entry["value"].as_str().map(str::to_owned),
@@ -143,7 +143,7 @@ fn settings(node: &Node) -> anyhow::Result<Settings> {
 fn is_enabled(node: &Node) -> anyhow::Result<bool> {
     let output = ceph_output(node, &["mgr", "module", "ls", "--format", "json"])?;
     let modules: Value =
-        serde_json::from_str(output.stdout.trim()).context("ceph mgr module ls did not print valid JSON")?;
+        serde_json::from_str(output.stdout.trim()).context("\"ceph mgr module ls\" did not print valid JSON")?;
     Ok(modules["enabled_modules"].as_array().into_iter().flatten().any(|name| name == MODULE))
 }
 
@@ -169,21 +169,21 @@ mod tests {
 
     #[test]
     fn counters_count_as_missing_only_without_an_explicit_setting() {
-        let (fake, answers) = fake::ceph::member(20);
-        let lacks = || settings(&fake.node()).unwrap().lacks_counters(&fake.node()).unwrap();
-        answers.lock().unwrap()[format!("config get mgr {EXCLUDE_COUNTERS}")] = true.into();
-        assert!(lacks());
+        let (fake, responses) = fake::ceph::member(20);
+        let lacks_counters = || settings(&fake.node()).unwrap().lacks_counters(&fake.node()).unwrap();
+        responses.lock().unwrap()[format!("config get mgr {EXCLUDE_COUNTERS}")] = true.into();
+        assert!(lacks_counters());
         let explicit = serde_json::json!([{"section": "mgr", "name": EXCLUDE_COUNTERS, "value": "true"}]);
-        answers.lock().unwrap()["config dump"] = explicit;
-        assert!(!lacks());
+        responses.lock().unwrap()["config dump"] = explicit;
+        assert!(!lacks_counters());
     }
 
     #[test]
     fn exporter_state_is_detected_on_every_ceph_release() {
         for release in fake::ceph::RELEASES {
-            let (fake, answers) = fake::ceph::member(release);
+            let (fake, responses) = fake::ceph::member(release);
             assert!(!is_enabled(&fake.node()).unwrap() && !settings(&fake.node()).unwrap().is_loopback_only());
-            answers.lock().unwrap()["mgr module ls"]["enabled_modules"]
+            responses.lock().unwrap()["mgr module ls"]["enabled_modules"]
                 .as_array_mut()
                 .unwrap()
                 .push(MODULE.into());

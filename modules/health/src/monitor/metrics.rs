@@ -26,7 +26,7 @@ impl MetricsText {
         let mut lines = String::new();
         for (labels, value) in values {
             let labels: Vec<String> =
-                labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
+                labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape_label_value(value))).collect();
             let labels = if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
             let _ = writeln!(lines, "sddc_pve_{name}{labels} {value}");
         }
@@ -40,11 +40,11 @@ impl MetricsText {
     }
 }
 
-fn escaped(value: &str) -> String {
+fn escape_label_value(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-fn number(flag: bool) -> f64 {
+fn gauge_value(flag: bool) -> f64 {
     f64::from(u8::from(flag))
 }
 
@@ -64,31 +64,31 @@ pub(super) fn render(
     metrics.add_unlabelled(
         "member",
         "Whether the node is a cluster member with quorum.",
-        number(facts.state == ClusterState::Member),
+        gauge_value(facts.state == ClusterState::Member),
     );
-    if let Some(votes) = &facts.quorum {
-        let spare = f64::from(votes.total_votes) - f64::from(votes.quorum);
-        metrics.add_unlabelled("votes_expected", "Total votes of all configured nodes.", votes.expected_votes.into());
-        metrics.add_unlabelled("votes_present", "Votes that are currently present.", votes.total_votes.into());
-        metrics.add_unlabelled("votes_needed", "Votes needed for quorum.", votes.quorum.into());
-        metrics.add_unlabelled("votes_spare", "Votes that can be lost without losing quorum.", spare);
+    if let Some(quorum) = &facts.quorum {
+        let spare_votes = f64::from(quorum.total_votes) - f64::from(quorum.quorum);
+        metrics.add_unlabelled("votes_expected", "Total votes of all configured nodes.", quorum.expected_votes.into());
+        metrics.add_unlabelled("votes_present", "Votes that are currently present.", quorum.total_votes.into());
+        metrics.add_unlabelled("votes_needed", "Votes needed for quorum.", quorum.quorum.into());
+        metrics.add_unlabelled("votes_spare", "Votes that can be lost without losing quorum.", spare_votes);
     }
     add_member_metrics(&mut metrics, facts, out_of_service);
     let checks = inspection.checks.iter().filter(|check| check.status != Status::Skipped);
     let failed = checks.map(|check| {
         let severity = if check.severity == Severity::Error { "error" } else { "warning" };
-        (vec![("check", check.id.clone()), ("severity", severity.to_owned())], number(check.is_unmet()))
+        (vec![("check", check.id.clone()), ("severity", severity.to_owned())], gauge_value(check.is_unmet()))
     });
     metrics.add("check_failed", "Whether a check of pve_cluster_validate failed.", failed);
     let findings = inspection.checks.iter().filter(|check| check.is_unmet());
     let findings = findings.map(|check| {
-        let text = |text: &String| text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let (finding, hint) = (text(&check.finding), text(&check.hint));
+        let normalise_whitespace = |normalise_whitespace: &String| normalise_whitespace.split_whitespace().collect::<Vec<_>>().join(" ");
+        let (finding, hint) = (normalise_whitespace(&check.finding), normalise_whitespace(&check.hint));
         (vec![("check", check.id.clone()), ("finding", finding), ("hint", hint)], 1.0)
     });
     metrics.add("finding", "The finding and remedy of each failed check.", findings);
     let services =
-        facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], number(unit.is_active())));
+        facts.services.iter().map(|(name, unit)| (vec![("service", name.clone())], gauge_value(unit.is_active())));
     metrics.add("service_active", "Whether a cluster service is active.", services);
     let expiry = facts.certificates.iter().filter_map(|certificate| {
         let expiry = dates::parse_utc(certificate.expires.as_deref()?)?;
@@ -98,7 +98,7 @@ pub(super) fn render(
     if let Some(offset) = offset {
         metrics.add_unlabelled("clock_offset_seconds", "Offset of the clock from its time source.", offset);
     }
-    metrics.add_unlabelled("ha_active", "Whether the node is fenced when it loses quorum.", number(facts.ha.active));
+    metrics.add_unlabelled("ha_active", "Whether the node is fenced when it loses quorum.", gauge_value(facts.ha.active));
     metrics.add_unlabelled(
         "ha_resources",
         "Number of HA resources in the cluster.",
@@ -111,27 +111,27 @@ fn add_member_metrics(metrics: &mut MetricsText, facts: &NodeFacts, out_of_servi
     let Some(cluster) = &facts.cluster else { return };
     let in_maintenance = cluster.nodes.iter().map(|node| {
         let is_out_of_service = out_of_service.contains(&node.name);
-        (vec![("peer", node.name.clone())], number(is_out_of_service))
+        (vec![("peer", node.name.clone())], gauge_value(is_out_of_service))
     });
     let help = "Whether a cluster node, including this one, is out of service for maintenance.";
     metrics.add("in_maintenance", help, in_maintenance);
     metrics.add_unlabelled("config_version", "The config_version of corosync.conf.", cluster.config_version as f64);
     let others = cluster.nodes.iter().filter(|node| node.name != facts.node);
     // If corosync did not respond, the state of the other nodes is unknown.
-    let online = others.filter_map(|node| Some((vec![("peer", node.name.clone())], number(node.online?))));
+    let online = others.filter_map(|node| Some((vec![("peer", node.name.clone())], gauge_value(node.online?))));
     metrics.add("peer_online", "Whether another node is in the corosync membership.", online);
-    let name = |id: u32| cluster.nodes.iter().find(|node| node.nodeid == id).map(|node| node.name.clone());
-    let (mut up, mut latency) = (Vec::new(), Vec::new());
+    let name_of = |id: u32| cluster.nodes.iter().find(|node| node.nodeid == id).map(|node| node.name.clone());
+    let (mut link_states, mut latencies) = (Vec::new(), Vec::new());
     for link in &facts.links {
-        for peer in link.peers.iter().filter(|peer| name(peer.nodeid).as_ref() != Some(&facts.node)) {
+        for peer in link.peers.iter().filter(|peer| name_of(peer.nodeid).as_ref() != Some(&facts.node)) {
             let labels =
-                vec![("link", link.number.to_string()), ("peer", name(peer.nodeid).unwrap_or_default())];
-            latency.extend(peer.latency.map(|micros| (labels.clone(), f64::from(micros) / 1e6)));
-            up.push((labels, number(peer.connected)));
+                vec![("link", link.number.to_string()), ("peer", name_of(peer.nodeid).unwrap_or_default())];
+            latencies.extend(peer.latency.map(|micros| (labels.clone(), f64::from(micros) / 1e6)));
+            link_states.push((labels, gauge_value(peer.connected)));
         }
     }
-    metrics.add("link_up", "Whether a corosync link to another node is connected.", up);
-    metrics.add("link_latency_seconds", "Round-trip time of a corosync link.", latency);
+    metrics.add("link_up", "Whether a corosync link to another node is connected.", link_states);
+    metrics.add("link_latency_seconds", "Round-trip time of a corosync link.", latencies);
 }
 
 #[cfg(test)]
@@ -212,12 +212,12 @@ mod tests {
             "sddc_pve_certificate_end_timestamp_seconds{file=\"pve-ssl.pem\"} 86400",
             "sddc_pve_clock_offset_seconds -0.004",
         ] {
-            assert!(text.lines().any(|own| own == line), "{line}:\n{text}");
+            assert!(text.lines().any(|rendered| rendered == line), "{line}:\n{text}");
         }
         // Each metric appears once, with its help and type lines before its values.
         let names: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
-        let once: std::collections::BTreeSet<&&str> = names.iter().collect();
-        assert_eq!(names.len(), once.len());
+        let unique_names: std::collections::BTreeSet<&&str> = names.iter().collect();
+        assert_eq!(names.len(), unique_names.len());
     }
 
     #[test]

@@ -19,9 +19,9 @@ use crate::validate::{self, Expected};
 /// The subcommand that writes the metrics file.
 pub const COMMAND: &str = "__metrics";
 /// The directory from which Debian's prometheus-node-exporter reads metrics files.
-const DIR: &str = "/var/lib/prometheus/node-exporter";
+const TEXTFILE_DIR: &str = "/var/lib/prometheus/node-exporter";
 /// The path of the metrics file.
-pub const FILE: &str = "/var/lib/prometheus/node-exporter/sddc_pve.prom";
+pub const METRICS_FILE: &str = "/var/lib/prometheus/node-exporter/sddc_pve.prom";
 const UNIT: &str = "sddc-pve-metrics";
 const UNIT_DIR: &str = "/etc/systemd/system";
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
             .map(|check| check.id.to_owned())
             .filter(|id| CROSS_NODE_CHECKS.contains(&id.as_str()) || id.starts_with("ceph-"))
             .collect(),
-        // Passing views prevents a nonce from being written to /etc/pve every minute.
+        // Passing an empty list of views prevents a nonce from being written to /etc/pve every minute.
         views: Some(Vec::new()),
         ..Expected::default()
     };
@@ -58,7 +58,7 @@ pub fn write(node: &Node) -> anyhow::Result<()> {
     });
     let duration = node.monotonic().saturating_sub(started);
     let metrics = metrics::render(&inspection, &out_of_service, offset, duration, node.now());
-    node.write(FILE, metrics.as_bytes(), FileMode::Public).map(drop)
+    node.write(METRICS_FILE, metrics.as_bytes(), FileMode::Public).map(drop)
 }
 
 fn unit_path(kind: &str) -> String {
@@ -87,19 +87,19 @@ pub fn is_set_up(node: &Node, interval: u64) -> anyhow::Result<bool> {
         }
     }
     let timer = services::query(node, &[&format!("{UNIT}.timer")], COMMAND_TIMEOUT)?;
-    Ok(timer.values().all(|timer| timer.is_active() && timer.is_enabled()) && node.exists(FILE))
+    Ok(timer.values().all(|timer| timer.is_active() && timer.is_enabled()) && node.exists(METRICS_FILE))
 }
 
 /// Returns whether any of the unit files or the metrics file exists.
 pub fn is_present(node: &Node) -> bool {
-    ["service", "timer"].iter().any(|kind| node.exists(&unit_path(kind))) || node.exists(FILE)
+    ["service", "timer"].iter().any(|kind| node.exists(&unit_path(kind))) || node.exists(METRICS_FILE)
 }
 
 /// Installs and starts the timer, and writes the metrics once.
 pub fn set_up(node: &Node, interval: u64) -> anyhow::Result<()> {
     ensure!(
-        node.exists(DIR),
-        "{DIR}, from which prometheus-node-exporter reads metrics, does not exist: install that Debian package"
+        node.exists(TEXTFILE_DIR),
+        "{TEXTFILE_DIR}, from which prometheus-node-exporter reads metrics, does not exist: install that Debian package"
     );
     let program = operation::install(node)?;
     for (kind, text) in units(&program, interval) {
@@ -112,7 +112,7 @@ pub fn set_up(node: &Node, interval: u64) -> anyhow::Result<()> {
     // The timer first fires half a minute after boot, so write the file right away.
     let output =
         node.run(&Cmd::new("systemctl", ["start", &format!("{UNIT}.service")], Duration::from_secs(60)))?;
-    ensure!(output.is_success() && node.exists(FILE), "{UNIT}.service did not write {FILE}: {}", output.tail());
+    ensure!(output.is_success() && node.exists(METRICS_FILE), "{UNIT}.service did not write {METRICS_FILE}: {}", output.tail());
     Ok(())
 }
 
@@ -125,5 +125,5 @@ pub fn remove(node: &Node) -> anyhow::Result<()> {
         node.remove(&unit_path(kind))?;
     }
     services::systemctl(node, &["daemon-reload"], COMMAND_TIMEOUT)?;
-    node.remove(FILE).map(drop)
+    node.remove(METRICS_FILE).map(drop)
 }

@@ -11,7 +11,7 @@ use ipnet::IpNet;
 use tools::services::{self, systemctl};
 
 const UNIT: &str = "sddc-pve-ceph-metrics";
-const KINDS: [&str; 2] = ["socket", "service"];
+const UNIT_TYPES: [&str; 2] = ["socket", "service"];
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the previous listener to release the port.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -68,8 +68,8 @@ impl Proxy<'_> {
         systemctl(node, &["enable", &format!("{UNIT}.socket")], COMMAND_TIMEOUT)?;
         // A socket cannot be reconfigured while its service is running.
         systemctl(node, &["stop", &format!("{UNIT}.service"), &format!("{UNIT}.socket")], COMMAND_TIMEOUT)?;
-        let what = format!("TCP port {} to be free", self.port);
-        Deadline::after(node, PORT_RELEASE_TIMEOUT).wait(node, &what, Duration::from_millis(500), || {
+        let condition = format!("TCP port {} to be free", self.port);
+        Deadline::after(node, PORT_RELEASE_TIMEOUT).wait(node, &condition, Duration::from_millis(500), || {
             Ok(match systemctl(node, &["start", &format!("{UNIT}.socket")], COMMAND_TIMEOUT) {
                 Ok(()) => Progress::Done(()),
                 Err(error) => Progress::Pending(format!("{error:#}")),
@@ -84,7 +84,7 @@ fn unit_path(kind: &str) -> String {
 
 /// Returns whether any of the proxy's unit files exists.
 pub fn is_present(node: &Node) -> bool {
-    KINDS.iter().any(|kind| node.exists(&unit_path(kind)))
+    UNIT_TYPES.iter().any(|kind| node.exists(&unit_path(kind)))
 }
 
 /// Stops the proxy and removes its unit files.
@@ -95,7 +95,7 @@ pub fn remove(node: &Node) -> anyhow::Result<()> {
     if node.exists(&unit_path("service")) {
         systemctl(node, &["stop", &format!("{UNIT}.service")], COMMAND_TIMEOUT)?;
     }
-    for kind in KINDS {
+    for kind in UNIT_TYPES {
         node.remove(&unit_path(kind))?;
     }
     systemctl(node, &["daemon-reload"], COMMAND_TIMEOUT)

@@ -9,22 +9,22 @@ use super::{Subject, members};
 
 pub(super) fn replicated(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(views) = &subject.expected.views else { return Finding::skipped("no views were supplied") };
-    let written: Vec<_> = views
+    let views_with_nonce: Vec<_> = views
         .iter()
         .filter(|view| view.node != subject.facts.node)
         .filter_map(|view| Some((view, view.nonce.as_deref()?)))
         .collect();
-    if written.is_empty() {
+    if views_with_nonce.is_empty() {
         return Finding::skipped("none of the other members' views contains a nonce");
     }
     let mut missing = Vec::new();
-    for (view, nonce) in &written {
+    for (view, nonce) in &views_with_nonce {
         if !is_nonce_visible(subject.node, &view.node, nonce)? {
             missing.push(view.node.as_str());
         }
     }
     if missing.is_empty() {
-        return Finding::passed(format!("the test files of {} other members are readable on this node", written.len()));
+        return Finding::passed(format!("the test files of {} other members are readable on this node", views_with_nonce.len()));
     }
     Finding::failed_by(
         format!("the test file written by {} has not been replicated to this node", missing.join(", ")),
@@ -36,16 +36,16 @@ pub(super) fn replicated(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn views_complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(views) = &subject.expected.views else { return Finding::skipped("no views were supplied") };
-    let observed: BTreeSet<&str> =
+    let supplied: BTreeSet<&str> =
         views.iter().map(|view| view.node.as_str()).chain([subject.facts.node.as_str()]).collect();
     let mut expected: BTreeSet<&str> = match &subject.expected.nodes {
         Some(names) => names.iter().map(String::as_str).collect(),
         None => subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect(),
     };
     expected.retain(|name| !members::is_known_offline(subject, name));
-    let missing: Vec<&str> = expected.difference(&observed).copied().collect();
+    let missing: Vec<&str> = expected.difference(&supplied).copied().collect();
     if missing.is_empty() {
-        return Finding::passed(format!("{} views", observed.len()));
+        return Finding::passed(format!("{} views", supplied.len()));
     }
     Finding::failed_by(
         format!("no view was supplied for {}", missing.join(", ")),
@@ -55,16 +55,16 @@ pub(super) fn views_complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let own = subject.view.as_ref().map_err(|error| anyhow::anyhow!("{error:#}"))?;
-    let (Some(own), Some(views)) = (own, &subject.expected.views) else {
+    let own_view = subject.view.as_ref().map_err(|error| anyhow::anyhow!("{error:#}"))?;
+    let (Some(own_view), Some(views)) = (own_view, &subject.expected.views) else {
         return Finding::skipped("no views were supplied");
     };
-    let (mut problems, mut about) = (Vec::new(), Vec::new());
-    for view in views.iter().filter(|view| view.node != own.node) {
-        let differences = own.differences(view);
+    let (mut problems, mut differing_nodes) = (Vec::new(), Vec::new());
+    for view in views.iter().filter(|view| view.node != own_view.node) {
+        let differences = own_view.differences(view);
         if !differences.is_empty() {
-            problems.push(format!("{} and {} differ in {}", own.node, view.node, differences.join(", ")));
-            about.push(view.node.clone());
+            problems.push(format!("{} and {} differ in {}", own_view.node, view.node, differences.join(", ")));
+            differing_nodes.push(view.node.clone());
         }
     }
     if problems.is_empty() {
@@ -73,6 +73,6 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_by(
         problems.join("; "),
         "a member that pmxcfs cannot reach keeps an outdated view: on that node, run systemctl restart pve-cluster",
-        about,
+        differing_nodes,
     )
 }

@@ -36,8 +36,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "ceph-copies",
-        "All data has the configured number of copies. Ceph restores missing copies automatically if there \
-         is enough space.",
+        "All data has the configured number of replicas. Ceph restores missing replicas automatically if there is \
+         enough space.",
         "Bring the missing OSDs back online, and wait for recovery. `ceph -s` shows the progress.",
         |ceph| placement_groups(ceph, "ceph-copies"),
     ),
@@ -109,7 +109,7 @@ pub(super) fn run(node: &Node, selection: Selection<'_>, timeout: Duration) -> V
 fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     match &ceph.status {
         Ok(status) => ceph.warnings(status, "ceph-monitors", DETAIL_HINT).unwrap_or_else(|| {
-            Finding::passed(format!("{} monitors", number(&status["monmap"]["num_mons"])))
+            Finding::passed(format!("{} monitors", as_count(&status["monmap"]["num_mons"])))
         }),
         Err(error) => Finding::failed(
             format!("{error:#}"),
@@ -120,24 +120,24 @@ fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
-    let down = "find the OSD's node with \"ceph osd tree\" and run \"systemctl reset-failed; systemctl start ceph-osd@ID\" \
+    let down_hint = "find the OSD's node with \"ceph osd tree\" and run \"systemctl reset-failed; systemctl start ceph-osd@ID\" \
          there; if its disk has failed, run sddc.pve.ceph -e pve_ceph_replace=ID";
-    let out = "\"ceph osd tree\" shows the OSD with a REWEIGHT of 0: put it back in use with \"ceph osd in ID\", or remove \
+    let out_hint = "\"ceph osd tree\" shows the OSD with a REWEIGHT of 0: put it back in use with \"ceph osd in ID\", or remove \
          it with sddc.pve.ceph -e pve_ceph_drain=osd.ID";
-    if let Some(failed) = ceph.warnings(status, "ceph-osds", down) {
+    if let Some(failed) = ceph.warnings(status, "ceph-osds", down_hint) {
         return failed;
     }
-    let [all, up, num_in] =
-        ["num_osds", "num_up_osds", "num_in_osds"].map(|key| number(&status["osdmap"][key]));
-    if up < all || num_in < all {
-        let all = all.saturating_sub(ceph.tree().iter().filter(|osd| awaits_replacement(osd)).count() as u64);
-        if up < all || num_in < all {
-            let hint = if up < all { down } else { out };
-            let finding = format!("of {all} OSDs, {up} are up and {num_in} are in");
+    let [total, num_up, num_in] =
+        ["num_osds", "num_up_osds", "num_in_osds"].map(|key| as_count(&status["osdmap"][key]));
+    if num_up < total || num_in < total {
+        let total = total.saturating_sub(ceph.tree().iter().filter(|osd| awaits_replacement(osd)).count() as u64);
+        if num_up < total || num_in < total {
+            let hint = if num_up < total { down_hint } else { out_hint };
+            let finding = format!("of {total} OSDs, {num_up} are up and {num_in} are in");
             return Finding::failed_by(finding, hint, ceph.lost_hosts(status));
         }
     }
-    Finding::passed(format!("{all} OSDs"))
+    Finding::passed(format!("{total} OSDs"))
 }
 
 fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
@@ -146,18 +146,18 @@ fn placement_groups(ceph: &Subject<'_>, id: &str) -> anyhow::Result<Finding> {
         return failed;
     }
     // Ceph takes a minute to raise a health warning, so check the placement group states directly.
-    let all = number(&status["pgmap"]["num_pgs"]);
-    let mut found = Vec::new();
+    let total = as_count(&status["pgmap"]["num_pgs"]);
+    let mut messages = Vec::new();
     for state in status["pgmap"]["pgs_by_state"].as_array().into_iter().flatten() {
         let name = state["state_name"].as_str().unwrap_or_default();
         if check_id_for_state(name) == Some(id) {
-            found.push(format!("{} of {all} placement groups are {name}", number(&state["count"])));
+            messages.push(format!("{} of {total} placement groups are {name}", as_count(&state["count"])));
         }
     }
-    if found.is_empty() {
-        return Finding::passed(format!("{all} placement groups"));
+    if messages.is_empty() {
+        return Finding::passed(format!("{total} placement groups"));
     }
-    Finding::failed_by(found.join("; "), DETAIL_HINT, ceph.lost_hosts(status))
+    Finding::failed_by(messages.join("; "), DETAIL_HINT, ceph.lost_hosts(status))
 }
 
 fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
@@ -168,26 +168,26 @@ fn health(ceph: &Subject<'_>, id: &str, hint: &str) -> anyhow::Result<Finding> {
 /// Reports insecure keys as one finding, although Ceph has six health checks for this one cause.
 fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
-    let has = |name: &str| status["health"]["checks"].get(name).is_some_and(|check| check["muted"] != true);
-    let next = |step: &str| format!("sddc.pve.ceph -e pve_ceph_keys={step}");
-    if has("AUTH_INSECURE_SERVICE_KEY_TYPE") || has("AUTH_INSECURE_SERVICE_TICKETS") {
+    let has_warning = |name: &str| status["health"]["checks"].get(name).is_some_and(|check| check["muted"] != true);
+    let command_for = |step: &str| format!("sddc.pve.ceph -e pve_ceph_keys={step}");
+    if has_warning("AUTH_INSECURE_SERVICE_KEY_TYPE") || has_warning("AUTH_INSECURE_SERVICE_TICKETS") {
         let finding = "the Ceph daemons use insecure keys: anyone with a key and access to the Ceph network can gain \
              administrator rights (CVE-2025-30156). Ceph keeps working but reports HEALTH_ERR";
-        return Finding::failed(finding, format!("run {} to replace them; clients are not affected", next("daemons")));
+        return Finding::failed(finding, format!("run {} to replace them; clients are not affected", command_for("daemons")));
     }
-    if has("AUTH_INSECURE_CLIENT_KEY_TYPE") {
+    if has_warning("AUTH_INSECURE_CLIENT_KEY_TYPE") {
         let finding = "Ceph clients use insecure keys, so their messages can be forged (CVE-2025-30156)";
         return Finding::failed(
             finding,
-            format!("run {} to issue new keys; it then shows the next steps", next("clients")),
+            format!("run {} to issue new keys; it then shows the next steps", command_for("clients")),
         );
     }
-    if has("AUTH_INSECURE_KEYS_ALLOWED") || has("AUTH_INSECURE_KEYS_CREATABLE") {
+    if has_warning("AUTH_INSECURE_KEYS_ALLOWED") || has_warning("AUTH_INSECURE_KEYS_CREATABLE") {
         let finding =
             "Ceph still accepts keys of the old type, which allow messages to be forged (CVE-2025-30156)";
         return Finding::failed(
             finding,
-            format!("run {} to reject them; this locks out any client that still uses one", next("clients-refreshed")),
+            format!("run {} to reject them; this locks out any client that still uses one", command_for("clients-refreshed")),
         );
     }
     // AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE needs no action, because those keys expire within hours.
@@ -196,24 +196,24 @@ fn keys(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
 
 /// Returns the ID of the check that reports the given Ceph health check.
 fn check_id_for(name: &str) -> &'static str {
-    let other = if ceph::is_old_key_check(name) { "ceph-keys" } else { "ceph-health" };
-    HEALTH_CHECKS.iter().find(|(prefix, _)| name.starts_with(prefix)).map_or(other, |(_, id)| id)
+    let fallback_id = if ceph::is_old_key_check(name) { "ceph-keys" } else { "ceph-health" };
+    HEALTH_CHECKS.iter().find(|(prefix, _)| name.starts_with(prefix)).map_or(fallback_id, |(_, id)| id)
 }
 
 impl Subject<'_> {
     /// Returns a failure that lists the unmuted Ceph health warnings belonging to check `id`, or `None` if there are
     /// none.
     fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
-        let (mut found, mut is_due_to_lost_host) = (Vec::new(), true);
+        let (mut messages, mut is_due_to_lost_host) = (Vec::new(), true);
         for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
             if check_id_for(name) == id && check["muted"] != true {
                 is_due_to_lost_host &= HOST_DOWN_CHECKS.iter().any(|prefix| name.starts_with(prefix));
-                found.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
+                messages.push(format!("{name}: {}", check["summary"]["message"].as_str().unwrap_or_default()));
             }
         }
-        (!found.is_empty()).then(|| {
-            let about = if is_due_to_lost_host { self.lost_hosts(status) } else { Vec::new() };
-            Finding::failed_by(found.join("; "), hint, about)
+        (!messages.is_empty()).then(|| {
+            let lost_host_names = if is_due_to_lost_host { self.lost_hosts(status) } else { Vec::new() };
+            Finding::failed_by(messages.join("; "), hint, lost_host_names)
         })
     }
 
@@ -228,21 +228,21 @@ impl Subject<'_> {
     }
 }
 
-fn number(value: &Value) -> u64 {
+fn as_count(value: &Value) -> u64 {
     value.as_u64().unwrap_or(0)
 }
 
-/// Returns the ID of the check that a placement group in this state fails. Data that is only being moved, for example
-/// to a new disk, fails none.
+/// Returns the ID of the check that fails for a placement group in this state. No check fails for data that is only
+/// being moved, for example to a new disk.
 fn check_id_for_state(state: &str) -> Option<&'static str> {
-    let words: Vec<&str> = state.split('+').collect();
-    let is_lost = |word: &&str| {
-        ["inconsistent", "stale", "incomplete", "down"].contains(word) || word.ends_with("_unfound")
+    let flags: Vec<&str> = state.split('+').collect();
+    let is_lost = |flag: &&str| {
+        ["inconsistent", "stale", "incomplete", "down"].contains(flag) || flag.ends_with("_unfound")
     };
-    let lacks_copies = |word: &&str| ["degraded", "undersized"].contains(word);
-    match &words {
-        words if !words.contains(&"active") || words.iter().any(is_lost) => Some("ceph-data"),
-        words if words.iter().any(lacks_copies) => Some("ceph-copies"),
+    let lacks_replicas = |flag: &&str| ["degraded", "undersized"].contains(flag);
+    match &flags {
+        flags if !flags.contains(&"active") || flags.iter().any(is_lost) => Some("ceph-data"),
+        flags if flags.iter().any(lacks_replicas) => Some("ceph-copies"),
         _ => None,
     }
 }
@@ -278,12 +278,12 @@ fn awaits_replacement(osd: &Value) -> bool {
 /// Returns the hosts of monitors that are out of quorum, and of OSDs that are down or out. Proxmox VE names a monitor
 /// after its node.
 fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) -> Vec<String> {
-    let mut lost = BTreeSet::new();
+    let mut hosts = BTreeSet::new();
     let dump = ceph_json(node, &["mon", "dump", "--format", "json"], timeout);
     let in_quorum = status["quorum_names"].as_array().map(Vec::as_slice).unwrap_or_default();
     let monitors = dump["mons"].as_array().into_iter().flatten().map(|monitor| &monitor["name"]);
-    let names = |value: &Value| value.as_str().map(str::to_owned);
-    lost.extend(monitors.filter(|name| !in_quorum.contains(name)).filter_map(names));
+    let to_name = |value: &Value| value.as_str().map(str::to_owned);
+    hosts.extend(monitors.filter(|name| !in_quorum.contains(name)).filter_map(to_name));
     let is_lost = |osd: &&Value| {
         osd["type"] == "osd" && !awaits_replacement(osd) && (osd["status"] != "up" || osd["reweight"] == 0.0)
     };
@@ -292,9 +292,9 @@ fn lost_hosts(node: &Node, status: &Value, tree: &[Value], timeout: Duration) ->
             let children = host["children"].as_array();
             host["type"] == "host" && children.is_some_and(|children| children.contains(&osd["id"]))
         };
-        lost.extend(tree.iter().find(is_host).and_then(|host| names(&host["name"])));
+        hosts.extend(tree.iter().find(is_host).and_then(|host| to_name(&host["name"])));
     }
-    lost.into_iter().collect()
+    hosts.into_iter().collect()
 }
 
 #[cfg(test)]
@@ -361,19 +361,19 @@ mod tests {
     #[test]
     fn insecure_keys_are_one_finding_that_gives_the_next_step() {
         let unmet = |fake: &Fake| {
-            let found = run(&fake.node(), Selection::default(), Duration::from_secs(15));
-            Vec::from_iter(found.iter().filter(|check| check.is_unmet()).map(Finding::line))
+            let findings = run(&fake.node(), Selection::default(), Duration::from_secs(15));
+            Vec::from_iter(findings.iter().filter(|check| check.is_unmet()).map(Finding::line))
         };
         assert_eq!(unmet(&fake::ceph::member(18).0), [""; 0]);
-        let (fake, answers) = fake::ceph::member(20);
+        let (fake, responses) = fake::ceph::member(20);
         for (step, resolved) in
             [("daemons ", "SERVICE"), ("clients ", "CLIENT"), ("clients-refreshed ", "KEYS")]
         {
             let lines = unmet(&fake);
             assert!(lines.len() == 1 && lines[0].starts_with("[WARNING ceph-keys]"), "{lines:?}");
             assert!(lines[0].contains(&format!("pve_ceph_keys={step}")), "{lines:?}");
-            let mut answers = answers.lock().unwrap();
-            let checks = answers["status"]["health"]["checks"].as_object_mut().unwrap();
+            let mut responses = responses.lock().unwrap();
+            let checks = responses["status"]["health"]["checks"].as_object_mut().unwrap();
             checks.retain(|name, _| !name.starts_with(&format!("AUTH_INSECURE_{resolved}")));
         }
         assert_eq!(unmet(&fake), [""; 0]);
@@ -409,8 +409,8 @@ mod tests {
             assert_eq!(unmet, [id], "{status}");
         }
         // An OSD that is up but out does not need to be started.
-        let out = run_checks(&HEALTHY.replace(r#""num_in_osds":3"#, r#""num_in_osds":2"#), 0);
-        assert!(out[1].hint.contains("ceph osd in ID"), "{out:?}");
+        let osd_out = run_checks(&HEALTHY.replace(r#""num_in_osds":3"#, r#""num_in_osds":2"#), 0);
+        assert!(osd_out[1].hint.contains("ceph osd in ID"), "{osd_out:?}");
         let unresponsive = run_checks("", 1);
         assert!(
             unresponsive[0].is_fatal() && unresponsive[1..].iter().all(|check| check.status == Status::Skipped),

@@ -14,7 +14,7 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let missing: Vec<&str> = view
         .fingerprints
         .iter()
-        .filter(|(_, found)| found.is_none())
+        .filter(|(_, fingerprint)| fingerprint.is_none())
         .map(|(name, _)| name.as_str())
         .collect();
     if view.ca_fingerprint.is_none() {
@@ -23,17 +23,17 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !missing.is_empty() {
         return Finding::failed(format!("no certificate exists for {}", missing.join(", ")), hint);
     }
-    let inspected = node_certificate::check(subject.node, &subject.facts.node, subject.timeout)?;
-    if inspected.is_fatal() {
-        return Ok(inspected);
+    let local_finding = node_certificate::check(subject.node, &subject.facts.node, subject.timeout)?;
+    if local_finding.is_fatal() {
+        return Ok(local_finding);
     }
-    let own = observe::own_certificate(subject.node)?;
+    let own_fingerprint = observe::own_certificate(subject.node)?;
     let address = names::own_address(subject.node)?;
     let timeout = subject.timeout.min(Duration::from_secs(5));
     // The API cannot be checked from here if its access rules exclude its own node.
     if pveproxy::access(subject.node)?.allows_local_connection(address) {
         match api::served_certificate(subject.node, address, timeout) {
-            Ok(served) if Some(served) == own => {}
+            Ok(served) if Some(served) == own_fingerprint => {}
             Ok(served) => {
                 let text = format!("the API on {address} serves {served}, which is not the node's certificate");
                 return Finding::failed(text, hint);
@@ -41,8 +41,8 @@ pub(super) fn certificates(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             Err(error) => return Finding::failed(format!("{error}"), "check the output of systemctl status pveproxy"),
         }
     }
-    if inspected.is_unmet() {
-        return Ok(inspected);
+    if local_finding.is_unmet() {
+        return Ok(local_finding);
     }
     Finding::passed(format!("{} certificates; the API on {address} serves the node's certificate", view.fingerprints.len()))
 }

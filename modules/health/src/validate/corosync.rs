@@ -10,14 +10,14 @@ use super::Subject;
 
 pub(super) fn quorate(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["quorum"])?;
-    let Some(votes) = &subject.facts.quorum else {
+    let Some(quorum) = &subject.facts.quorum else {
         return Finding::failed(
             "corosync does not respond",
             "fix the errors shown by \"journalctl -u corosync\", then run systemctl restart corosync",
         );
     };
-    let text = format!("{} of {} votes, quorum {}", votes.total_votes, votes.expected_votes, votes.quorum);
-    if !votes.quorate {
+    let text = format!("{} of {} votes, quorum {}", quorum.total_votes, quorum.expected_votes, quorum.quorum);
+    if !quorum.quorate {
         return Finding::failed_by(
             format!("no quorum: {text}"),
             "bring the missing nodes online, or repair their links",
@@ -68,25 +68,25 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         );
     }
     let version = subject.cluster.config_version;
-    let local = subject.node.read(LOCAL_CONF)?.unwrap_or_default();
-    let local = CorosyncConf::parse(&local)?;
-    if local.render() != subject.cluster.text {
-        let own = local.config_version().unwrap_or(0);
-        let finding = match own == version {
+    let local_conf = subject.node.read(LOCAL_CONF)?.unwrap_or_default();
+    let local_conf = CorosyncConf::parse(&local_conf)?;
+    if local_conf.render() != subject.cluster.text {
+        let local_version = local_conf.config_version().unwrap_or(0);
+        let finding = match local_version == version {
             true => {
-                format!("{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {own}")
+                format!("{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {local_version}")
             }
-            false => format!("{LOCAL_CONF} has version {own}, but /etc/pve/corosync.conf has version {version}"),
+            false => format!("{LOCAL_CONF} has version {local_version}, but /etc/pve/corosync.conf has version {version}"),
         };
         return Finding::failed(finding, "to update corosync's copy of the file, run systemctl restart pve-cluster");
     }
-    let behind = subject.cluster.outdated_nodes();
-    let behind: Vec<String> =
-        behind.map(|(node, running)| format!("corosync on {} is running with version {running}", node.name)).collect();
-    if !behind.is_empty() {
+    let outdated = subject.cluster.outdated_nodes();
+    let outdated: Vec<String> =
+        outdated.map(|(node, running)| format!("corosync on {} is running with version {running}", node.name)).collect();
+    if !outdated.is_empty() {
         return Finding::failed(
-            format!("corosync.conf has version {version}, but {}", behind.join(", ")),
-            "to make all members reload the file, on any member run corosync-cfgtool -R",
+            format!("corosync.conf has version {version}, but {}", outdated.join(", ")),
+            "to make all members reload the file, run \"corosync-cfgtool -R\" on any member",
         );
     }
     Finding::passed(format!("config version {version}"))

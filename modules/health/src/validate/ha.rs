@@ -51,9 +51,9 @@ pub(super) fn run(
     };
     let views = expected.views.iter().flatten();
     let capacity_of =
-        |view: &View| view.room.clone().unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() });
-    let rooms = views.map(|view| (view.node.clone(), capacity_of(view))).collect();
-    selection.run(&table, &Subject { node, facts, cluster, config: &config, capacities: rooms, timeout })
+        |view: &View| view.capacity.clone().unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() });
+    let capacities = views.map(|view| (view.node.clone(), capacity_of(view))).collect();
+    selection.run(&table, &Subject { node, facts, cluster, config: &config, capacities, timeout })
 }
 
 fn table() -> Vec<Check<CheckFn>> {
@@ -96,10 +96,10 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
         );
     }
     let managed = config.resources.iter().filter(|resource| resource.state() != "ignored");
-    let (mut waiting, mut failed) = (Vec::new(), Vec::new());
+    let (mut unmanaged, mut failed) = (Vec::new(), Vec::new());
     for sid in managed.map(formats::ha_config::Section::sid) {
         match manager.state_of(&sid) {
-            None => waiting.push(sid),
+            None => unmanaged.push(sid),
             Some(state @ ("error" | "recovery")) => failed.push(format!("{sid} ({state})")),
             Some(_) => {}
         }
@@ -112,9 +112,9 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
             cluster.offline(),
         );
     }
-    if !waiting.is_empty() {
+    if !unmanaged.is_empty() {
         return Finding::failed(
-            format!("the HA manager has not picked up {}", waiting.join(", ")),
+            format!("the HA manager has not picked up {}", unmanaged.join(", ")),
             "the manager picks up new resources every 10 s: read \"journalctl -u pve-ha-crm\" on the HA master",
         );
     }
@@ -155,11 +155,11 @@ mod tests {
 
     #[test]
     fn manager_must_be_active_and_manage_every_resource() {
-        let status = |rest: &str, time: u64| format!(r#"{{"master_node":"pve2","timestamp":{time}{rest}}}"#);
+        let status = |extra_fields: &str, timestamp: u64| format!(r#"{{"master_node":"pve2","timestamp":{timestamp}{extra_fields}}}"#);
         let service =
             |state: &str| format!(r#","service_status":{{"ct:100":{{"node":"pve1","state":"{state}"}}}}"#);
         let disarmed = r#","disarm":{"mode":"freeze","state":"disarmed"}"#;
-        for (status, text) in [
+        for (status, expected_text) in [
             (status(&service("started"), NOW), ""),
             (String::new(), "no HA manager"),
             (status(&service("started"), NOW - 130), "no HA manager"),
@@ -168,8 +168,8 @@ mod tests {
             (status(disarmed, NOW), "is disarmed"),
         ] {
             let check = run_checks("ct: 100\n\n", &status, &Expected::default()).remove(0);
-            assert_eq!(check.is_fatal(), !text.is_empty(), "{check:?}");
-            assert!(check.finding.contains(text), "{text}: {check:?}");
+            assert_eq!(check.is_fatal(), !expected_text.is_empty(), "{check:?}");
+            assert!(check.finding.contains(expected_text), "{expected_text}: {check:?}");
         }
     }
 
@@ -192,10 +192,10 @@ mod tests {
 
     #[test]
     fn frozen_resources_of_an_offline_node_are_a_separate_finding() {
-        let check = |home: &str, disarm: &str| {
+        let check = |node_name: &str, disarm: &str| {
             let fake = member();
             fake.machine().online = Some(["pve2".to_owned()].into());
-            let services = format!(r#""service_status":{{"ct:100":{{"node":"{home}","state":"freeze"}}}}"#);
+            let services = format!(r#""service_status":{{"ct:100":{{"node":"{node_name}","state":"freeze"}}}}"#);
             let status = format!(r#"{{"timestamp":{NOW},{services}{disarm}}}"#);
             run_checks_on(&fake, "ct: 100\n\n", &status, &Expected::default()).remove(0)
         };

@@ -14,7 +14,7 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Resul
     match &facts.cluster {
         Some(other) => Finding::failed(
             format!("the node is in cluster {:?}, not in {expected:?}", other.name),
-            "correct cluster_name or the inventory",
+            "correct the option \"cluster_name\" or the inventory",
         ),
         None if !facts.problems.is_empty() => Finding::failed(
             format!("cannot determine the node's cluster: {}", facts.problems.join("; ")),
@@ -29,52 +29,52 @@ pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Resul
 
 /// Returns whether a member is offline and was declared absent.
 pub(super) fn is_known_offline(subject: &Subject<'_>, name: &str) -> bool {
-    let is_off = |node: &formats::facts::ClusterNode| node.name == name && node.online != Some(true);
-    subject.expected.absent.iter().any(|absent| absent == name) && subject.cluster.nodes.iter().any(is_off)
+    let is_offline = |node: &formats::facts::ClusterNode| node.name == name && node.online != Some(true);
+    subject.expected.known_offline.iter().any(|absent| absent == name) && subject.cluster.nodes.iter().any(is_offline)
 }
 
 /// Checks that exactly the expected nodes are configured and online.
 pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["quorum"])?;
-    let listed: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
+    let configured_names: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     let mut problems = Vec::new();
-    let mut about = Vec::new();
-    let mut report = |what: &str, names: Vec<&str>| {
+    let mut affected_nodes = Vec::new();
+    let mut report = |label: &str, names: Vec<&str>| {
         if !names.is_empty() {
-            about.extend(names.iter().map(|name| (*name).to_owned()));
-            problems.push(format!("{what}: {}", names.join(", ")));
+            affected_nodes.extend(names.iter().map(|name| (*name).to_owned()));
+            problems.push(format!("{label}: {}", names.join(", ")));
         }
     };
     if let Some(names) = &subject.expected.nodes {
         let expected: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        report("missing from the node list", expected.difference(&listed).copied().collect());
-        report("in the node list but not expected", listed.difference(&expected).copied().collect());
+        report("missing from the node list", expected.difference(&configured_names).copied().collect());
+        report("in the node list but not expected", configured_names.difference(&expected).copied().collect());
     }
     let nodes = || subject.cluster.nodes.iter();
     let offline = || nodes().filter(|node| node.online != Some(true)).map(|node| node.name.as_str());
     report("offline", offline().filter(|name| !is_known_offline(subject, name)).collect());
     let is_online_in_pmxcfs = |name: &str| subject.facts.pmxcfs.online.iter().any(|online| online == name);
-    let hidden = nodes().filter(|node| node.online == Some(true) && !is_online_in_pmxcfs(&node.name));
-    report("online in corosync but not in pmxcfs", hidden.map(|node| node.name.as_str()).collect());
-    if let Some(count) = subject.expected.count.filter(|count| *count != listed.len()) {
-        problems.push(format!("the cluster has {} nodes instead of the expected {count}", listed.len()));
+    let missing_in_pmxcfs = nodes().filter(|node| node.online == Some(true) && !is_online_in_pmxcfs(&node.name));
+    report("online in corosync but not in pmxcfs", missing_in_pmxcfs.map(|node| node.name.as_str()).collect());
+    if let Some(count) = subject.expected.node_count.filter(|count| *count != configured_names.len()) {
+        problems.push(format!("the cluster has {} nodes instead of the expected {count}", configured_names.len()));
     }
-    let off: Vec<&str> = offline().collect();
-    match (problems.is_empty(), off.is_empty()) {
-        (true, true) => return Finding::passed(format!("{} nodes, all online", listed.len())),
+    let offline_names: Vec<&str> = offline().collect();
+    match (problems.is_empty(), offline_names.is_empty()) {
+        (true, true) => return Finding::passed(format!("{} nodes, all online", configured_names.len())),
         (true, false) => {
             return Finding::warned(
-                format!("offline as expected: {}", off.join(", ")),
+                format!("offline as expected: {}", offline_names.join(", ")),
                 "once the node is back online, run sddc.pve.site to update its corosync.conf",
             );
         }
         _ => {}
     }
-    let about = if problems.len() == 1 { about } else { Vec::new() };
+    let affected_nodes = if problems.len() == 1 { affected_nodes } else { Vec::new() };
     Finding::failed_by(
         problems.join("; "),
         "bring the nodes online, join them, or remove them from the cluster",
-        about,
+        affected_nodes,
     )
 }
 
@@ -95,16 +95,16 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     };
     let mut problems: Vec<String> =
         expected.difference(&configured).map(|number| format!("link {number} is not configured")).collect();
-    let own = subject.cluster.nodes.iter().find(|node| node.name == subject.facts.node);
-    for (number, address) in own.iter().flat_map(|node| &node.links) {
+    let own_entry = subject.cluster.nodes.iter().find(|node| node.name == subject.facts.node);
+    for (number, address) in own_entry.iter().flat_map(|node| &node.links) {
         // `pvecm create` accepts an address that the node does not have, and corosync runs with it.
-        let is_local = subject.facts.addresses.iter().any(|own| addresses_equal(&own.address, address));
+        let is_local = subject.facts.addresses.iter().any(|local| addresses_equal(&local.address, address));
         if !is_local && address.parse::<IpAddr>().is_ok() {
             problems.push(format!("link {number} uses {address}, which is not an address of this node"));
         }
     }
     let has_local_problem = !problems.is_empty();
-    let mut about = BTreeSet::new();
+    let mut affected_nodes = BTreeSet::new();
     for number in expected.intersection(&configured) {
         let link = subject.facts.links.iter().find(|link| link.number == *number);
         for other in &others {
@@ -112,7 +112,7 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             if !peer.is_some_and(|peer| peer.connected) {
                 let status = peer.map_or("not reported by corosync", |peer| peer.status.as_str());
                 problems.push(format!("link {number} to {} is {status}", other.name));
-                about.extend((!has_local_problem).then(|| other.name.clone()));
+                affected_nodes.extend((!has_local_problem).then(|| other.name.clone()));
             }
         }
     }
@@ -123,7 +123,7 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         problems.join("; "),
         "bring the node or its link up, and open UDP port 5405 plus the link number on both sides; pve_link_probe \
          shows which direction is blocked",
-        about.into_iter().collect(),
+        affected_nodes.into_iter().collect(),
     )
 }
 
@@ -131,18 +131,18 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 /// address for as long as it runs.
 pub(super) fn announced_address(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     subject.facts.ensure_known(&["addresses"])?;
-    let is_address = |candidate: &&String| candidate.parse::<IpAddr>().is_ok();
-    let Some(candidate) = subject.facts.pmxcfs.address.as_ref().filter(is_address) else {
+    let is_address = |announced: &&String| announced.parse::<IpAddr>().is_ok();
+    let Some(announced) = subject.facts.pmxcfs.address.as_ref().filter(is_address) else {
         return Finding::skipped("pmxcfs does not announce an address");
     };
-    if subject.facts.addresses.iter().any(|own| addresses_equal(&own.address, candidate)) {
-        return Finding::passed(candidate.clone());
+    if subject.facts.addresses.iter().any(|local| addresses_equal(&local.address, announced)) {
+        return Finding::passed(announced.clone());
     }
-    let own: Vec<&str> = subject.facts.addresses.iter().map(|own| own.address.as_str()).collect();
+    let local_addresses: Vec<&str> = subject.facts.addresses.iter().map(|local| local.address.as_str()).collect();
     Finding::failed(
         format!(
-            "pmxcfs announces {candidate} for this node, but that is not one of the node's addresses ({})",
-            own.join(", ")
+            "pmxcfs announces {announced} for this node, but that is not one of the node's addresses ({})",
+            local_addresses.join(", ")
         ),
         "run sddc.pve.recover, or correct /etc/hosts on this node and then run systemctl restart pve-cluster",
     )

@@ -30,9 +30,9 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Runs the check against the next online member. Returns `None` if no other member is online.
 pub(super) fn run(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Finding>> {
     let online = &facts.pmxcfs.online;
-    let own = online.iter().position(|name| *name == facts.node)?;
-    let next = online.iter().cycle().nth(own + 1).filter(|next| **next != facts.node)?;
-    Some(try_login(node, facts, next))
+    let own_index = online.iter().position(|name| *name == facts.node)?;
+    let next_member = online.iter().cycle().nth(own_index + 1).filter(|next_member| **next_member != facts.node)?;
+    Some(try_login(node, facts, next_member))
 }
 
 fn try_login(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Finding> {
@@ -49,24 +49,24 @@ fn try_login(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Findi
 /// Returns the problem that prevents migration, if any, and its remedy. If a migration network is configured, Proxmox
 /// VE uses the announced address only to query the target's address in that network.
 fn find_problem(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Option<(String, String)>> {
-    let (own, other) =
+    let (source_address, target_address) =
         (facts.pmxcfs.address.as_deref().unwrap_or_default(), member_ssh::address(node, name)?);
     let Some(network) = migration::network(node)? else {
-        return Ok(diagnose(&log_in(node, name, &other, &settings_command(own, &other)?)?, name));
+        return Ok(diagnose(&log_in(node, name, &target_address, &settings_command(source_address, &target_address)?)?, name));
     };
-    let output = log_in(node, name, &other, "ip -json address")?;
-    let Some(listed) = output.stdout.strip_prefix(&format!("{MARKER}\n")) else {
+    let output = log_in(node, name, &target_address, "ip -json address")?;
+    let Some(address_json) = output.stdout.strip_prefix(&format!("{MARKER}\n")) else {
         return Ok(diagnose(&output, name));
     };
     let in_network =
-        |all: &[Address]| all.iter().map(|one| one.address.clone()).find(|one| network.contains(one));
-    let Some(other) = in_network(&network::parse(listed)?) else {
+        |addresses: &[Address]| addresses.iter().map(|entry| entry.address.clone()).find(|entry| network.contains(entry));
+    let Some(target_address) = in_network(&network::parse(address_json)?) else {
         let hint = "assign it an address in that network, or correct pve_migration_network".to_owned();
         return Ok(Some((format!("that node has no address in the migration network {network}"), hint)));
     };
-    let own = in_network(&facts.addresses).unwrap_or_else(|| own.to_owned());
-    let found = diagnose(&log_in(node, name, &other, &settings_command(&own, &other)?)?, name);
-    Ok(found.map(|(problem, hint)| (format!("in the migration network, {problem}"), hint)))
+    let source_address = in_network(&facts.addresses).unwrap_or_else(|| source_address.to_owned());
+    let diagnosis = diagnose(&log_in(node, name, &target_address, &settings_command(&source_address, &target_address)?)?, name);
+    Ok(diagnosis.map(|(problem, hint)| (format!("in the migration network, {problem}"), hint)))
 }
 
 /// Builds the command that makes sshd print its settings for this connection. The arguments are parsed so that only IP
@@ -76,17 +76,17 @@ fn settings_command(from: &str, to: &str) -> anyhow::Result<String> {
     Ok(format!("/usr/sbin/sshd -T -C {}", sshd::connection_spec(&from.to_string(), &to.to_string())))
 }
 
-fn log_in(node: &Node, name: &str, address: &str, line: &str) -> anyhow::Result<Output> {
-    let attempt = || member_ssh::run_at(node, name, address, &[&format!("echo {MARKER}; {line}")], LOGIN_TIMEOUT);
+fn log_in(node: &Node, name: &str, address: &str, command: &str) -> anyhow::Result<Output> {
+    let attempt = || member_ssh::run_at(node, name, address, &[&format!("echo {MARKER}; {command}")], LOGIN_TIMEOUT);
     // Retry once, because sshd drops connections at random under load and while it reloads.
     match attempt()? {
-        first if first.code == Some(SSH_FAILED) => attempt(),
-        first => Ok(first),
+        first_attempt if first_attempt.code == Some(SSH_FAILED) => attempt(),
+        first_attempt => Ok(first_attempt),
     }
 }
 
 fn diagnose(output: &Output, name: &str) -> Option<(String, String)> {
-    let Some((before, settings)) = output.stdout.split_once(&format!("{MARKER}\n")) else {
+    let Some((login_output, settings)) = output.stdout.split_once(&format!("{MARKER}\n")) else {
         let hint = match output.tail() {
             text if text.contains("Host key verification failed")
                 || text.contains("no matching host key") =>
@@ -106,10 +106,10 @@ fn diagnose(output: &Output, name: &str) -> Option<(String, String)> {
             hint,
         ));
     };
-    if !before.is_empty() {
-        let first = before.trim().lines().next().unwrap_or_default();
+    if !login_output.is_empty() {
+        let first_line = login_output.trim().lines().next().unwrap_or_default();
         let hint = format!("change /root/.bashrc on {name} so that it prints only in interactive shells");
-        return Some((format!("the root login prints {first:?}, which breaks the tunnel"), hint));
+        return Some((format!("the root login prints {first_line:?}, which breaks the tunnel"), hint));
     }
     let setting = sshd::parse(settings).forwarding_restriction?;
     let hint = format!(
@@ -164,11 +164,11 @@ mod tests {
             );
             fake.write("/etc/pve/datacenter.cfg", format!("migration: secure,network={network}\n"));
             fake.on(|_, cmd| {
-                let listed =
+                let address_json =
                     r#"[{"ifname": "nic1", "addr_info": [{"local": "10.89.0.11", "prefixlen": 24}]}]"#;
                 let (code, stdout) = match cmd.args.contains(&"root@10.89.0.11".to_owned()) {
                     true => (SSH_FAILED, String::new()),
-                    false => (0, format!("{MARKER}\n{listed}\n")),
+                    false => (0, format!("{MARKER}\n{address_json}\n")),
                 };
                 (cmd.program == "ssh").then_some(Ok(Output {
                     code: Some(code),

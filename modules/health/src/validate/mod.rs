@@ -5,7 +5,7 @@ mod agreement;
 mod ceph;
 mod certificates;
 mod corosync;
-mod former;
+mod former_members;
 mod ha;
 mod members;
 mod migration;
@@ -67,9 +67,9 @@ pub struct Expected {
     /// The names of all nodes. Defaults to the node list in corosync.conf.
     pub nodes: Option<Vec<String>>,
     /// Members that are known to be powered off.
-    pub absent: Vec<String>,
+    pub known_offline: Vec<String>,
     /// The expected number of nodes.
-    pub count: Option<usize>,
+    pub node_count: Option<usize>,
     /// The numbers of the required links. Defaults to the configured links.
     pub links: Option<Vec<u8>>,
     /// The other members' views. If this is `None`, no comparison is made.
@@ -144,7 +144,7 @@ fn inspect_with_nonce(node: &Node, expected: &Expected, timeout: Duration, earli
         _ => None,
     };
     let view =
-        View::of(node, &facts, &expected.cluster_name).map(|view| view.map(|view| View { nonce, ..view }));
+        View::from_facts(node, &facts, &expected.cluster_name).map(|view| view.map(|view| View { nonce, ..view }));
     let selection = expected.selection();
     let checks = match facts.cluster.as_ref().filter(|cluster| cluster.name == expected.cluster_name) {
         None => vec![selection.evaluate(&IN_CLUSTER, members::not_in_cluster(&facts, &expected.cluster_name))],
@@ -163,9 +163,9 @@ fn inspect_with_nonce(node: &Node, expected: &Expected, timeout: Duration, earli
     Inspection { facts, view: view.ok().flatten(), checks }
 }
 
-/// Adds the check that guests can migrate to the next member. It is not part of every inspection because waiting would
-/// not help. A cluster can be formed successfully without supporting migration, so a failure is an error only in a
-/// report.
+/// Adds the check that guests can migrate to the next member. The check is not part of every inspection, because
+/// retrying would not help. A cluster can be formed successfully without supporting migration, so a failure is an error
+/// only in a report.
 pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspection: &mut Inspection) {
     let (selection, mut check) = (expected.selection(), migration::CHECK);
     if !is_report {
@@ -174,33 +174,33 @@ pub fn add_migration(node: &Node, expected: &Expected, is_report: bool, inspecti
     let is_quorate = inspection.view.is_some() && inspection.facts.pmxcfs.quorate == Some(true);
     // A member that compares views already ran this check when it produced its own view.
     if is_quorate && expected.views.is_none() && !selection.skips_all(&[check]) {
-        inspection.checks.extend(migration::run(node, &inspection.facts).map(|found| selection.evaluate(&check, found)));
+        inspection.checks.extend(migration::run(node, &inspection.facts).map(|result| selection.evaluate(&check, result)));
     }
 }
 
-/// Adds the check that this node's guests have recent backups. It is not part of every inspection because querying the
-/// storages takes seconds, and waiting would not help.
+/// Adds the check that this node's guests have recent backups. The check is not part of every inspection, because
+/// querying the storages takes seconds and retrying would not help.
 pub fn add_backups(node: &Node, expected: &Expected, inspection: &mut Inspection) {
     let selection = expected.selection();
     if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[overdue::CHECK]) {
         inspection.checks
-            .extend(overdue::check_guests(node, &inspection.facts).map(|found| selection.evaluate(&overdue::CHECK, found)));
+            .extend(overdue::check_guests(node, &inspection.facts).map(|result| selection.evaluate(&overdue::CHECK, result)));
     }
 }
 
-/// Adds the check of this node's replication jobs. It is not part of every inspection because a failed job is not
-/// retried until minutes later.
+/// Adds the check of this node's replication jobs. The check is not part of every inspection, because a failed job is
+/// not retried until minutes later.
 pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspection) {
     let (selection, check) = (expected.selection(), replication::CHECK);
     if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
         inspection.checks
-            .extend(replication::run(node, &inspection.facts.node).map(|found| selection.evaluate(&check, found)));
+            .extend(replication::run(node, &inspection.facts.node).map(|result| selection.evaluate(&check, result)));
     }
 }
 
 /// Adds this node's storages and replicas to its view. They are needed to determine where HA guests can start.
 pub fn add_capacity(node: &Node, inspection: &mut Inspection, timeout: Duration) {
-    if let Some(capacity) = inspection.view.as_mut().and_then(|view| view.room.as_mut()) {
+    if let Some(capacity) = inspection.view.as_mut().and_then(|view| view.capacity.as_mut()) {
         add_storages(node, &mut inspection.facts, timeout);
         *capacity = (&inspection.facts).into();
     }
@@ -218,8 +218,8 @@ pub struct WaitResult {
 }
 
 /// Polls until all checks pass and the members and links have been unchanged for `stable_for`, or until the deadline
-/// passes. Returns the last inspection in either case. Time before the first inspection counts if corosync's log covers
-/// it.
+/// passes. Returns the last inspection in either case. Time before the first inspection counts towards `stable_for` if
+/// corosync's log covers that period.
 pub fn wait_until_healthy(
     node: &Node,
     expected: &Expected,
@@ -228,23 +228,23 @@ pub fn wait_until_healthy(
 ) -> anyhow::Result<WaitResult> {
     // The inspection at the deadline is the one that is reported, so it must also allow enough time for commands on a
     // busy node.
-    let (shortest, longest) = (Duration::from_secs(5), Duration::from_secs(10));
-    let (mut last, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
-    let waited = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
-        let timeout = deadline.remaining(node).clamp(shortest, longest);
+    let (min_timeout, max_timeout) = (Duration::from_secs(5), Duration::from_secs(10));
+    let (mut last_inspection, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
+    let wait_result = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
+        let timeout = deadline.remaining(node).clamp(min_timeout, max_timeout);
         // A nonce written while the cluster was unhealthy may not have reached the other members.
-        let earlier_nonce = last.take().filter(Inspection::is_healthy).and_then(|inspection| inspection.view?.nonce);
-        let observed = inspect_with_nonce(node, expected, timeout, earlier_nonce);
+        let earlier_nonce = last_inspection.take().filter(Inspection::is_healthy).and_then(|inspection| inspection.view?.nonce);
+        let current = inspect_with_nonce(node, expected, timeout, earlier_nonce);
         attempts += 1;
-        let is_healthy = observed.is_healthy();
-        let since = if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
+        let is_healthy = current.is_healthy();
+        let healthy_start = if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
         if !is_healthy {
             healthy_since = None;
         }
         let is_stable = || {
             let members =
-                observed.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
-            node.monotonic().saturating_sub(since) >= stable_for
+                current.facts.quorum.as_ref().map(|quorum| quorum.members.as_slice()).unwrap_or_default();
+            node.monotonic().saturating_sub(healthy_start) >= stable_for
                 || corosync_log::stays_unchanged(
                     node,
                     members,
@@ -253,17 +253,17 @@ pub fn wait_until_healthy(
                     timeout,
                 )
         };
-        let is_done = observed.is_final() || (is_healthy && is_stable());
-        last = Some(observed);
+        let is_done = current.is_final() || (is_healthy && is_stable());
+        last_inspection = Some(current);
         Ok(if is_done { Progress::Done(()) } else { Progress::Pending(String::new()) })
     });
-    match last {
+    match last_inspection {
         Some(inspection) => {
-            let is_unverified = waited.is_err() && inspection.is_healthy();
+            let is_unverified = wait_result.is_err() && inspection.is_healthy();
             Ok(WaitResult { inspection, attempts, is_unverified })
         }
         // This happens only if the wait itself failed before the first inspection.
-        None => waited.and_then(|()| anyhow::bail!("the cluster was never inspected: please report this as a bug")),
+        None => wait_result.and_then(|()| anyhow::bail!("the cluster was never inspected: please report this as a bug")),
     }
 }
 

@@ -17,9 +17,9 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     if subject.expected.is_read_only {
         return Finding::skipped("check mode does not allow writes");
     }
-    let limit = Deadline::after(subject.node, Duration::from_secs(2));
+    let deadline = Deadline::after(subject.node, Duration::from_secs(2));
     let name = format!("sddc-pve-validate-{}", subject.facts.node);
-    match ClusterLock::acquire(subject.node, &name, limit) {
+    match ClusterLock::acquire(subject.node, &name, deadline) {
         Ok(_lock) => {
             // /etc/pve may have just become writable again, so release the locks that finished operations could not
             // remove.
@@ -99,16 +99,16 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         );
     }
     // A node that is online reports this itself.
-    let mut waiting = node.list(outage::failback::HELD_FAILBACK)?;
-    waiting.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
-    if !waiting.is_empty() {
+    let mut awaited_nodes = node.list(outage::failback::HELD_FAILBACK)?;
+    awaited_nodes.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
+    if !awaited_nodes.is_empty() {
         let hint = format!(
             "run sddc.pve.start once that node is fully restored. If the node will not return, enable failback and \
              remove {}",
             outage::failback::HELD_FAILBACK
         );
         return Finding::failed(
-            format!("failback is disabled for HA resources that are waiting for {}", waiting.join(", ")),
+            format!("failback is disabled for HA resources that are waiting for {}", awaited_nodes.join(", ")),
             hint,
         );
     }
@@ -116,7 +116,7 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 }
 
 pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let own = &subject.facts.node;
+    let own_name = &subject.facts.node;
     if !subject.node.is_pmxcfs_mounted() {
         return Finding::skipped("/etc/pve is not mounted");
     }
@@ -124,7 +124,7 @@ pub(super) fn sdn_loaded(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         true => Finding::failed(
             "this node has not loaded the applied SDN configuration, so guests on VNets may not start here",
             format!(
-                "run \"pvesh set /nodes/{own}/network\". This also applies the node's pending network changes, but \
+                "run \"pvesh set /nodes/{own_name}/network\". This also applies the node's pending network changes, but \
                  not pending SDN changes"
             ),
         ),
@@ -143,9 +143,9 @@ pub(super) fn time_synchronised(subject: &Subject<'_>) -> anyhow::Result<Finding
 
 pub(super) fn clocks_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let nodes = &subject.cluster.nodes;
-    let own = nodes.iter().position(|node| node.name == subject.facts.node).unwrap_or(0);
-    let ring = nodes.iter().cycle().skip(own + 1).take(nodes.len().saturating_sub(1));
-    let peers: Vec<(&str, IpAddr)> = ring
+    let own_index = nodes.iter().position(|node| node.name == subject.facts.node).unwrap_or(0);
+    let other_nodes = nodes.iter().cycle().skip(own_index + 1).take(nodes.len().saturating_sub(1));
+    let peers: Vec<(&str, IpAddr)> = other_nodes
         .filter(|node| node.online == Some(true))
         .filter_map(|node| Some((node.name.as_str(), node.links.values().next()?.parse().ok()?)))
         .collect();

@@ -4,7 +4,7 @@
 use formats::check::Check;
 use formats::finding::Finding;
 
-use super::{Subject, agreement, certificates, corosync, former, members, system};
+use super::{Subject, agreement, certificates, corosync, former_members, members, system};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -91,13 +91,13 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "no-former-members",
         "No files or authorised keys remain of nodes that are no longer in the cluster.",
         "Move any guest configurations to a member, then run `remove` for the former node.",
-        former::no_former_members,
+        former_members::no_former_members,
     ),
     Check::warning(
         "root-keys-linked",
         "C(/root/.ssh/authorized_keys) is a symbolic link to the cluster's shared file.",
         "Run `trust`. If the link points to a different file, delete the link first.",
-        former::root_keys_linked,
+        former_members::root_keys_linked,
     ),
     Check::warning(
         "guests-released",

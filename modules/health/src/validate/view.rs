@@ -44,7 +44,7 @@ pub struct View {
     /// The names of the nodes in the corosync membership.
     pub members: Vec<String>,
     /// Address of each node on each link.
-    pub rings: BTreeMap<String, BTreeMap<u8, String>>,
+    #[serde(rename = "rings")] pub link_addresses: BTreeMap<String, BTreeMap<u8, String>>,
     /// Fingerprint of the cluster CA.
     pub ca_fingerprint: Option<String>,
     /// Fingerprint of each node's own certificate.
@@ -56,12 +56,12 @@ pub struct View {
     /// Memory that is still available for guests, in MiB. This differs between nodes.
     pub memory_available: Option<u64>,
     /// The node's capacity for guests, if the cluster has HA resources. This differs between nodes.
-    pub room: Option<NodeCapacity>,
+    #[serde(rename = "room")] pub capacity: Option<NodeCapacity>,
 }
 
 impl View {
     /// Builds this node's view. Returns `None` if the node is not in a cluster with that name.
-    pub fn of(node: &Node, facts: &NodeFacts, cluster_name: &str) -> anyhow::Result<Option<Self>> {
+    pub fn from_facts(node: &Node, facts: &NodeFacts, cluster_name: &str) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == cluster_name) else {
             return Ok(None);
         };
@@ -73,12 +73,12 @@ impl View {
             .collect();
         members.sort();
         let mut fingerprints = BTreeMap::new();
-        for listed in &cluster.nodes {
-            let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", listed.name);
+        for member in &cluster.nodes {
+            let path = format!("/etc/pve/nodes/{}/pve-ssl.pem", member.name);
             let pem = node.read(&path)?;
             let fingerprint =
                 pem.map(|pem| certificate::fingerprint_of_pem(&pem).context(path)).transpose()?;
-            fingerprints.insert(listed.name.clone(), fingerprint);
+            fingerprints.insert(member.name.clone(), fingerprint);
         }
         Ok(Some(Self {
             node: facts.node.clone(),
@@ -86,13 +86,13 @@ impl View {
             config_version: cluster.config_version,
             digest: cluster.digest.clone(),
             members,
-            rings: cluster.nodes.iter().map(|node| (node.name.clone(), node.links.clone())).collect(),
+            link_addresses: cluster.nodes.iter().map(|node| (node.name.clone(), node.links.clone())).collect(),
             ca_fingerprint: facts.ca_fingerprint.clone(),
             fingerprints,
             pve_digest: pve_digest(node)?,
             nonce: None,
             memory_available: facts.memory_available,
-            room: (!facts.ha.resources.is_empty()).then(|| facts.into()),
+            capacity: (!facts.ha.resources.is_empty()).then(|| facts.into()),
         }))
     }
 
@@ -103,12 +103,12 @@ impl View {
             ("config version", self.config_version == other.config_version),
             ("corosync.conf", self.digest == other.digest),
             ("members", self.members == other.members),
-            ("addresses", self.rings == other.rings),
+            ("addresses", self.link_addresses == other.link_addresses),
             ("CA", self.ca_fingerprint == other.ca_fingerprint),
             ("certificates", self.fingerprints == other.fingerprints),
             ("contents of /etc/pve", self.pve_digest == other.pve_digest),
         ];
-        parts.into_iter().filter(|(_, same)| !same).map(|(what, _)| what).collect()
+        parts.into_iter().filter(|(_, is_equal)| !is_equal).map(|(label, _)| label).collect()
     }
 }
 
@@ -120,13 +120,13 @@ fn nonce_path(name: &str) -> String {
 /// Writes a new nonce for the other members to read. Returns `None` if /etc/pve is not writable, which a separate check
 /// reports.
 pub(super) fn write_nonce(node: &Node, name: &str) -> Option<String> {
-    let since = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    let nonce = format!("{}-{}", since.as_nanos(), std::process::id());
+    let since_epoch = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    let nonce = format!("{}-{}", since_epoch.as_nanos(), std::process::id());
     let path = node.path(&nonce_path(name));
     node.create_private_dir(NONCES).ok()?;
     // Keep the nonces of the last few runs, so that a concurrent validation still finds its own.
-    let before = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
-    let lines: Vec<&str> = std::iter::once(nonce.as_str()).chain(before.lines()).take(NONCES_KEPT).collect();
+    let previous_nonces = node.read(&nonce_path(name)).ok()?.unwrap_or_default();
+    let lines: Vec<&str> = std::iter::once(nonce.as_str()).chain(previous_nonces.lines()).take(NONCES_KEPT).collect();
     // An atomic rename is unnecessary: the file is small, is rewritten on every run, and has only one node writing to
     // it.
     fs::write(path, format!("{}\n", lines.join("\n"))).ok()?;
@@ -205,14 +205,14 @@ mod tests {
     #[test]
     fn volatile_files_do_not_affect_the_digest() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
-        let before = pve_digest(&fake.node()).unwrap();
+        let previous_nonces = pve_digest(&fake.node()).unwrap();
         fake.write("/etc/pve/nodes/pve1/lrm_status", "{}");
         fake.write("/etc/pve/nodes/pve1/lrm_status.tmp.1234", "{");
         fake.write("/etc/pve/nodes/pve1/lxc/101.conf", "lock: backup");
         fake.write("/etc/pve/ha/resources.cfg", "ct: 101");
         fake.write("/etc/pve/priv/sddc-pve/ha-disarmed", "");
-        assert_eq!(pve_digest(&fake.node()).unwrap(), before);
+        assert_eq!(pve_digest(&fake.node()).unwrap(), previous_nonces);
         fake.write("/etc/pve/nodes/pve1/lrm_status.old", "{}");
-        assert_ne!(pve_digest(&fake.node()).unwrap(), before);
+        assert_ne!(pve_digest(&fake.node()).unwrap(), previous_nonces);
     }
 }

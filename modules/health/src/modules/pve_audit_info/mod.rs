@@ -18,36 +18,36 @@ pub static MODULE: Module =
 pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure> {
     let steps = Steps::start(node);
     names::ensure_root(node)?;
-    let mut found = log::read(node)?;
-    let msg = summary(&found);
-    let surplus = found.entries.len().saturating_sub(args.count);
-    found.entries.drain(..surplus);
+    let mut audit_log = log::read(node)?;
+    let msg = summary(&audit_log);
+    let surplus = audit_log.entries.len().saturating_sub(args.count);
+    audit_log.entries.drain(..surplus);
     Ok(Outcome::unchanged(msg)
-        .with("ok", found.ok)
-        .with("lines", found.lines)
-        .with("is_complete", found.is_complete)
-        .with("findings", found.findings)
-        .with("files", found.files)
-        .with("entries", found.entries)
+        .with("ok", audit_log.ok)
+        .with("lines", audit_log.lines)
+        .with("is_complete", audit_log.is_complete)
+        .with("findings", audit_log.findings)
+        .with("files", audit_log.files)
+        .with("entries", audit_log.entries)
         .with("elapsed", steps.elapsed(node)))
 }
 
 /// Implements `pve audit verify`. Prints the result and returns whether the audit log is intact.
 pub fn verify(node: &Node) -> anyhow::Result<bool> {
     names::ensure_root(node)?;
-    let found = log::read(node)?;
-    println!("{}", summary(&found));
-    found.findings.iter().for_each(|finding| println!("- {finding}"));
-    Ok(found.ok)
+    let audit_log = log::read(node)?;
+    println!("{}", summary(&audit_log));
+    audit_log.findings.iter().for_each(|finding| println!("- {finding}"));
+    Ok(audit_log.ok)
 }
 
-fn summary(found: &log::AuditLog) -> String {
-    let files = found.files.len();
-    let coverage = if found.is_complete { "the log is complete" } else { "older lines were rotated out" };
-    match (found.lines, found.ok) {
+fn summary(audit_log: &log::AuditLog) -> String {
+    let files = audit_log.files.len();
+    let coverage = if audit_log.is_complete { "the log is complete" } else { "older lines were rotated out" };
+    match (audit_log.lines, audit_log.ok) {
         (0, true) => "no operations have been recorded on this node".to_owned(),
         (lines, true) => format!("{lines} lines in {files} files, with an intact hash chain; {coverage}"),
-        (lines, false) => format!("{lines} lines in {files} files, {} problems found", found.findings.len()),
+        (lines, false) => format!("{lines} lines in {files} files, {} problems found", audit_log.findings.len()),
     }
 }
 
@@ -67,19 +67,19 @@ mod tests {
             append(&fake.node(), Entry { operation: operation.into(), ..Entry::default() }).unwrap();
         }
         let call_module = || fields(run_module(run, &fake.node(), &invocation(&MODULE, json!({"count": 2}))));
-        let found = call_module();
+        let result = call_module();
         assert_eq!(
-            (&found["ok"], &found["lines"], &found["changed"]),
+            (&result["ok"], &result["lines"], &result["changed"]),
             (&json!(true), &json!(3), &json!(false))
         );
-        let shown: Vec<_> =
-            found["entries"].as_array().unwrap().iter().map(|entry| &entry["operation"]).collect();
-        assert_eq!(shown, ["admit", "join"]);
+        let operations: Vec<_> =
+            result["entries"].as_array().unwrap().iter().map(|entry| &entry["operation"]).collect();
+        assert_eq!(operations, ["admit", "join"]);
         assert!(verify(&fake.node()).unwrap());
         let text = fake.machine().read(LOG).replace("create", "nothing");
         fake.write(LOG, text);
-        let found = call_module();
-        assert_eq!(found["ok"], false, "{found:?}");
+        let result = call_module();
+        assert_eq!(result["ok"], false, "{result:?}");
         assert!(!verify(&fake.node()).unwrap());
     }
 }

@@ -34,7 +34,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     }
     let hosts: Vec<Host> = args.hosts.into_iter().map(Host::from).collect();
     let nodes = hosts::nodes(&hosts, &args.cluster_name);
-    let mut seen: Vec<NodeObservation> =
+    let mut observations: Vec<NodeObservation> =
         hosts.iter().zip(&nodes).map(|(host, node)| observation_of(host, node, args.seen.get(&host.host))).collect();
     let expected = Expected {
         cluster_name: args.cluster_name.clone(),
@@ -49,26 +49,26 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         is_read_only: is_check,
         ..Expected::default()
     };
-    compare_views(node, &mut seen, &expected, Duration::from_secs(args.timeout))?;
+    compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;
 
-    let problems = causes::problems(&seen, &args.ignore);
+    let problems = causes::problems(&observations, &args.ignore);
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
-    let mut shown = causes::lines(&problems, seen.iter().filter(|node| node.facts.is_some()).count());
+    let mut display_lines = causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
     let cluster = &args.cluster_name;
     if errors > 0 && !args.report_only {
         let count = if errors == 1 { "1 problem".to_owned() } else { format!("{errors} problems") };
         let msg = format!("{cluster} is not healthy: {count}, see above");
-        return Err(Failure::new(msg).with("shown", shown.join("\n")));
+        return Err(Failure::new(msg).with("shown", display_lines.join("\n")));
     }
     let msg = match errors {
-        0 => format!("{cluster} is healthy: {}", describe_size(&seen)),
+        0 => format!("{cluster} is healthy: {}", describe_size(&observations)),
         _ => format!("{cluster} is not healthy"),
     };
-    shown.push(msg.clone());
+    display_lines.push(msg.clone());
     let outcome = Outcome::unchanged(msg).with("ok", errors == 0).with("findings", &problems);
-    let outcome = outcome.with("checks", checks(&seen)).with("passed", passed(&seen));
+    let outcome = outcome.with("checks", checks_by_node(&observations)).with("passed", passing_nodes(&observations));
     let outcome = outcome.with_fields(pve_inventory_info::result_fields(&hosts, &nodes));
-    Ok(if args.report_only { outcome } else { outcome.with("shown", shown.join("\n")) })
+    Ok(if args.report_only { outcome } else { outcome.with("shown", display_lines.join("\n")) })
 }
 
 /// Combines a host's inventory entry with the result of its own validation.
@@ -86,45 +86,45 @@ fn observation_of(host: &Host, node: &DesiredNode, report: Option<&HostReport>) 
 }
 
 /// Compares the views of all members, and adds the results to this member's checks.
-fn compare_views(node: &Node, seen: &mut [NodeObservation], expected: &Expected, timeout: Duration) -> anyhow::Result<()> {
+fn compare_views(node: &Node, observations: &mut [NodeObservation], expected: &Expected, timeout: Duration) -> anyhow::Result<()> {
     let is_member = |facts: &NodeFacts| {
         facts.cluster.as_ref().is_some_and(|cluster| cluster.name == expected.cluster_name)
     };
-    let own = names::own_name(node)?;
+    let own_name = names::own_name(node)?;
     let is_own =
-        |observation: &&mut NodeObservation| observation.facts.as_ref().is_some_and(|facts| facts.node == own && is_member(facts));
-    let all_responded = seen.iter().all(|node| node.facts.is_some());
-    let Some(here) = seen.iter_mut().find(is_own) else { return Ok(()) };
+        |observation: &&mut NodeObservation| observation.facts.as_ref().is_some_and(|facts| facts.node == own_name && is_member(facts));
+    let all_responded = observations.iter().all(|node| node.facts.is_some());
+    let Some(own_observation) = observations.iter_mut().find(is_own) else { return Ok(()) };
     // Do not wait for agreement if a node is down.
     let timeout = if all_responded { timeout } else { Duration::ZERO };
     let validation = validate::wait_until_healthy(node, expected, Duration::ZERO, Deadline::after(node, timeout))?.inspection;
     for check in validation.checks.into_iter().filter(|check| CLUSTER_WIDE_CHECKS.contains(&check.id.as_str())) {
-        match here.checks.iter_mut().find(|existing| existing.id == check.id) {
+        match own_observation.checks.iter_mut().find(|existing| existing.id == check.id) {
             Some(existing) => *existing = check,
-            None => here.checks.push(check),
+            None => own_observation.checks.push(check),
         }
     }
     Ok(())
 }
 
 /// Describes the size of the cluster, for example `3 nodes, 3 of 3 votes`.
-fn describe_size(seen: &[NodeObservation]) -> String {
-    let nodes = if seen.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", seen.len()) };
-    let votes = seen.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
-    match votes {
-        Some(votes) => format!("{nodes}, {} of {} votes", votes.total_votes, votes.expected_votes),
+fn describe_size(observations: &[NodeObservation]) -> String {
+    let nodes = if observations.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", observations.len()) };
+    let quorum = observations.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
+    match quorum {
+        Some(quorum) => format!("{nodes}, {} of {} votes", quorum.total_votes, quorum.expected_votes),
         None => nodes,
     }
 }
 
-fn checks(seen: &[NodeObservation]) -> Map<String, Value> {
-    seen.iter().map(|node| (node.node.clone(), json!(node.checks))).collect()
+fn checks_by_node(observations: &[NodeObservation]) -> Map<String, Value> {
+    observations.iter().map(|node| (node.node.clone(), json!(node.checks))).collect()
 }
 
 /// Returns the nodes that responded and had no failed checks other than warnings.
-fn passed(seen: &[NodeObservation]) -> Vec<&str> {
+fn passing_nodes(observations: &[NodeObservation]) -> Vec<&str> {
     let has_passed = |node: &&NodeObservation| node.facts.is_some() && !node.checks.iter().any(Finding::is_fatal);
-    seen.iter().filter(has_passed).map(|node| node.node.as_str()).collect()
+    observations.iter().filter(has_passed).map(|node| node.node.as_str()).collect()
 }
 
 #[cfg(test)]
@@ -134,7 +134,7 @@ mod tests {
 
     use super::*;
 
-    fn findings(others: Value, more: Value) -> Map<String, Value> {
+    fn run_findings(other_hosts: Value, extra_args: Value) -> Map<String, Value> {
         let fake =
             Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
         crate::validate::tests::link_root_keys(&fake);
@@ -145,19 +145,19 @@ mod tests {
         );
         let validation = fields(run_module(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
         let mut hosts = vec![json!({"host": "pve1", "reached_at": "10.88.0.11", "info": validation["info"]})];
-        let mut seen = json!({"pve1": {"checks": validation["checks"], "view": validation["view"], "ok": true}});
-        for (host, report) in others.as_object().unwrap() {
+        let mut reports = json!({"pve1": {"checks": validation["checks"], "view": validation["view"], "ok": true}});
+        for (host, report) in other_hosts.as_object().unwrap() {
             hosts.push(json!({"host": host, "reached_at": "10.88.0.12"}));
-            seen[host] = report.clone();
+            reports[host] = report.clone();
         }
-        let mut args = json!({"cluster_name": "oracle", "hosts": hosts, "seen": seen, "timeout": 1});
-        args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        let mut args = json!({"cluster_name": "oracle", "hosts": hosts, "seen": reports, "timeout": 1});
+        args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
         fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
     }
 
     #[test]
     fn healthy_cluster_is_reported_in_one_line() {
-        let result = findings(json!({}), json!({}));
+        let result = run_findings(json!({}), json!({}));
         assert_eq!(result["shown"], "oracle is healthy: 1 node, 1 of 1 votes");
         assert_eq!((&result["ok"], &result["findings"]), (&json!(true), &json!([])));
         assert_eq!(result["host_of"], json!({"pve1": "pve1"}));
@@ -166,17 +166,17 @@ mod tests {
 
     #[test]
     fn unresponsive_node_fails_the_task_with_one_problem_and_no_extra_fields() {
-        let off = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
-        let result = findings(off.clone(), json!({}));
+        let unreachable_host = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
+        let result = run_findings(unreachable_host.clone(), json!({}));
         assert_eq!(result["msg"], "oracle is not healthy: 1 problem, see above");
         assert!(
             result["shown"].as_str().unwrap().starts_with("ERROR pve2 is in the inventory"),
             "{result:?}"
         );
         assert_eq!(result.len(), 3, "{result:?}");
-        let report = findings(off.clone(), json!({"report_only": true}));
+        let report = run_findings(unreachable_host.clone(), json!({"report_only": true}));
         assert_eq!(report["findings"][0]["follows"][0]["id"], "members-complete");
         assert_eq!(report["passed"], json!([]));
-        assert_eq!(findings(off, json!({"ignore": ["node-off"]}))["ok"], true);
+        assert_eq!(run_findings(unreachable_host, json!({"ignore": ["node-off"]}))["ok"], true);
     }
 }

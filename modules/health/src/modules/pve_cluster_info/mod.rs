@@ -22,14 +22,14 @@ pub fn run(node: &Node, args: Args, _is_check: bool) -> Result<Outcome, Failure>
     let timeout = Duration::from_secs(args.timeout);
     let mut info = steps.run(node, "gather facts", || gather(node, timeout));
     if args.link_latency {
-        steps.run(node, "ask for round trips", || add_latencies(node, &mut info, timeout));
+        steps.run(node, "query the link latencies", || add_latencies(node, &mut info, timeout));
     }
     if args.storages {
-        steps.run(node, "ask for storages and replicas", || add_storages(node, &mut info, timeout));
+        steps.run(node, "query the storages and replicas", || add_storages(node, &mut info, timeout));
     }
-    let found: Result<Outcome, Failure> = Ok(Outcome::unchanged(summary(&info)).with("info", &info));
+    let result: Result<Outcome, Failure> = Ok(Outcome::unchanged(summary(&info)).with("info", &info));
     steps.warnings = info.problems;
-    steps.finish(node, found)
+    steps.finish(node, result)
 }
 
 /// Describes the node's cluster state in one sentence.
@@ -40,7 +40,7 @@ pub fn summary(info: &NodeFacts) -> String {
         ClusterState::NotInstalled => format!("node {node:?}: Proxmox VE is not installed"),
         ClusterState::Standalone => format!("node {node:?} is not in a cluster"),
         ClusterState::Leftovers => {
-            let mut leftovers: Vec<&str> = info.leftovers.iter().map(|remnant| remnant.id.as_str()).collect();
+            let mut leftovers: Vec<&str> = info.leftovers.iter().map(|leftover| leftover.id.as_str()).collect();
             leftovers.dedup();
             format!("node {node:?} is not in a cluster, but has leftovers of one: {}", leftovers.join(", "))
         }
@@ -98,13 +98,13 @@ mod tests {
 
     #[test]
     fn latency_is_reported_for_connected_links() {
-        let dual = "30-dual-link/11-link1-of-pve3-down-pve1";
+        let golden_dir = "30-dual-link/11-link1-of-pve3-down-pve1";
         let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("30-dual-link/10-conf"));
-        for (tool, leaf) in [
+        for (tool, file_name) in [
             ("corosync-cfgtool -s", "cfgtool-s"),
             ("corosync-cmapctl -m stats stats.knet.", "cmapctl-stats-knet"),
         ] {
-            fake.answer(tool, 0, &golden::stdout(&format!("{dual}/{leaf}")));
+            fake.answer(tool, 0, &golden::stdout(&format!("{golden_dir}/{file_name}")));
         }
         let latencies = |args: serde_json::Value| {
             let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));

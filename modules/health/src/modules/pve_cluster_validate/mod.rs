@@ -45,10 +45,10 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     }
     // Read errors are ignored here because the checks report them.
     let conf = observe::shared_conf_if_mounted(node).ok().flatten();
-    let listed = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
+    let conf_nodes = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
     let members = tools::pmxcfs::members_if_mounted(node).ok().flatten();
     for name in args.nodes.iter_mut().flatten().chain(&mut args.absent) {
-        *name = names::resolve(name, &listed, members.as_ref());
+        *name = names::resolve(name, &conf_nodes, members.as_ref());
     }
     let mut unjoined = Vec::new();
     if is_check && !args.report_only {
@@ -57,27 +57,27 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
         }
         if let Some(nodes) = args.nodes.as_mut().filter(|_| conf.is_some()) {
             (*nodes, unjoined) =
-                nodes.drain(..).partition(|name| listed.iter().any(|node| node.name == *name));
+                nodes.drain(..).partition(|name| conf_nodes.iter().any(|node| node.name == *name));
         }
     }
-    args.cluster_name = args.cluster_name.or_else(|| own_cluster(node));
+    args.cluster_name = args.cluster_name.or_else(|| own_cluster_name(node));
     if args.cluster_name.is_none() {
         return Err(Failure::new(
             "this node is not in a cluster: create one with pve_cluster_create, or join an existing one",
         ));
     }
-    let (is_report_only, has_backups) = (args.report_only, args.backups);
+    let (is_report_only, checks_backups) = (args.report_only, args.backups);
     let mut steps = Steps::start(node);
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let stable_for = Duration::from_secs(args.stable_for);
     let timeout = args.timeout;
     let expected = Expected { is_read_only: is_check, ..args.into() };
     expected.selection().ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
-    let WaitResult { mut inspection, attempts, is_unverified } = steps.attempt(node, "check until all is well", || {
+    let WaitResult { mut inspection, attempts, is_unverified } = steps.attempt(node, "wait for all checks to pass", || {
         validate::wait_until_healthy(node, &expected, stable_for, deadline)
     })?;
     validate::add_migration(node, &expected, is_report_only, &mut inspection);
-    if has_backups {
+    if checks_backups {
         validate::add_backups(node, &expected, &mut inspection);
         validate::add_replication(node, &expected, &mut inspection);
         validate::add_capacity(node, &mut inspection, QUERY_TIMEOUT);
@@ -87,8 +87,8 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     if is_report_only {
         add_latencies(node, &mut inspection.facts, QUERY_TIMEOUT);
     } else {
-        let shown = inspection.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
-        steps.warnings = warning_lines(&shown.collect::<Vec<_>>());
+        let reported_checks = inspection.checks.iter().filter(|check| check.status != Status::Ignored).cloned();
+        steps.warnings = warning_lines(&reported_checks.collect::<Vec<_>>());
     }
     let ok = fatal.is_empty() && !is_unverified;
     if !unjoined.is_empty() {
@@ -99,15 +99,15 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     if is_report_only {
         fields["info"] = json!(inspection.facts);
     }
-    let (cluster, own, elapsed) = (&expected.cluster_name, &inspection.facts.node, steps.elapsed(node));
-    let unverified = format!(
+    let (cluster, own_name, elapsed) = (&expected.cluster_name, &inspection.facts.node, steps.elapsed(node));
+    let unverified_msg = format!(
         "cluster {cluster:?} is currently healthy, but did not stay healthy for {} s within the timeout of {timeout} \
-         s (seen from {own:?}, {attempts} attempts): check for flapping links or members with \"journalctl -u \
-         corosync\", or increase timeout",
+         s (seen from {own_name:?}, {attempts} attempts): check for flapping links or members with \"journalctl -u \
+         corosync\", or increase the timeout",
         stable_for.as_secs()
     );
-    let failed = format!(
-        "cluster {cluster:?} is not healthy as seen from {own:?} after {attempts} attempts in {elapsed:.0} s (timeout \
+    let failed_msg = format!(
+        "cluster {cluster:?} is not healthy as seen from {own_name:?} after {attempts} attempts in {elapsed:.0} s (timeout \
          {timeout} s): {} of {} checks failed\n{}",
         fatal.len(),
         inspection.checks.len(),
@@ -116,11 +116,11 @@ pub fn run(node: &Node, mut args: Args, is_check: bool) -> Result<Outcome, Failu
     let result = match (ok, is_unverified) {
         (true, _) => Ok(Outcome::unchanged(summary(&inspection)).with_fields(fields)),
         (false, _) if is_report_only => {
-            let msg = if is_unverified { unverified } else { failed };
+            let msg = if is_unverified { unverified_msg } else { failed_msg };
             Ok(Outcome::unchanged(msg).with_fields(fields))
         }
-        (false, true) => Err(Failure::new(unverified).with_fields(fields)),
-        (false, false) => Err(Failure::new(failed).with_fields(fields)),
+        (false, true) => Err(Failure::new(unverified_msg).with_fields(fields)),
+        (false, false) => Err(Failure::new(failed_msg).with_fields(fields)),
     };
     steps.finish(node, result)
 }
@@ -140,10 +140,10 @@ fn validate_views(views: &Value) -> Result<(), Failure> {
 
 /// Returns the name of this node's cluster. Falls back to corosync's copy of corosync.conf, which exists even if pmxcfs
 /// is not running.
-fn own_cluster(node: &Node) -> Option<String> {
-    let name =
+fn own_cluster_name(node: &Node) -> Option<String> {
+    let read_name =
         |path: &str| Some(CorosyncConf::parse(&node.read(path).ok()??).ok()?.cluster_name()?.to_owned());
-    name(SHARED_CONF).or_else(|| name(LOCAL_CONF))
+    read_name(SHARED_CONF).or_else(|| read_name(LOCAL_CONF))
 }
 
 fn not_validated() -> Outcome {
@@ -156,8 +156,8 @@ fn summary(inspection: &Inspection) -> String {
     let passed = inspection.checks.iter().filter(|check| check.status == Status::Passed).count();
     let (cluster, members) =
         inspection.view.as_ref().map(|view| (view.cluster.as_str(), view.members.len())).unwrap_or_default();
-    let listed = inspection.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let all_online = listed.into_iter().all(|node| node.online == Some(true));
+    let conf_nodes = inspection.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let all_online = conf_nodes.into_iter().all(|node| node.online == Some(true));
     let online = if all_online { "all online" } else { "but not all nodes are online" };
     format!(
         "cluster {cluster:?} has {members} members, {online}: {passed} checks passed on {:?}",
@@ -261,9 +261,9 @@ mod tests {
     #[test]
     fn ignored_checks_do_not_warn_and_a_report_never_fails() {
         let fake = member();
-        let run = |more: serde_json::Value| {
+        let run = |extra_args: serde_json::Value| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
-            args.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            args.as_object_mut().unwrap().extend(extra_args.as_object().unwrap().clone());
             fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
         };
         let ignored = run(json!({"ignore": ["members-complete"]}));
@@ -283,25 +283,25 @@ mod tests {
                 "{result:?}"
             );
         }
-        let alone = Fake::standalone("pve1", "10.88.0.11");
-        let result = fields(run_module(run, &alone.node(), &invocation(&MODULE, json!({}))));
+        let standalone = Fake::standalone("pve1", "10.88.0.11");
+        let result = fields(run_module(run, &standalone.node(), &invocation(&MODULE, json!({}))));
         assert!(result["msg"].as_str().unwrap().starts_with("this node is not in a cluster"), "{result:?}");
     }
 
     #[test]
     fn unjoined_nodes_in_check_mode_cause_a_warning_and_are_never_healthy() {
-        let call = |more: &str| {
+        let call = |option: &str| {
             let mut args = json!({"cluster_name": "oracle", "nodes": ["pve1", "pve2"], "timeout": 1});
-            args[more] = json!(true);
+            args[option] = json!(true);
             fake::fixtures::with_check_mode(invocation(&MODULE, args), true)
         };
         for (fake, warning) in [
             (member(), "does not include pve2 yet"),
             (Fake::standalone("pve2", "10.88.0.12"), "not in a cluster yet"),
         ] {
-            let mut plain = call("backups");
-            plain.params["backups"] = json!(false);
-            let result = fields(run_module(run, &fake.node(), &plain));
+            let mut default_call = call("backups");
+            default_call.params["backups"] = json!(false);
+            let result = fields(run_module(run, &fake.node(), &default_call));
             assert_eq!((result.get("failed"), &result["ok"]), (None, &json!(false)), "{result:?}");
             assert!(result["warnings"].to_string().contains(warning), "{result:?}");
             let report = fields(run_module(run, &fake.node(), &call("report_only")));

@@ -7,16 +7,16 @@ use formats::pmxcfs::Members;
 
 /// Returns the name of the node that `input` refers to, which may be a short name, an FQDN or an address. If no node
 /// matches, returns `input` without its domain.
-pub(super) fn resolve(input: &str, listed: &[ConfNode], members: Option<&Members>) -> String {
+pub(super) fn resolve(input: &str, nodes: &[ConfNode], members: Option<&Members>) -> String {
     let has_address = |node: &&ConfNode| {
-        let own = members.and_then(|members| members.nodelist.get(&node.name)?.ip.as_ref());
-        node.links.values().chain(own).any(|address| addresses_equal(address, input))
+        let announced_address = members.and_then(|members| members.nodelist.get(&node.name)?.ip.as_ref());
+        node.links.values().chain(announced_address).any(|address| addresses_equal(address, input))
     };
     let is_address = input.parse::<std::net::IpAddr>().is_ok();
     let name = if is_address { input } else { node_name(input) };
-    let found =
-        listed.iter().find(|node| node.name.eq_ignore_ascii_case(name)).or_else(|| listed.iter().find(has_address));
-    found.map_or(name, |node| &node.name).to_owned()
+    let matching_node =
+        nodes.iter().find(|node| node.name.eq_ignore_ascii_case(name)).or_else(|| nodes.iter().find(has_address));
+    matching_node.map_or(name, |node| &node.name).to_owned()
 }
 
 #[cfg(test)]
@@ -25,7 +25,7 @@ mod tests {
 
     #[test]
     fn node_is_found_by_name_fqdn_or_address() {
-        let listed = [ConfNode {
+        let nodes = [ConfNode {
             name: "pve1".into(),
             links: [(0, "10.89.0.11".into())].into(),
             ..ConfNode::default()
@@ -35,7 +35,7 @@ mod tests {
         let inputs =
             ["pve1", "PVE1.example.org", "10.89.0.11", "10.88.0.11", "pve2.example.org", "10.88.0.12"];
         assert_eq!(
-            inputs.map(|input| resolve(input, &listed, Some(&members))),
+            inputs.map(|input| resolve(input, &nodes, Some(&members))),
             ["pve1", "pve1", "pve1", "pve1", "pve2", "10.88.0.12"]
         );
     }

@@ -61,8 +61,8 @@ impl From<Args> for Expected {
         Self {
             cluster_name: args.cluster_name.unwrap_or_default(),
             nodes: args.nodes,
-            absent: args.absent,
-            count: args.count,
+            known_offline: args.absent,
+            node_count: args.count,
             links: args.links,
             views: args.views.map(|views| views.into_iter().flatten().collect()),
             skip: expand_groups(args.skip),
@@ -80,7 +80,7 @@ const TABLE: Spec = Spec {
     relations: Relations { mutually_exclusive: &[&["nodes", "count"]], ..Relations::NONE },
     supports_check_mode: true,
     check_mode_details: &[
-        "The module changes nothing in either mode, except that it writes a test file below \
+        "The module changes nothing in either mode, except that it writes a test file under \
          C(/etc/pve/priv/sddc-pve-seen) for the other members to read, and takes and releases a lock. Check mode \
          skips both.",
         "In check mode, earlier tasks have not actually created a cluster or joined any nodes. A node that is not in \
@@ -125,13 +125,13 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
   sddc.pve.pve_cluster_validate:
     cluster_name: sddc-cluster
     nodes: [node1, node2, node3, node4]
-  register: seen
+  register: validation
 
 - name: Compare the views of all members
   sddc.pve.pve_cluster_validate:
     cluster_name: sddc-cluster
     nodes: [node1, node2, node3, node4]
-    views: "{{ ansible_play_hosts | map('extract', hostvars, ['seen', 'view']) | list }}"
+    views: "{{ ansible_play_hosts | map('extract', hostvars, ['validation', 'view']) | list }}"
   run_once: true
 
 - name: Check that both links stay up for ten seconds

@@ -23,11 +23,11 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         args.clients.iter().flatten().map(|text| parse_client(text)).collect::<Result<Vec<IpNet>, Failure>>()?;
     let mut steps = Steps::start(node);
     let is_requested = args.state == State::Present;
-    let is_timer_current = steps.attempt(node, "look at the timer", || match args.state {
+    let is_timer_current = steps.attempt(node, "inspect the timer", || match args.state {
         State::Present => monitor::is_set_up(node, interval),
         State::Absent => Ok(!monitor::is_present(node)),
     })?;
-    let is_ceph_current = steps.attempt(node, "look at Ceph's exporter", || match args.state {
+    let is_ceph_current = steps.attempt(node, "inspect Ceph's exporter", || match args.state {
         State::Present => monitor::ceph::is_set_up(node, &clients),
         State::Absent => monitor::ceph::is_removed(node),
     })?;
@@ -42,13 +42,13 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
         (State::Absent, false, false) => "the metrics export was removed",
     };
     if !is_timer_current && !is_check {
-        steps.attempt(node, "change the timer", || match args.state {
+        steps.attempt(node, "configure the timer", || match args.state {
             State::Present => monitor::set_up(node, interval),
             State::Absent => monitor::remove(node),
         })?;
     }
     if !is_ceph_current && !is_check {
-        steps.attempt(node, "switch Ceph's exporter", || match args.state {
+        steps.attempt(node, "configure Ceph's exporter", || match args.state {
             State::Present => monitor::ceph::set_up(node, &clients),
             State::Absent => monitor::ceph::remove(node),
         })?;
@@ -57,7 +57,7 @@ pub fn run(node: &Node, args: Args, is_check: bool) -> Result<Outcome, Failure> 
     steps.finish(
         node,
         Ok::<_, Failure>(
-            Outcome::new(!is_current, msg).with("file", monitor::FILE).with("ceph_port", ceph_port),
+            Outcome::new(!is_current, msg).with("file", monitor::METRICS_FILE).with("ceph_port", ceph_port),
         ),
     )
 }
@@ -104,14 +104,14 @@ mod tests {
         fake.write("/var/lib/prometheus/node-exporter/.keep", "");
         fake.on(|machine, cmd| {
             if cmd.line() == "systemctl start sddc-pve-metrics.service" {
-                machine.write(monitor::FILE, "sddc_pve_member 0\n");
+                machine.write(monitor::METRICS_FILE, "sddc_pve_member 0\n");
             }
             None
         });
         fake
     }
 
-    fn changed(fake: &Fake, args: serde_json::Value) -> bool {
+    fn run_reports_change(fake: &Fake, args: serde_json::Value) -> bool {
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
         result.get("changed").and_then(serde_json::Value::as_bool).unwrap_or_else(|| panic!("{result:?}"))
     }
@@ -119,19 +119,19 @@ mod tests {
     #[test]
     fn setup_is_idempotent_and_removal_leaves_nothing_behind() {
         let fake = with_exporter();
-        assert!(changed(&fake, json!({})));
-        assert!(!changed(&fake, json!({})));
-        assert!(changed(&fake, json!({"interval": 20})));
+        assert!(run_reports_change(&fake, json!({})));
+        assert!(!run_reports_change(&fake, json!({})));
+        assert!(run_reports_change(&fake, json!({"interval": 20})));
         assert!(
             fake.machine().read("/etc/systemd/system/sddc-pve-metrics.timer").contains("OnUnitActiveSec=20")
         );
-        assert!(!changed(&fake, json!({"interval": 20})));
-        assert!(changed(&fake, json!({"state": "absent"})));
-        assert!(!changed(&fake, json!({"state": "absent"})));
+        assert!(!run_reports_change(&fake, json!({"interval": 20})));
+        assert!(run_reports_change(&fake, json!({"state": "absent"})));
+        assert!(!run_reports_change(&fake, json!({"state": "absent"})));
         for kind in ["service", "timer"] {
             assert!(!fake.node().exists(&format!("/etc/systemd/system/sddc-pve-metrics.{kind}")));
         }
-        assert!(!fake.node().exists(monitor::FILE));
+        assert!(!fake.node().exists(monitor::METRICS_FILE));
     }
 
     #[test]
@@ -154,42 +154,42 @@ mod tests {
 
     impl FakeCeph {
         fn respond(&mut self, command: &str) -> Option<(i32, String)> {
-            let done = Some((0, String::new()));
+            let success = Some((0, String::new()));
             let arguments: Vec<&str> = command.split(' ').collect();
             match arguments.as_slice() {
                 ["mgr", "module", "ls", ..] => {
                     let module = if self.is_enabled { "prometheus" } else { "iostat" };
                     Some((0, format!(r#"{{"enabled_modules": ["{module}"]}}"#)))
                 }
-                ["mgr", "module", verb, "prometheus"] => (self.is_enabled = *verb == "enable", done).1,
+                ["mgr", "module", verb, "prometheus"] => (self.is_enabled = *verb == "enable", success).1,
                 ["config-key", "exists", _] => Some((if self.is_managed { 0 } else { 2 }, String::new())),
-                ["config-key", verb, ..] => (self.is_managed = *verb == "set", done).1,
+                ["config-key", verb, ..] => (self.is_managed = *verb == "set", success).1,
                 ["config", "dump", ..] => {
-                    let all: Vec<_> = self.settings.iter().map(|(name, value)| {
+                    let entries: Vec<_> = self.settings.iter().map(|(name, value)| {
                         json!({"section": "mgr", "name": name, "level": "advanced", "value": value, "mask": ""})
                     }).collect();
-                    Some((0, json!(all).to_string()))
+                    Some((0, json!(entries).to_string()))
                 }
                 // Behave like Quincy, which does not have this setting.
                 ["config", "get", ..] => Some((2, String::new())),
                 ["config", "set", "mgr", name, value] => {
                     self.settings.insert((*name).to_owned(), (*value).to_owned());
-                    done
+                    success
                 }
-                ["config", "rm", "mgr", name] => (self.settings.remove(*name), done).1,
+                ["config", "rm", "mgr", name] => (self.settings.remove(*name), success).1,
                 _ => None,
             }
         }
     }
 
-    fn with_manager(store: &Arc<Mutex<FakeCeph>>) -> Fake {
+    fn with_manager(fake_ceph: &Arc<Mutex<FakeCeph>>) -> Fake {
         let fake = with_exporter();
         fake.write("/var/lib/ceph/mgr/ceph-pve1/keyring", "x");
-        let store = Arc::clone(store);
+        let fake_ceph = Arc::clone(fake_ceph);
         fake.on(move |_, cmd| {
             let line = cmd.line();
             let (_, command) = line.split_once("--connect-timeout 55 ")?;
-            let (code, stdout) = store.lock().unwrap().respond(command)?;
+            let (code, stdout) = fake_ceph.lock().unwrap().respond(command)?;
             Some(Ok(host::Output { code: Some(code), stdout, stderr: String::new() }))
         });
         fake
@@ -199,40 +199,40 @@ mod tests {
 
     #[test]
     fn ceph_exporter_is_limited_to_the_clients_and_can_be_removed() {
-        let store = Arc::new(Mutex::new(FakeCeph::default()));
+        let fake_ceph = Arc::new(Mutex::new(FakeCeph::default()));
         // An earlier release created this per-manager setting.
-        let earlier = ("mgr/prometheus/pve1/server_addr".to_owned(), "10.88.0.11".to_owned());
-        store.lock().unwrap().settings.extend([earlier]);
-        let fake = with_manager(&store);
+        let legacy_setting = ("mgr/prometheus/pve1/server_addr".to_owned(), "10.88.0.11".to_owned());
+        fake_ceph.lock().unwrap().settings.extend([legacy_setting]);
+        let fake = with_manager(&fake_ceph);
         let args = json!({"clients": ["10.88.0.30", "10.99.0.0/24"]});
         let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args.clone())));
         assert_eq!(result.get("ceph_port"), Some(&json!(9283)), "{result:?}");
-        assert!(!changed(&fake, args));
+        assert!(!run_reports_change(&fake, args));
         let expected = BTreeMap::from([("mgr/prometheus/server_addr".to_owned(), "127.0.0.1".to_owned())]);
-        assert_eq!(store.lock().unwrap().settings, expected);
+        assert_eq!(fake_ceph.lock().unwrap().settings, expected);
         let socket = fake.machine().read(SOCKET);
         assert!(socket.contains("ListenStream=10.88.0.11:9283\n"), "{socket}");
         assert!(
             socket.contains("IPAddressDeny=any\nIPAddressAllow=localhost 10.88.0.30/32 10.99.0.0/24\n"),
             "{socket}"
         );
-        assert!(changed(&fake, json!({})));
+        assert!(run_reports_change(&fake, json!({})));
         assert!(!fake.machine().read(SOCKET).contains("IPAddress"));
-        assert!(changed(&fake, json!({"state": "absent"})));
-        assert!(!changed(&fake, json!({"state": "absent"})));
-        let store = store.lock().unwrap();
-        assert!(store.settings.is_empty() && !store.is_enabled && !fake.node().exists(SOCKET));
+        assert!(run_reports_change(&fake, json!({"state": "absent"})));
+        assert!(!run_reports_change(&fake, json!({"state": "absent"})));
+        let fake_ceph = fake_ceph.lock().unwrap();
+        assert!(fake_ceph.settings.is_empty() && !fake_ceph.is_enabled && !fake.node().exists(SOCKET));
     }
 
     #[test]
     fn ceph_exporter_that_was_already_enabled_is_left_unchanged() {
-        let store = Arc::new(Mutex::new(FakeCeph { is_enabled: true, ..FakeCeph::default() }));
-        let fake = with_manager(&store);
-        assert!(changed(&fake, json!({})));
-        assert!(!changed(&fake, json!({})));
-        assert!(changed(&fake, json!({"state": "absent"})));
-        let store = store.lock().unwrap();
-        assert!(store.is_enabled && store.settings.is_empty() && !fake.node().exists(SOCKET));
+        let fake_ceph = Arc::new(Mutex::new(FakeCeph { is_enabled: true, ..FakeCeph::default() }));
+        let fake = with_manager(&fake_ceph);
+        assert!(run_reports_change(&fake, json!({})));
+        assert!(!run_reports_change(&fake, json!({})));
+        assert!(run_reports_change(&fake, json!({"state": "absent"})));
+        let fake_ceph = fake_ceph.lock().unwrap();
+        assert!(fake_ceph.is_enabled && fake_ceph.settings.is_empty() && !fake.node().exists(SOCKET));
     }
 
     #[test]

@@ -7,29 +7,29 @@ use super::*;
 
 #[test]
 fn corosync_2_output_is_understood() {
-    let fake = healthy("pve1", "10.88.0.11");
-    let ring = |state: &str| {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let ring_status = |state: &str| {
         format!(
             "Printing ring status.\nLocal node ID 1\nRING ID 0\n\tid\t= 10.88.0.11\n\tstatus\t= {state}\n"
         )
     };
-    fake.answer("corosync-cfgtool -s", 0, &ring("ring 0 active with no faults"));
-    assert!(fatal(&fake, &expected(&ALL_NODES)).is_empty());
-    fake.answer("corosync-cfgtool -s", 0, &ring("Marking ringid 0 interface 10.88.0.11 FAULTY"));
-    assert!(fatal(&fake, &expected(&ALL_NODES)).contains_key("links-connected"));
+    fake.answer("corosync-cfgtool -s", 0, &ring_status("ring 0 active with no faults"));
+    assert!(fatal_findings(&fake, &expected(&ALL_NODES)).is_empty());
+    fake.answer("corosync-cfgtool -s", 0, &ring_status("Marking ringid 0 interface 10.88.0.11 FAULTY"));
+    assert!(fatal_findings(&fake, &expected(&ALL_NODES)).contains_key("links-connected"));
 }
 
 #[test]
 fn timed_out_commands_are_reported_as_could_not_check() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     fake.on(|_, cmd| {
         let is_slow = ["corosync-quorumtool", "corosync-cfgtool"].contains(&cmd.program.as_str());
         let (line, timeout) = (cmd.line(), cmd.timeout);
         is_slow.then(|| Err(host::RunError::TimedOut { line, timeout, tail: String::new() }))
     });
-    let found = fatal(&fake, &expected(&ALL_NODES));
-    assert_eq!(found.keys().collect::<Vec<_>>(), ["links-connected", "members-complete", "quorate"]);
-    assert!(found.values().all(|text| text.starts_with("could not check: ")), "{found:?}");
+    let failures = fatal_findings(&fake, &expected(&ALL_NODES));
+    assert_eq!(failures.keys().collect::<Vec<_>>(), ["links-connected", "members-complete", "quorate"]);
+    assert!(failures.values().all(|text| text.starts_with("could not check: ")), "{failures:?}");
 }
 
 #[test]
@@ -44,8 +44,8 @@ fn foreign_or_expired_certificate_is_detected() {
     );
     assert_fails(
         |fake, _| {
-            for end in ["0", "2592000"] {
-                fake.answer(&format!("openssl x509 -noout -checkend {end}"), 1, "");
+            for seconds in ["0", "2592000"] {
+                fake.answer(&format!("openssl x509 -noout -checkend {seconds}"), 1, "");
             }
         },
         "certificates",
@@ -64,41 +64,41 @@ fn clocks_of_members_are_compared() {
 
 #[test]
 fn nonce_of_a_member_must_be_readable_on_the_others() {
-    let (one, two) = (healthy("pve1", "10.88.0.11"), healthy("pve2", "10.88.0.12"));
-    let view = inspect(&two.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
-    let written = "/etc/pve/priv/sddc-pve-seen/pve2";
+    let (first, second) = (healthy_member("pve1", "10.88.0.11"), healthy_member("pve2", "10.88.0.12"));
+    let view = inspect(&second.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
+    let nonce_path = "/etc/pve/priv/sddc-pve-seen/pve2";
     let nonce = view.nonce.clone().unwrap();
-    assert_eq!(two.machine().read(written).trim(), nonce);
-    let comparing = Expected { views: Some(vec![view]), ..expected(&ALL_NODES) };
-    assert_eq!(fatal(&one, &comparing)["replicated"], "the test file written by pve2 has not been replicated to this node");
-    one.write(written, format!("{nonce}\n"));
-    assert!(!fatal(&one, &comparing).contains_key("replicated"));
+    assert_eq!(second.machine().read(nonce_path).trim(), nonce);
+    let with_views = Expected { views: Some(vec![view]), ..expected(&ALL_NODES) };
+    assert_eq!(fatal_findings(&first, &with_views)["replicated"], "the test file written by pve2 has not been replicated to this node");
+    first.write(nonce_path, format!("{nonce}\n"));
+    assert!(!fatal_findings(&first, &with_views).contains_key("replicated"));
     // Another controller validates the cluster concurrently.
     for _ in 0..3 {
-        inspect(&two.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
+        inspect(&second.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
     }
-    one.write(written, two.machine().read(written));
-    assert!(!fatal(&one, &comparing).contains_key("replicated"));
-    assert!(!one.path("/etc/pve/priv/sddc-pve-seen/pve1").exists(), "a comparison must not write a nonce");
+    first.write(nonce_path, second.machine().read(nonce_path));
+    assert!(!fatal_findings(&first, &with_views).contains_key("replicated"));
+    assert!(!first.path("/etc/pve/priv/sddc-pve-seen/pve1").exists(), "a comparison must not write a nonce");
     // The nonce files do not count as a difference between views.
-    assert!(!fatal(&one, &comparing).contains_key("views-agree"));
+    assert!(!fatal_findings(&first, &with_views).contains_key("views-agree"));
 }
 
 #[test]
 fn leftovers_of_former_members_are_a_warning() {
-    let fake = healthy("pve1", "10.88.0.11");
-    let found = |fake: &Fake| {
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let run_check = |fake: &Fake| {
         let inspection = inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1));
         inspection.checks.into_iter().find(|check| check.id == "no-former-members").unwrap()
     };
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAA root@pve2\nssh-ed25519 BBBB me@desk\n");
-    assert_eq!(found(&fake).status, formats::finding::Status::Passed);
+    assert_eq!(run_check(&fake).status, formats::finding::Status::Passed);
     // The administrator's workstation was never a node.
     let keys = "ssh-rsa AAAA root@pve2\nssh-rsa CCCC root@pve9\nssh-ed25519 DDDD root@desk\n";
     fake.write("/etc/pve/priv/authorized_keys", keys);
     fake.write("/etc/pve/priv/known_hosts", "pve9,10.88.0.19 ssh-rsa EEEE\n");
     std::fs::create_dir_all(fake.path("/etc/pve/nodes/pve8")).unwrap();
-    let report = found(&fake);
+    let report = run_check(&fake);
     assert_eq!((report.severity, report.is_unmet()), (Severity::Warning, true));
     assert_eq!(
         report.finding,
@@ -107,7 +107,7 @@ fn leftovers_of_former_members_are_a_warning() {
     );
     // The remedy must not lead to a guest being removed along with the leftovers.
     fake.write("/etc/pve/.vmlist", r#"{"ids": {"100": {"node": "pve8", "type": "qemu", "version": 1}}}"#);
-    let hint = found(&fake).hint;
+    let hint = run_check(&fake).hint;
     assert!(
         hint.starts_with("first move the guest configurations (100 in /etc/pve/nodes/pve8)"),
         "{hint}"
@@ -116,26 +116,26 @@ fn leftovers_of_former_members_are_a_warning() {
 
 #[test]
 fn regular_file_instead_of_the_authorized_keys_link_is_a_warning() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     std::fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap();
     fake.write("/root/.ssh/authorized_keys", "ssh-rsa AAAA root@pve2\n");
-    assert!(unmet(&fake, &expected(&ALL_NODES), Finding::is_unmet).contains_key("root-keys-linked"));
-    assert!(fatal(&fake, &expected(&ALL_NODES)).is_empty());
+    assert!(filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).contains_key("root-keys-linked"));
+    assert!(fatal_findings(&fake, &expected(&ALL_NODES)).is_empty());
 }
 
 #[test]
 fn revoked_key_is_found_in_any_file_unless_its_node_has_rejoined() {
-    let fake = healthy("pve1", "10.88.0.11");
-    let found = || unmet(&fake, &expected(&ALL_NODES), Finding::is_unmet).remove("no-former-members");
+    let fake = healthy_member("pve1", "10.88.0.11");
+    let run_check = || filtered_findings(&fake, &expected(&ALL_NODES), Finding::is_unmet).remove("no-former-members");
     let fingerprint = tools::ssh_keys::fingerprint_of("AAAAgone").unwrap();
     fake.write("/etc/pve/priv/sddc-pve/revoked-keys", format!("{fingerprint} pve3\n"));
-    assert_eq!(found(), None);
+    assert_eq!(run_check(), None);
     fake.write("/root/.ssh/authorized_keys2", "no-pty ssh-rsa AAAAgone backup\n");
     assert!(
-        found().unwrap_or_default().contains("root@pve3 in /root/.ssh/authorized_keys2"),
+        run_check().unwrap_or_default().contains("root@pve3 in /root/.ssh/authorized_keys2"),
         "{:?}",
-        found()
+        run_check()
     );
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAgone root@pve3\n");
-    assert_eq!(found(), None);
+    assert_eq!(run_check(), None);
 }

@@ -72,7 +72,7 @@ const CASES: &[Case] = &[
 
 /// Returns a healthy member that can query a peer's clock, and an expected state with the other members' views.
 fn set_up() -> (Fake, Expected) {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     fake.set_peer_date("10.88.0.12", "Sun, 22 Nov 2026 15:00:00 GMT");
     let mut expected = expected(&ALL_NODES);
     let mut view = inspect(&fake.node(), &expected, Duration::from_secs(1)).view.unwrap();

@@ -13,7 +13,7 @@ mod states;
 
 const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";
 
-fn healthy(name: &str, address: &str) -> Fake {
+fn healthy_member(name: &str, address: &str) -> Fake {
     member(name, address, &golden::file_in(THREE_NODE_CONF))
 }
 
@@ -46,36 +46,36 @@ fn expected(names: &[&str]) -> Expected {
 
 const ALL_NODES: [&str; 3] = ["pve1", "pve2", "pve3"];
 
-fn fatal(fake: &Fake, expected: &Expected) -> BTreeMap<String, String> {
-    unmet(fake, expected, Finding::is_fatal)
+fn fatal_findings(fake: &Fake, expected: &Expected) -> BTreeMap<String, String> {
+    filtered_findings(fake, expected, Finding::is_fatal)
 }
 
-fn unmet(fake: &Fake, expected: &Expected, is_reported: fn(&Finding) -> bool) -> BTreeMap<String, String> {
+fn filtered_findings(fake: &Fake, expected: &Expected, is_reported: fn(&Finding) -> bool) -> BTreeMap<String, String> {
     let inspection = inspect(&fake.node(), expected, Duration::from_secs(1));
     inspection.checks.into_iter().filter(is_reported).map(|check| (check.id, check.finding)).collect()
 }
 
 fn assert_fails(inject_fault: impl FnOnce(&Fake, &mut Expected), id: &str, finding: &str) {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     let mut expected = expected(&ALL_NODES);
     inject_fault(&fake, &mut expected);
-    assert_eq!(fatal(&fake, &expected), BTreeMap::from([(id.to_owned(), finding.to_owned())]));
+    assert_eq!(fatal_findings(&fake, &expected), BTreeMap::from([(id.to_owned(), finding.to_owned())]));
 }
 
 #[test]
 fn healthy_cluster_passes_and_returns_a_view() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     let inspection = inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1));
     assert!(inspection.is_healthy(), "{:?}", inspection.checks);
     let view = inspection.view.unwrap();
     assert_eq!((view.members, view.config_version), (ALL_NODES.map(str::to_owned).to_vec(), 3));
-    assert_eq!(view.rings["pve2"][&0], "10.88.0.12");
+    assert_eq!(view.link_addresses["pve2"][&0], "10.88.0.12");
     assert_eq!(inspection.checks.len(), CHECKS.len());
     assert!(
         inspection.checks
             .iter()
             .zip(CHECKS)
-            .all(|(found, check)| found.id == check.id && found.severity == check.severity)
+            .all(|(result, check)| result.id == check.id && result.severity == check.severity)
     );
 }
 
@@ -92,7 +92,7 @@ fn each_fault_fails_only_its_own_check() {
         "in the node list but not expected: pve3",
     );
     assert_fails(
-        |_, expected| (expected.nodes, expected.count) = (None, Some(4)),
+        |_, expected| (expected.nodes, expected.node_count) = (None, Some(4)),
         "members-complete",
         "the cluster has 3 nodes instead of the expected 4",
     );
@@ -131,29 +131,29 @@ fn api_that_still_serves_an_old_certificate_is_detected() {
 
 #[test]
 fn lost_quorum_is_reported_with_the_missing_nodes_and_links() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     fake.machine().online = Some(Default::default());
-    let found = fatal(&fake, &expected(&ALL_NODES));
-    assert_eq!(found["quorate"], "no quorum: 1 of 3 votes, quorum 2");
-    assert_eq!(found["members-complete"], "offline: pve2, pve3");
-    assert_eq!(found["links-connected"], "link 0 to pve2 is disconnected; link 0 to pve3 is disconnected");
+    let failures = fatal_findings(&fake, &expected(&ALL_NODES));
+    assert_eq!(failures["quorate"], "no quorum: 1 of 3 votes, quorum 2");
+    assert_eq!(failures["members-complete"], "offline: pve2, pve3");
+    assert_eq!(failures["links-connected"], "link 0 to pve2 is disconnected; link 0 to pve3 is disconnected");
 }
 
 #[test]
 fn outdated_local_corosync_conf_is_detected() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     // Without quorum, pmxcfs does not copy the file, so corosync keeps its old one.
     fake.machine().online = Some(Default::default());
     let old = golden::file_in(THREE_NODE_CONF).replace("config_version: 3", "config_version: 2");
     fake.write("/etc/corosync/corosync.conf", old);
-    let found = fatal(&fake, &expected(&ALL_NODES));
+    let failures = fatal_findings(&fake, &expected(&ALL_NODES));
     assert_eq!(
-        found["config-current"],
+        failures["config-current"],
         "/etc/corosync/corosync.conf has version 2, but /etc/pve/corosync.conf has version 3"
     );
     fake.write("/etc/corosync/corosync.conf", golden::file_in(THREE_NODE_CONF).replace("secauth: on", "secauth: off"));
     assert_eq!(
-        fatal(&fake, &expected(&ALL_NODES))["config-current"],
+        fatal_findings(&fake, &expected(&ALL_NODES))["config-current"],
         "/etc/corosync/corosync.conf differs from /etc/pve/corosync.conf, although both have version 3"
     );
 }
@@ -171,12 +171,12 @@ fn corosync_that_did_not_reload_is_detected_from_any_member() {
 #[test]
 fn locks_of_finished_operations_are_released_once_pmxcfs_is_writable() {
     const LOCK: &str = "/etc/pve/priv/lock/sddc-pve-nodelist";
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     std::fs::create_dir_all(fake.path(LOCK)).unwrap();
-    let taken = std::fs::metadata(fake.path(LOCK)).unwrap().modified().unwrap();
-    let taken = taken.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
+    let locked_at = std::fs::metadata(fake.path(LOCK)).unwrap().modified().unwrap();
+    let locked_at = locked_at.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
     let mut journal = Journal { id: "1-admit".into(), state: State::Running, ..Journal::default() };
-    journal.marks.insert(operation::cluster_lock::MARK.into(), format!("sddc-pve-nodelist {taken}"));
+    journal.marks.insert(operation::cluster_lock::MARK.into(), format!("sddc-pve-nodelist {locked_at}"));
     for (state, is_kept) in [(State::Running, true), (State::Failed, false)] {
         journal.state = state;
         journal.save(&fake.node()).unwrap();
@@ -189,24 +189,24 @@ fn locks_of_finished_operations_are_released_once_pmxcfs_is_writable() {
 
 #[test]
 fn node_in_another_cluster_or_in_none_is_reported_immediately() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     let mut other = expected(&ALL_NODES);
     other.cluster_name = "prod".to_owned();
-    assert_eq!(fatal(&fake, &other)["in-cluster"], "the node is in cluster \"oracle\", not in \"prod\"");
-    let alone = Fake::standalone("pve9", "10.88.0.19");
-    let deadline = Deadline::after(&alone.node(), Duration::from_secs(60));
+    assert_eq!(fatal_findings(&fake, &other)["in-cluster"], "the node is in cluster \"oracle\", not in \"prod\"");
+    let standalone = Fake::standalone("pve9", "10.88.0.19");
+    let deadline = Deadline::after(&standalone.node(), Duration::from_secs(60));
     let WaitResult { inspection, attempts, .. } =
-        wait_until_healthy(&alone.node(), &expected(&ALL_NODES), Duration::ZERO, deadline).unwrap();
+        wait_until_healthy(&standalone.node(), &expected(&ALL_NODES), Duration::ZERO, deadline).unwrap();
     assert_eq!((inspection.is_healthy(), attempts, inspection.checks.len()), (false, 1, 1));
 }
 
 #[test]
 fn views_of_all_members_must_agree() {
     let view = |fake: &Fake| inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1)).view.unwrap();
-    let (one, two) = (healthy("pve1", "10.88.0.11"), healthy("pve2", "10.88.0.12"));
-    let third = healthy("pve3", "10.88.0.13");
+    let (first, second) = (healthy_member("pve1", "10.88.0.11"), healthy_member("pve2", "10.88.0.12"));
+    let third = healthy_member("pve3", "10.88.0.13");
     // /etc/pve is the same on all members, except for volatile node-specific files.
-    for fake in [&one, &two, &third] {
+    for fake in [&first, &second, &third] {
         for name in ALL_NODES {
             fake.write(
                 &format!("/etc/pve/nodes/{name}/lrm_status"),
@@ -214,34 +214,34 @@ fn views_of_all_members_must_agree() {
             );
         }
     }
-    let mut comparing = expected(&ALL_NODES);
-    let views = vec![view(&one), view(&two), view(&third)];
-    for observed in &views {
-        one.write(&format!("/etc/pve/priv/sddc-pve-seen/{}", observed.node), observed.nonce.clone().unwrap());
+    let mut with_views = expected(&ALL_NODES);
+    let views = vec![view(&first), view(&second), view(&third)];
+    for member_view in &views {
+        first.write(&format!("/etc/pve/priv/sddc-pve-seen/{}", member_view.node), member_view.nonce.clone().unwrap());
     }
-    comparing.views = Some(views);
-    assert_eq!(fatal(&one, &comparing), BTreeMap::new());
+    with_views.views = Some(views);
+    assert_eq!(fatal_findings(&first, &with_views), BTreeMap::new());
     third.write("/etc/pve/storage.cfg", "dir: local\n");
-    comparing.views = Some(vec![view(&two), view(&third)]);
-    assert_eq!(fatal(&one, &comparing)["views-agree"], "pve1 and pve3 differ in contents of /etc/pve");
-    comparing.views = Some(vec![view(&two)]);
-    assert_eq!(fatal(&one, &comparing)["views-complete"], "no view was supplied for pve3");
+    with_views.views = Some(vec![view(&second), view(&third)]);
+    assert_eq!(fatal_findings(&first, &with_views)["views-agree"], "pve1 and pve3 differ in contents of /etc/pve");
+    with_views.views = Some(vec![view(&second)]);
+    assert_eq!(fatal_findings(&first, &with_views)["views-complete"], "no view was supplied for pve3");
 }
 
 #[test]
 fn no_lock_is_left_behind_and_check_mode_writes_nothing() {
-    let fake = healthy("pve1", "10.88.0.11");
-    assert!(fatal(&fake, &expected(&ALL_NODES)).is_empty());
+    let fake = healthy_member("pve1", "10.88.0.11");
+    assert!(fatal_findings(&fake, &expected(&ALL_NODES)).is_empty());
     assert_eq!(fake.node().list("/etc/pve/priv/lock").unwrap(), Vec::<String>::new());
     std::fs::remove_dir(fake.path("/etc/pve/priv/lock")).unwrap();
     let read_only = Expected { is_read_only: true, ..expected(&ALL_NODES) };
-    assert!(fatal(&fake, &read_only).is_empty());
+    assert!(fatal_findings(&fake, &read_only).is_empty());
     assert!(!fake.path("/etc/pve/priv/lock").exists());
 }
 
 #[test]
 fn wait_finishes_when_the_cluster_is_healthy_and_stable() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     fake.machine().discovery_delay = Duration::from_secs(4);
     fake.machine().start("corosync.service");
     let node = fake.node();
@@ -255,29 +255,29 @@ fn wait_finishes_when_the_cluster_is_healthy_and_stable() {
     let stable = wait(3);
     assert!(stable.inspection.is_healthy() && !stable.is_unverified);
     assert!(node.monotonic() - before >= Duration::from_secs(3));
-    let lines = || {
+    let nonces = || {
         let text = std::fs::read_to_string(fake.path("/etc/pve/priv/sddc-pve-seen/pve1")).unwrap();
         text.lines().map(str::to_owned).collect::<Vec<_>>()
     };
-    let before = lines();
+    let before = nonces();
     let unverified = wait(31);
     assert!(unverified.inspection.is_healthy() && unverified.is_unverified);
     // All attempts share one nonce, so concurrent validations still find theirs.
     assert!(unverified.attempts > 20, "{} attempts", unverified.attempts);
-    assert_eq!(lines()[1..], before[..before.len().min(7)]);
-    assert_eq!(lines()[0], unverified.inspection.view.unwrap().nonce.unwrap());
+    assert_eq!(nonces()[1..], before[..before.len().min(7)]);
+    assert_eq!(nonces()[0], unverified.inspection.view.unwrap().nonce.unwrap());
 }
 
 #[test]
 fn stability_period_restarts_after_a_failure() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     let node = fake.node();
-    let mut links = 0;
+    let mut poll_count = 0;
     fake.on(move |machine, cmd| {
         if cmd.line() == "corosync-cfgtool -s" {
-            links += 1;
+            poll_count += 1;
             // The link fails once, after two healthy inspections.
-            match links {
+            match poll_count {
                 3 => _ = machine.down_links.insert((0, 2)),
                 _ => machine.down_links.clear(),
             }
@@ -285,27 +285,27 @@ fn stability_period_restarts_after_a_failure() {
         None
     });
     let deadline = Deadline::after(&node, Duration::from_secs(60));
-    let waited = wait_until_healthy(&node, &expected(&ALL_NODES), Duration::from_secs(5), deadline).unwrap();
-    assert!(waited.inspection.is_healthy() && !waited.is_unverified);
+    let result = wait_until_healthy(&node, &expected(&ALL_NODES), Duration::from_secs(5), deadline).unwrap();
+    assert!(result.inspection.is_healthy() && !result.is_unverified);
     // Two healthy inspections, one unhealthy one, and eleven during the five seconds.
-    assert!(waited.attempts >= 13, "{} attempts", waited.attempts);
+    assert!(result.attempts >= 13, "{} attempts", result.attempts);
 }
 
 #[test]
 fn every_difference_between_two_views_is_reported() {
-    let one = inspect(&healthy("pve1", "10.88.0.11").node(), &expected(&ALL_NODES), Duration::from_secs(1));
-    let one = one.view.unwrap();
+    let first = inspect(&healthy_member("pve1", "10.88.0.11").node(), &expected(&ALL_NODES), Duration::from_secs(1));
+    let first = first.view.unwrap();
     let differences_after = |change: fn(&mut View)| {
-        let mut other = one.clone();
+        let mut other = first.clone();
         change(&mut other);
-        one.differences(&other)
+        first.differences(&other)
     };
     assert_eq!(differences_after(|view| "pve2".clone_into(&mut view.node)), Vec::<&str>::new());
     assert_eq!(differences_after(|view| view.cluster.push('x')), ["cluster name"]);
     assert_eq!(differences_after(|view| view.config_version += 1), ["config version"]);
     assert_eq!(differences_after(|view| view.digest.push('0')), ["corosync.conf"]);
     assert_eq!(differences_after(|view| _ = view.members.pop()), ["members"]);
-    assert_eq!(differences_after(|view| _ = view.rings.pop_last()), ["addresses"]);
+    assert_eq!(differences_after(|view| _ = view.link_addresses.pop_last()), ["addresses"]);
     assert_eq!(differences_after(|view| view.ca_fingerprint = None), ["CA"]);
     assert_eq!(differences_after(|view| _ = view.fingerprints.pop_last()), ["certificates"]);
     assert_eq!(differences_after(|view| view.pve_digest.push('0')), ["contents of /etc/pve"]);
@@ -313,7 +313,7 @@ fn every_difference_between_two_views_is_reported() {
 
 #[test]
 fn inspection_at_the_deadline_allows_enough_time_for_commands() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     fake.on(|_, cmd| {
         let is_too_short = cmd.timeout < Duration::from_secs(3);
         is_too_short.then(|| Ok(host::Output::default()))
@@ -326,7 +326,7 @@ fn inspection_at_the_deadline_allows_enough_time_for_commands() {
 
 #[test]
 fn wait_returns_the_last_inspection_at_the_deadline() {
-    let fake = healthy("pve1", "10.88.0.11");
+    let fake = healthy_member("pve1", "10.88.0.11");
     fake.machine().down_links.insert((0, 2));
     let node = fake.node();
     let deadline = Deadline::after(&node, Duration::from_secs(5));

@@ -14,38 +14,38 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
     if !subject.facts.pmxcfs.mounted {
         return Finding::skipped("/etc/pve is not mounted");
     }
-    let listed: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
-    let (mut found, mut with_guests) = (Vec::new(), Vec::new());
+    let member_names: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
+    let (mut leftovers, mut stranded_guests) = (Vec::new(), Vec::new());
     let guests = observe::all_guests(subject.node)?;
-    for name in subject.node.list("/etc/pve/nodes")?.iter().filter(|name| !listed.contains(name.as_str())) {
-        found.push(format!("/etc/pve/nodes/{name}"));
+    for name in subject.node.list("/etc/pve/nodes")?.iter().filter(|name| !member_names.contains(name.as_str())) {
+        leftovers.push(format!("/etc/pve/nodes/{name}"));
         for guest in guests.get(name).into_iter().flatten() {
-            with_guests.push(format!("{} in /etc/pve/nodes/{name}", guest.vmid));
+            stranded_guests.push(format!("{} in /etc/pve/nodes/{name}", guest.vmid));
         }
     }
-    let keys = revoked_keys::still_authorised(subject.node, &listed)?;
-    found.extend(keys.iter().map(|key| format!("a key for root@{} in {}", key.node, key.entry.path)));
-    found.dedup();
-    if found.is_empty() {
+    let keys = revoked_keys::still_authorised(subject.node, &member_names)?;
+    leftovers.extend(keys.iter().map(|key| format!("a key for root@{} in {}", key.node, key.entry.path)));
+    leftovers.dedup();
+    if leftovers.is_empty() {
         return Finding::passed("there are no leftovers of former members");
     }
     // Do not suggest removing the node: that would remove the current member of the same name.
-    if keys.iter().any(|key| listed.contains(key.node.as_str())) {
+    if keys.iter().any(|key| member_names.contains(key.node.as_str())) {
         return Finding::failed(
-            format!("leftovers of former members or earlier installations: {}", found.join(", ")),
+            format!("leftovers of former members or earlier installations: {}", leftovers.join(", ")),
             format!(
                 "delete the keys whose fingerprints are listed in {RECORD_PATH}: anyone who holds such a key can log in \
                  as root"
             ),
         );
     }
-    let finding = format!("leftovers of nodes that are no longer in the cluster: {}", found.join(", "));
-    if !with_guests.is_empty() {
+    let finding = format!("leftovers of nodes that are no longer in the cluster: {}", leftovers.join(", "));
+    if !stranded_guests.is_empty() {
         let remedy = format!(
             "first move the guest configurations ({}) to the node that has their disks: mv \
              /etc/pve/nodes/OLD/qemu-server/ID.conf /etc/pve/nodes/NODE/qemu-server/ (for containers, use lxc); then \
              remove the other leftovers",
-            with_guests.join(", ")
+            stranded_guests.join(", ")
         );
         return Finding::failed(finding, remedy);
     }

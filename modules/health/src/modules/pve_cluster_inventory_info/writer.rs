@@ -39,8 +39,8 @@ impl InventoryWriter {
         }
     }
 
-    fn omit(&mut self, what: &str) {
-        self.omissions.push(format!("{what} was omitted because it contains unusual characters: add it manually"));
+    fn omit(&mut self, item: &str) {
+        self.omissions.push(format!("{item} was omitted because it contains unusual characters: add it manually"));
     }
 }
 
