@@ -53,14 +53,14 @@ pub fn peer_request(
 
 pub(super) fn run(run: &mut Run<'_>, request: &Request, token_join: &TokenJoin, api_restart: ApiRestart) -> anyhow::Result<()> {
     let token = Token::parse(&token_join.token)?;
-    let question = PeerRequest {
+    let admission_request = PeerRequest {
         action: Action::Join,
         nodeid: token_join.nodeid,
         votes: token_join.votes,
         ..peer_request(run.node, &token, &request.node, &request.links, false)?
     };
     let join_data = run.step("ask a member with the token", |run| {
-        let reply = request_admission(run, &SshAccess::from_token(&token), &question, &token.id)?;
+        let reply = request_admission(run, &SshAccess::from_token(&token), &admission_request, &token.id)?;
         let join_data = reply.material.context("the member did not return any join data")?;
         Ok((join_data, format!("token {}: admitted to a cluster of {} nodes", token.id, reply.nodes)))
     })?;

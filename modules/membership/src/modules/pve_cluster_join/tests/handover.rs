@@ -120,7 +120,7 @@ fn temporary_password_works_on_a_terminal_and_is_removed_afterwards() {
     let issued = issue_encrypted(&member, &joiner, "temporary_password");
     assert_eq!(issued["changed"], true, "{issued:?}");
     let second = issue_encrypted(&member, &joiner, "temporary_password");
-    assert!(second["msg"].as_str().unwrap().contains("not stacked"), "{second:?}");
+    assert!(second["msg"].as_str().unwrap().contains("only one can be set at a time"), "{second:?}");
     // This peer accepts any password. The lab verifies that the password is the correct one.
     joiner.on_https(|_, exchange| {
         let Purpose::Request { request, .. } = &exchange.purpose else { return None };

@@ -159,7 +159,7 @@ fn pvecm_key_is_bound_to_its_node_and_cannot_request_join_data() {
         (json!({"node": "pve2"}), "only returned encrypted"),
         (json!({"node": "pve2", "public_key": key, "from": ["10.0.0.0/8\""]}), "is not an IP address"),
         (json!({"node": "pve2", "public_key": key, "ttl": 7200}), "must be from 60 to 3600"),
-        (json!({"state": "absent"}), "needs id"),
+        (json!({"state": "absent"}), "requires the option \"id\""),
     ] {
         let msg = issue(args)["msg"].as_str().unwrap().to_owned();
         assert!(msg.contains(reason), "{reason}: {msg}");
